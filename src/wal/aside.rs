@@ -24,7 +24,7 @@ pub(crate) fn replace(files: &mut dyn Files, name: &str, content: &[u8]) -> io::
 ///
 /// # Errors
 /// Any I/O error.
-pub fn keep_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
+pub fn quarantine_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
     match replace(files, &format!("{DAMAGED}{name}"), content) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => {
             // It may not even have been created.
@@ -39,7 +39,7 @@ pub fn keep_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io::Resul
 ///
 /// # Errors
 /// Any I/O error.
-pub fn keep(files: &mut dyn Files, name: &str) -> io::Result<()> {
+pub fn quarantine(files: &mut dyn Files, name: &str) -> io::Result<()> {
     files.rename(name, &format!("{DAMAGED}{name}"))?;
     files.sync_folder()
 }
@@ -76,7 +76,10 @@ pub fn trim(volume: &dyn Volume, max_bytes: u64) -> io::Result<()> {
 ///
 /// # Errors
 /// Any I/O error.
-pub fn keep_for_good(files: &mut dyn Files, has_data: fn(&str) -> bool) -> io::Result<String> {
+pub fn quarantine_permanently(
+    files: &mut dyn Files,
+    has_data: fn(&str) -> bool,
+) -> io::Result<String> {
     let names = files.names()?;
     let is_free = |directory: &String| !names.iter().any(|name| name.starts_with(directory));
     let mut directories = (1..).map(|number| format!("{ASIDE}-{number}"));

@@ -18,7 +18,7 @@
 //!
 //! In a log that can be repaired, every batch that does not close its segment has that trailer, and
 //! two more parts. While the log lacks entries, the first is the term and index of its loss (rule
-//! R67). The last 8 bytes are the [`Locator`] of all between them and byte 80.
+//! R67). The last 8 bytes are the [`ErrorLocator`] of all between them and byte 80.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,20 +27,20 @@ use laconic_raft::message::Position;
 use laconic_raft::{Entry, Incarnation, MAX_RANKS, Member, Micros, Unstored};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::locator::Locator;
+use super::locator::ErrorLocator;
 
 /// Batches begin at multiples of this.
 pub const ALIGNED_BYTES: usize = 8;
 /// The length of a batch without entries.
 pub const MIN_BYTES: usize = 80;
 /// Where a batch records its length.
-pub const LENGTH: Range<usize> = 24..28;
+pub const LENGTH_FIELD: Range<usize> = 24..28;
 /// Where it records its zeros.
-pub const ZEROS: Range<usize> = 76..80;
+pub const ZERO_COUNT_FIELD: Range<usize> = 76..80;
 /// The length of a batch that closes its segment.
 pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
 /// The vote of a replica that has not voted.
-const NOBODY: u64 = u64::MAX;
+const NO_VOTE: u64 = u64::MAX;
 
 /// What a batch of a log that can be repaired has besides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,13 +57,13 @@ pub struct Batch {
     /// Its place among all batches, from 1.
     pub number: u64,
     /// Checksum of the batch before.
-    pub before: u64,
+    pub previous_checksum: u64,
     /// What it stores.
     pub unstored: Unstored,
     /// The latest known incarnation of each member. Empty: unchanged.
     pub incarnations: Arc<[Incarnation]>,
     /// Whether it is the last of its segment, and the next one is there.
-    pub closes: bool,
+    pub closes_segment: bool,
     /// `None` in a closing batch, in a replica's log, and in logs of earlier versions.
     pub extension: Option<Extension>,
     /// Its checksum, when it was read.
@@ -72,14 +72,16 @@ pub struct Batch {
 
 impl Batch {
     /// Replaces `bytes` with the encoded batch and returns its checksum. `finish` may fill in
-    /// [`ZEROS`] before the checksum is computed.
+    /// [`ZERO_COUNT_FIELD`] before the checksum is computed.
     pub fn encode(&self, id: u64, bytes: &mut Vec<u8>, finish: impl FnOnce(&mut [u8])) -> u64 {
         let Unstored { term, voted_for, longest_promise, commit, after, entries } = &self.unstored;
         let incarnations = &self.incarnations;
-        let voted = voted_for.map_or(NOBODY, |member| u64::from(member.0));
+        let voted = voted_for.map_or(NO_VOTE, |member| u64::from(member.0));
         bytes.clear();
         bytes.extend([0; 8]);
-        [self.number, self.before].iter().for_each(|word| bytes.extend(word.to_le_bytes()));
+        [self.number, self.previous_checksum]
+            .iter()
+            .for_each(|word| bytes.extend(word.to_le_bytes()));
         bytes.extend([0; 4]);
         bytes.extend(self.incarnation.to_le_bytes());
         for word in [*term, voted, longest_promise.0, *commit, *after, entries.len() as u64] {
@@ -91,8 +93,8 @@ impl Batch {
             bytes.extend(&command[..]);
         }
         bytes.resize(bytes.len().next_multiple_of(ALIGNED_BYTES), 0);
-        if self.closes || !incarnations.is_empty() || self.extension.is_some() {
-            let words = [u64::from(self.closes), incarnations.len() as u64];
+        if self.closes_segment || !incarnations.is_empty() || self.extension.is_some() {
+            let words = [u64::from(self.closes_segment), incarnations.len() as u64];
             words.iter().for_each(|word| bytes.extend(word.to_le_bytes()));
             for number in
                 incarnations.iter().flat_map(|incarnation| [incarnation.number, incarnation.mark])
@@ -105,10 +107,10 @@ impl Batch {
                 bytes.extend(term.to_le_bytes());
                 bytes.extend(index.to_le_bytes());
             }
-            bytes.extend(Locator::of(&bytes[MIN_BYTES..]).encode());
+            bytes.extend(ErrorLocator::of(&bytes[MIN_BYTES..]).encode());
         }
         let length = bytes.len() as u32;
-        bytes[LENGTH].copy_from_slice(&length.to_le_bytes());
+        bytes[LENGTH_FIELD].copy_from_slice(&length.to_le_bytes());
         finish(bytes);
         let checksum = xxh3_64_with_seed(&bytes[8..], id);
         bytes[..8].copy_from_slice(&checksum.to_le_bytes());
@@ -137,7 +139,7 @@ fn word(bytes: &[u8], place: usize) -> u64 {
 }
 
 /// The bytes of the batch that `bytes` begin with, if it is whole.
-pub fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
+pub fn verified_batch(bytes: &[u8], id: u64) -> Option<&[u8]> {
     let batch = bytes.get(..stated_length(bytes)).filter(|batch| batch.len() >= MIN_BYTES)?;
     (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
 }
@@ -149,7 +151,7 @@ pub fn checksum(bytes: &[u8]) -> u64 {
 
 /// The length of the batch that [`decode`] would return.
 pub fn length_of_next(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<usize> {
-    if follows(bytes, number, before) { whole(bytes, id).map(<[u8]>::len) } else { None }
+    if follows(bytes, number, before) { verified_batch(bytes, id).map(<[u8]>::len) } else { None }
 }
 
 fn follows(bytes: &[u8], number: u64, before: u64) -> bool {
@@ -163,10 +165,10 @@ pub fn stated_length(bytes: &[u8]) -> usize {
 
 /// Whether `bytes` begin with a batch of the store `id` that is whole and has this number or a
 /// later one.
-pub fn is_later(bytes: &[u8], id: u64, number: u64) -> bool {
+pub fn is_valid_at_or_after(bytes: &[u8], id: u64, number: u64) -> bool {
     // Check the number first, to avoid most checksums.
     let plausible = number..number + (1 << 32);
-    plausible.contains(&word(bytes, 1)) && whole(bytes, id).is_some()
+    plausible.contains(&word(bytes, 1)) && verified_batch(bytes, id).is_some()
 }
 
 /// Decodes the batch at the start of `bytes` and returns it with its length. It must belong to
@@ -177,7 +179,7 @@ pub fn decode(bytes: &[u8], id: u64, number: u64, before: u64) -> Option<(Batch,
 
 /// Decodes the batch of store `id` at the start of `bytes`, and returns it with its length.
 pub fn decode_any(bytes: &[u8], id: u64) -> Option<(Batch, usize)> {
-    let batch = whole(bytes, id)?;
+    let batch = verified_batch(bytes, id)?;
     let number = word(batch, 1);
     let before = word(batch, 2);
     let incarnation = (word(batch, 3) >> 32) as u32;
@@ -208,11 +210,20 @@ pub fn decode_any(bytes: &[u8], id: u64) -> Option<(Batch, usize)> {
     };
     let closes = word(rest, 0) == 1;
     let entries = entries.into();
-    let voted_for = (voted != NOBODY).then_some(Member(voted as u8));
+    let voted_for = (voted != NO_VOTE).then_some(Member(voted as u8));
     let longest_promise = Micros(promise);
     let unstored = Unstored { term, voted_for, longest_promise, commit, after, entries };
     Some((
-        Batch { incarnation, number, before, unstored, incarnations, closes, extension, checksum },
+        Batch {
+            incarnation,
+            number,
+            previous_checksum: before,
+            unstored,
+            incarnations,
+            closes_segment: closes,
+            extension,
+            checksum,
+        },
         batch.len(),
     ))
 }

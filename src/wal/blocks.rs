@@ -19,12 +19,12 @@ const AHEAD_BYTES: usize = 128 << 10;
 
 /// A file that takes small appends and writes whole blocks.
 #[derive(Debug)]
-pub struct Blocks {
+pub struct DirectWriter {
     file: File,
     /// Where the next byte goes.
     end: usize,
     /// How far blocks are written, and the file's length.
-    prepared: usize,
+    written_through: usize,
     size: usize,
     /// The current block, starting at the first aligned address, and room for at least one more.
     memory: Vec<u8>,
@@ -36,19 +36,19 @@ fn aligned(memory: &mut [u8]) -> &mut [u8] {
     &mut memory[begin..]
 }
 
-impl Blocks {
+impl DirectWriter {
     /// Opens the file `path`, to write on at the byte `end`.
     ///
     /// # Errors
-    /// If the file cannot be opened. [`is_refusal`] shows whether direct I/O is the reason.
-    pub fn open(path: &Path, end: usize) -> io::Result<Blocks> {
+    /// If the file cannot be opened. [`is_unsupported`] shows whether direct I/O is the reason.
+    pub fn open(path: &Path, end: usize) -> io::Result<DirectWriter> {
         let file = OpenOptions::new().read(true).write(true).custom_flags(flags()?).open(path)?;
         let mut memory = vec![0; 3 * PAGE_BYTES];
         let block = &mut aligned(&mut memory)[..PAGE_BYTES];
         // A short read at the end of the file leaves zeros.
         file.read_at(block, (end - end % PAGE_BYTES) as u64)?;
         let size = file.metadata()?.len() as usize;
-        Ok(Blocks { file, end, prepared: 0, size, memory })
+        Ok(DirectWriter { file, end, written_through: 0, size, memory })
     }
 
     /// Where the next byte goes.
@@ -65,10 +65,10 @@ impl Blocks {
         let end = before + bytes.len();
         let first = self.end - before;
         let mut needed = end.next_multiple_of(PAGE_BYTES);
-        if first + needed > self.prepared {
+        if first + needed > self.written_through {
             let rest = self.size.saturating_sub(first + needed) / PAGE_BYTES * PAGE_BYTES;
             needed += if bytes.len() < SMALL_BYTES { AHEAD_BYTES.min(rest) } else { 0 };
-            self.prepared = first + needed;
+            self.written_through = first + needed;
         }
         if aligned(&mut self.memory).len() < needed {
             let mut larger = vec![0; 2 * needed + PAGE_BYTES];
@@ -120,15 +120,15 @@ pub fn read_each(path: &Path) -> io::Result<Pages> {
 
 /// A file whose reads come from its device. Advice cannot achieve that for a few pages, because the
 /// kernel keeps a large folio that reaches beyond them.
-pub struct Uncached(File);
+pub struct DirectReader(File);
 
-impl Uncached {
+impl DirectReader {
     /// Opens the file `path`.
     ///
     /// # Errors
-    /// If it cannot be opened. [`is_refusal`] shows whether direct I/O is the reason.
-    pub fn open(path: &Path) -> io::Result<Uncached> {
-        OpenOptions::new().read(true).custom_flags(flags()?).open(path).map(Uncached)
+    /// If it cannot be opened. [`is_unsupported`] shows whether direct I/O is the reason.
+    pub fn open(path: &Path) -> io::Result<DirectReader> {
+        OpenOptions::new().read(true).custom_flags(flags()?).open(path).map(DirectReader)
     }
 
     /// Fills `buffer` from the byte `at` on.
@@ -163,6 +163,6 @@ fn flags() -> io::Result<i32> {
 }
 
 /// Whether the error means that direct I/O is unsupported.
-pub fn is_refusal(error: &io::Error) -> bool {
+pub fn is_unsupported(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported)
 }

@@ -39,7 +39,7 @@ pub fn read_log(
     mut on_batch: impl FnMut(&mut Stored, &Unstored),
 ) -> Result<Stored, StoreError> {
     let failed = |source| StoreError::System { file: volume.path_of(""), source };
-    let mut store = Store::unread(volume.files().map_err(failed)?, owner, (0, None), 0);
+    let mut store = Store::unopened(volume.files().map_err(failed)?, owner, (0, None), 0);
     let (stored, _) = store.read(Some(&mut |stored, _, batch| on_batch(stored, batch)))?;
     if store.segments.is_empty() {
         return Err(StoreError::Missing { file: volume.path_of(&SEGMENT.name(1)) });

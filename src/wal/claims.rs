@@ -16,7 +16,7 @@ use super::{Files, Volume, is_damage, snapshot};
 
 /// The names of the files that belong to a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Claims {
+pub struct OwnedFiles {
     /// The content of these files proves it.
     pub certain: Vec<String>,
     /// The store may need these files, but they may be somebody else's.
@@ -65,9 +65,9 @@ impl Candidate {
 ///
 /// # Errors
 /// If a file that the log may need cannot be opened, or any other I/O error that is no damage.
-pub fn of_log(volume: &dyn Volume, names: &[String]) -> io::Result<Claims> {
+pub fn of_log(volume: &dyn Volume, names: &[String]) -> io::Result<OwnedFiles> {
     let mut files = volume.files()?;
-    let mut claims = Claims::default();
+    let mut claims = OwnedFiles::default();
     let term_file = if names.iter().any(|name| name == names::TERM) {
         // Reading the term file hides its errors.
         start_of(volume, names::TERM, 1)?;
@@ -121,5 +121,5 @@ fn may_continue_log(files: &mut dyn Files, file: &Candidate, id: Option<u64>) ->
         return Ok(segment::id_and_number(&content).is_some_and(|(_, own)| own == file.number));
     }
     let mut places = (0..content.len()).step_by(ALIGNED_BYTES);
-    Ok(id.is_none_or(|id| places.any(|at| batch::is_later(&content[at..], id, 1))))
+    Ok(id.is_none_or(|id| places.any(|at| batch::is_valid_at_or_after(&content[at..], id, 1))))
 }

@@ -11,7 +11,7 @@ use laconic_util::lock::lock;
 use laconic_util::private::FILE_MODE;
 use rustix::fs::{FallocateFlags, fallocate};
 
-use super::blocks::{self, Blocks, Uncached, is_refusal};
+use super::blocks::{self, DirectReader, DirectWriter, is_unsupported};
 use super::error::{StoreError, is_damage};
 use super::names::ASIDE;
 use super::pages::{PAGE_BYTES, Pages};
@@ -148,7 +148,7 @@ fn make_private(path: &Path, mode: u32) {
 /// Makes `file` this long, without writing it. Returns false if its file system cannot do that.
 fn reserve(file: &File, bytes: usize) -> io::Result<bool> {
     match fallocate(file, FallocateFlags::empty(), 0, bytes as u64).map_err(io::Error::from) {
-        Err(error) if is_refusal(&error) => Ok(false),
+        Err(error) if is_unsupported(&error) => Ok(false),
         done => done.map(|()| true),
     }
 }
@@ -160,11 +160,11 @@ pub struct Directory {
     /// Holds the lock while it is open.
     directory: File,
     /// The file that was written last.
-    open: Option<(String, File)>,
+    open_file: Option<(String, File)>,
     /// Its end, if it was written with direct I/O.
-    blocks: Option<Blocks>,
+    direct_writer: Option<DirectWriter>,
     /// Whether direct I/O is unsupported here.
-    needs_cache: bool,
+    lacks_direct_io: bool,
     /// Whether reads bypass the cache, where the file system allows that.
     reads_device: bool,
     /// Whether other people have files here. Their modes are not ours to change.
@@ -209,9 +209,9 @@ impl Directory {
         Ok(Directory {
             path: path.to_owned(),
             directory,
-            open: None,
-            blocks: None,
-            needs_cache: false,
+            open_file: None,
+            direct_writer: None,
+            lacks_direct_io: false,
             reads_device: false,
             is_shared: true,
         })
@@ -224,22 +224,28 @@ impl Directory {
     pub fn beside(&self) -> Result<Directory, StoreError> {
         let failed = |source| StoreError::System { file: self.path.display().to_string(), source };
         let directory = self.directory.try_clone().map_err(failed)?;
-        Ok(Directory { path: self.path.clone(), directory, open: None, blocks: None, ..*self })
+        Ok(Directory {
+            path: self.path.clone(),
+            directory,
+            open_file: None,
+            direct_writer: None,
+            ..*self
+        })
     }
 
     /// This handle, with reads that bypass the cache.
-    pub(super) fn reading_the_device(self) -> Directory {
+    pub(super) fn with_direct_reads(self) -> Directory {
         Directory { reads_device: true, ..self }
     }
 
     /// Opens a file for reads that bypass the cache; `None` if this handle makes no such reads, or
     /// its file system has none.
-    pub(super) fn open_uncached(&self, name: &str) -> io::Result<Option<Uncached>> {
+    pub(super) fn open_uncached(&self, name: &str) -> io::Result<Option<DirectReader>> {
         if !self.reads_device {
             return Ok(None);
         }
-        match Uncached::open(&self.path.join(name)) {
-            Err(error) if is_refusal(&error) => Ok(None),
+        match DirectReader::open(&self.path.join(name)) {
+            Err(error) if is_unsupported(&error) => Ok(None),
             opened => opened.map(Some),
         }
     }
@@ -268,7 +274,7 @@ impl Directory {
     }
 
     /// The path of a file, which is made private if it exists.
-    pub(super) fn private(&self, name: &str) -> PathBuf {
+    pub(super) fn private_path(&self, name: &str) -> PathBuf {
         let path = self.path.join(name);
         if !self.is_shared {
             make_private(&path, FILE_MODE);
@@ -277,22 +283,22 @@ impl Directory {
     }
 
     fn file(&mut self, name: &str) -> io::Result<&File> {
-        if self.open.as_ref().is_none_or(|(open, _)| open != name) {
+        if self.open_file.as_ref().is_none_or(|(open, _)| open != name) {
             let file = OpenOptions::new().write(true).open(self.path.join(name))?;
-            self.open = Some((name.to_owned(), file));
-            self.blocks = None;
+            self.open_file = Some((name.to_owned(), file));
+            self.direct_writer = None;
         }
-        self.open.as_ref().map(|(_, file)| file).ok_or_else(|| io::ErrorKind::NotFound.into())
+        self.open_file.as_ref().map(|(_, file)| file).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
     /// Appends with direct I/O.
     fn append_blocks(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
         self.file(name)?;
-        let blocks = match self.blocks.take() {
+        let blocks = match self.direct_writer.take() {
             Some(blocks) if blocks.end() == at => blocks,
-            _ => Blocks::open(&self.path.join(name), at)?,
+            _ => DirectWriter::open(&self.path.join(name), at)?,
         };
-        self.blocks.insert(blocks).append(bytes)
+        self.direct_writer.insert(blocks).append(bytes)
     }
 }
 
@@ -316,7 +322,7 @@ impl Files for Directory {
     }
 
     fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
-        let path = self.private(name);
+        let path = self.private_path(name);
         let Some(uncached) = self.open_uncached(name)? else { return fs::read(path) };
         let mut content = vec![0; path.metadata()?.len() as usize];
         uncached.read_exact_at(&mut content, 0)?;
@@ -324,7 +330,7 @@ impl Files for Directory {
     }
 
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
-        let path = self.private(name);
+        let path = self.private_path(name);
         let mut file = OpenOptions::new()
             .write(true)
             .create(true)
@@ -335,23 +341,23 @@ impl Files for Directory {
         if bytes > 0 && !reserve(&file, bytes)? {
             io::copy(&mut io::repeat(0).take(bytes as u64), &mut file)?;
         }
-        self.open = Some((name.to_owned(), file));
-        self.blocks = None;
+        self.open_file = Some((name.to_owned(), file));
+        self.direct_writer = None;
         Ok(())
     }
 
     fn write(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
-        self.blocks = None;
+        self.direct_writer = None;
         self.file(name)?.write_all_at(bytes, at as u64)
     }
 
     fn append(&mut self, name: &str, at: usize, bytes: &[u8]) -> io::Result<()> {
-        if self.needs_cache {
+        if self.lacks_direct_io {
             return self.write(name, at, bytes);
         }
         match self.append_blocks(name, at, bytes) {
-            Err(error) if is_refusal(&error) => {
-                self.needs_cache = true;
+            Err(error) if is_unsupported(&error) => {
+                self.lacks_direct_io = true;
                 self.write(name, at, bytes)
             }
             done => done,
@@ -359,7 +365,7 @@ impl Files for Directory {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        self.open = None;
+        self.open_file = None;
         fs::rename(self.path.join(from), self.path.join(to))
     }
 
@@ -420,7 +426,7 @@ impl Files for Directory {
 
     fn write_page(&mut self, name: &str, at: usize, page: &[u8]) -> io::Result<()> {
         self.file(name)?;
-        match &mut self.blocks {
+        match &mut self.direct_writer {
             Some(blocks) => blocks.write_block(at, page),
             None => self.write(name, at, page),
         }

@@ -10,7 +10,7 @@ use super::names;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flag {
     /// A last write was dropped that may have been acknowledged (rule R79).
-    Doubt,
+    DroppedTornWrite,
     /// Another member knows a later start of this one (rule R80).
     Outdated,
     /// The directory was found outdated after it had been in use, so it may have another history
@@ -23,26 +23,26 @@ impl Flag {
     /// The name of its file.
     pub const fn name(self) -> &'static str {
         match self {
-            Flag::Doubt => names::DOUBT,
+            Flag::DroppedTornWrite => names::DOUBT,
             Flag::Outdated => names::OUTDATED,
             Flag::Forked => names::FORKED,
         }
     }
 
     /// Whether the directory has this flag.
-    pub fn is_raised(self, files: &mut dyn Files) -> io::Result<bool> {
+    pub fn is_set(self, files: &mut dyn Files) -> io::Result<bool> {
         Ok(files.names()?.iter().any(|name| name == self.name()))
     }
 
     /// Sets this flag, and syncs that.
-    pub fn raise(self, files: &mut dyn Files) -> io::Result<()> {
+    pub fn set(self, files: &mut dyn Files) -> io::Result<()> {
         files.create(self.name(), 0)?;
         files.sync_folder()
     }
 
     /// Removes this flag if it is there, and syncs that.
-    pub fn lower(self, files: &mut dyn Files) -> io::Result<()> {
-        if self.is_raised(files)? {
+    pub fn clear(self, files: &mut dyn Files) -> io::Result<()> {
+        if self.is_set(files)? {
             files.remove(self.name())?;
             files.sync_folder()?;
         }

@@ -79,7 +79,9 @@ pub use owner::Owner;
 pub use pages::{PAGE_BYTES, Pages};
 pub use room::Room;
 pub use snapshot::Snapshot;
-pub use volume::{OPEN_FILES_DIVISOR, ReadAt, Reads, Stamp, Volume, max_open_files, take_reads};
+pub use volume::{
+    FileStamp, OPEN_FILES_DIVISOR, ReadAt, ReadStats, Volume, max_open_files, take_reads,
+};
 
 /// The size of a segment. A batch that does not fit goes into the next segment.
 pub const SEGMENT_BYTES: usize = 4 << 20;
@@ -119,18 +121,18 @@ pub struct Store<F> {
     /// The parity of the current segment, if it has any.
     parity: Option<Parity>,
     /// The header of the next segment, if that is durable already. The next batch goes there.
-    prepared: Option<Header>,
+    prepared_segment: Option<Header>,
     /// Whether this start has read a segment without parity.
     lacks_parity: bool,
     /// Whether the last batch is not synced yet.
     is_unsynced: bool,
     /// The next batch's number, and the checksum of the one before.
-    number: u64,
-    before: u64,
+    next_batch_number: u64,
+    previous_checksum: u64,
     incarnation: u32,
     /// The last batch, and its segment and offset.
-    encoded: Vec<u8>,
-    last: (u64, usize),
+    last_batch_bytes: Vec<u8>,
+    last_batch_at: (u64, usize),
     /// The state after the last batch, without entries.
     state: Unstored,
     /// The latest known incarnation of each member, and the value that was last written.
@@ -182,7 +184,7 @@ impl<F: Files> Store<F> {
     }
 
     /// A store that has read nothing yet.
-    fn unread(
+    fn unopened(
         files: F,
         owner: &Owner,
         (id, joins_in): (u64, Option<u32>),
@@ -190,8 +192,15 @@ impl<F: Files> Store<F> {
     ) -> Store<F> {
         let joined_in = joins_in.unwrap_or(0);
         let first = (1, 0);
-        let header =
-            Header { owner: owner.clone(), id, segment: 0, first, joined_in, size: 0, page: 0 };
+        let header = Header {
+            owner: owner.clone(),
+            id,
+            segment: 0,
+            first,
+            joined_in,
+            size: 0,
+            parity_page_bytes: 0,
+        };
         Store {
             files,
             header,
@@ -199,14 +208,14 @@ impl<F: Files> Store<F> {
             size: 0,
             end: 0,
             parity: None,
-            prepared: None,
+            prepared_segment: None,
             lacks_parity: false,
             is_unsynced: false,
-            number: 1,
-            before: 0,
+            next_batch_number: 1,
+            previous_checksum: 0,
             incarnation: joined_in.saturating_sub(1),
-            encoded: Vec::new(),
-            last: (0, 0),
+            last_batch_bytes: Vec::new(),
+            last_batch_at: (0, 0),
             state: state_of(&Stored::default()),
             incarnations: Arc::default(),
             written_incarnations: Arc::default(),
@@ -225,7 +234,7 @@ impl<F: Files> Store<F> {
         segment_bytes: usize,
         on_batch: OnBatch<'_>,
     ) -> Result<(Store<F>, Opened), StoreError> {
-        let mut store = Store::unread(files, owner, identity, segment_bytes);
+        let mut store = Store::unopened(files, owner, identity, segment_bytes);
         store.keeps_segments = on_batch.is_some();
         let (mut stored, torn) = store.read(on_batch)?;
         if store.keeps_segments {
@@ -245,7 +254,7 @@ impl<F: Files> Store<F> {
             store.erase_torn_batch()?;
         }
         store.make_end_durable()?;
-        store.tidy()?;
+        store.remove_obsolete_files()?;
 
         // Sync the new incarnation before the replica sends anything.
         store.write(&state_of(&stored))?;
@@ -290,11 +299,11 @@ impl<F: Files> Store<F> {
             // The repair from parity has synced the segments. A batch that is written again could
             // be ruined.
             self.files.sync_folder().map_err(|source| self.failed("", source))?;
-        } else if !self.encoded.is_empty() {
+        } else if !self.last_batch_bytes.is_empty() {
             // The last batch may exist only in the page cache, after a process crash or a failed
             // sync. So write and sync it again.
-            let batch = std::mem::take(&mut self.encoded);
-            let (segment, at) = self.last;
+            let batch = std::mem::take(&mut self.last_batch_bytes);
+            let (segment, at) = self.last_batch_at;
             self.overwrite(segment, at, &batch)?;
             self.sync_segment(segment)?;
             self.files.sync_folder().map_err(|source| self.failed("", source))?;
@@ -309,7 +318,7 @@ impl<F: Files> Store<F> {
     }
 
     /// Removes obsolete and unfinished files.
-    fn tidy(&mut self) -> Result<(), StoreError> {
+    fn remove_obsolete_files(&mut self) -> Result<(), StoreError> {
         let Some((first, _)) = self.segments.first().copied() else {
             return Ok(());
         };
@@ -327,7 +336,7 @@ impl<F: Files> Store<F> {
     }
 
     /// Updates the last index of the current segment.
-    fn note(&mut self, unstored: &Unstored) {
+    fn track_last_index(&mut self, unstored: &Unstored) {
         let through = unstored.after + unstored.entries.len() as Index;
         if !unstored.entries.is_empty()
             && let Some((_, last)) = self.segments.last_mut()
@@ -376,7 +385,7 @@ impl<F: Files> Store<F> {
     /// Any I/O error.
     pub fn retire(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
         self.segments.retain(|(segment, _)| *segment >= snapshot.header.segment);
-        self.tidy()
+        self.remove_obsolete_files()
     }
 
     /// The first segment that the log needs, and the current one.
@@ -386,7 +395,7 @@ impl<F: Files> Store<F> {
 
     /// The segment and offset of the last batch.
     pub const fn last_batch(&self) -> (u64, usize) {
-        self.last
+        self.last_batch_at
     }
 
     /// The size of the current segment.

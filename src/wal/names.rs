@@ -68,7 +68,7 @@ pub const FRAGMENTS: &str = "salvage";
 /// The copy of a deleted file has this name until it is complete.
 pub const COPIED_BACK: &str = "copy.new";
 
-/// See [`Flag::Doubt`](crate::Flag::Doubt).
+/// See [`Flag::DroppedTornWrite`](crate::Flag::DroppedTornWrite).
 pub const DOUBT: &str = "doubt";
 /// See [`Flag::Outdated`](crate::Flag::Outdated).
 pub const OUTDATED: &str = "outdated";

@@ -17,7 +17,12 @@ pub struct Pages {
 
 impl Pages {
     /// The pages of `page` bytes within `part` that must be written for the file to be `wanted`.
-    pub(crate) fn outdated(&self, wanted: &[u8], part: Range<usize>, page: usize) -> Vec<usize> {
+    pub(crate) fn pages_to_rewrite(
+        &self,
+        wanted: &[u8],
+        part: Range<usize>,
+        page: usize,
+    ) -> Vec<usize> {
         let is_outdated = |at: &usize| {
             let differs = self.content.get(*at..at + page) != Some(&wanted[*at..at + page]);
             differs || self.unreadable.binary_search(at).is_ok()

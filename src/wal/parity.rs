@@ -12,7 +12,7 @@
 use std::ops::Range;
 
 /// The parity of nothing. It is not zero, so that the parity of a short log is no copy of it.
-const EMPTY: u8 = 0x5A;
+const INITIAL_BYTE: u8 = 0x5A;
 
 /// Where both parity pages are, for pages of `page` bytes. The first batch follows them.
 pub const fn both_pages(page: usize) -> Range<usize> {
@@ -45,7 +45,7 @@ pub struct Parity(Vec<u8>);
 impl Parity {
     /// The parity of a segment that has only this `header`.
     pub fn of_header(header: &[u8], page: usize) -> Parity {
-        let mut parity = Parity(vec![EMPTY; page]);
+        let mut parity = Parity(vec![INITIAL_BYTE; page]);
         parity.add(0, header);
         parity
     }

@@ -74,16 +74,16 @@ impl<F: Files> Store<F> {
             // This segment may have no batch: the next one can be made during its first sync.
             is_closed = false;
             let mut fits = [0, 1].map(|number| self.has_parity_of(number, &content));
-            while let Some((batch, length)) = self.find(&content) {
+            while let Some((batch, length)) = self.decode_next_batch(&content) {
                 let whole_through = gap_after.unwrap_or(stored.log.last_index());
                 gap_after = (batch.unstored.after > whole_through).then_some(whole_through);
                 stored.take_in(&batch.unstored);
                 if let Some(call) = on_batch.as_mut().filter(|_| gap_after.is_none()) {
                     call(&mut stored, (expected, self.end), &batch.unstored);
                 }
-                is_closed = batch.closes;
+                is_closed = batch.closes_segment;
                 let number = batch.number;
-                self.pass(batch, &content[self.end..self.end + length]);
+                self.advance_past(batch, &content[self.end..self.end + length]);
                 // A check beside the running log reads the parity before the batches that follow.
                 let fits = &mut fits[(number % 2) as usize];
                 *fits = (*fits && !self.keeps_segments) || self.has_parity_of(number, &content);
@@ -96,7 +96,7 @@ impl<F: Files> Store<F> {
             torn = (!is_clean).then_some((path, self.end));
         }
         if is_closed {
-            let newest = self.files.path(&SEGMENT.name(self.last.0 + 1));
+            let newest = self.files.path(&SEGMENT.name(self.last_batch_at.0 + 1));
             return Err(StoreError::Missing { file: newest });
         }
         if gap_after.is_some() {
@@ -115,7 +115,7 @@ impl<F: Files> Store<F> {
         };
         let content = read.map_err(|source| self.failed(name, source))?;
         let header = Header::decode(name, &content, &self.header.owner).ok().flatten();
-        let page = header.map_or(self.page_for_parity(), |header| header.page);
+        let page = header.map_or(self.page_for_parity(), |header| header.parity_page_bytes);
         Ok(!is_zero(content.get(segment::first_batch(page)..).unwrap_or_default()))
     }
 
@@ -125,23 +125,23 @@ impl<F: Files> Store<F> {
     }
 
     /// Moves behind `batch`, which is `encoded` at the current position.
-    fn pass(&mut self, batch: Batch, encoded: &[u8]) {
-        self.note(&batch.unstored);
+    fn advance_past(&mut self, batch: Batch, encoded: &[u8]) {
+        self.track_last_index(&batch.unstored);
         if !batch.incarnations.is_empty() {
             self.written_incarnations = batch.incarnations;
         }
-        if !batch.closes {
+        if !batch.closes_segment {
             self.extension = batch.extension;
         }
         if let Some(parity) = &mut self.parity {
             parity.add(self.end, encoded);
         }
         self.incarnation = batch.incarnation;
-        self.before = batch.checksum;
-        self.last = (self.header.segment, self.end);
-        self.number += 1;
+        self.previous_checksum = batch.checksum;
+        self.last_batch_at = (self.header.segment, self.end);
+        self.next_batch_number += 1;
         self.end += encoded.len();
-        encoded.clone_into(&mut self.encoded);
+        encoded.clone_into(&mut self.last_batch_bytes);
     }
 
     /// Makes the segment with this `content` the current one, if it is whole.
@@ -163,7 +163,7 @@ impl<F: Files> Store<F> {
             return Err(StoreError::Shortened { file, found, made });
         }
         if is_first {
-            (self.number, self.before) = header.first;
+            (self.next_batch_number, self.previous_checksum) = header.first;
         }
         let size = if header.has_parity() { made } else { content.len() };
         self.lacks_parity |= !header.has_parity();
@@ -172,9 +172,9 @@ impl<F: Files> Store<F> {
     }
 
     /// Decodes the next batch.
-    fn find(&self, content: &[u8]) -> Option<(Batch, usize)> {
+    fn decode_next_batch(&self, content: &[u8]) -> Option<(Batch, usize)> {
         let rest = content.get(self.end..).unwrap_or_default();
-        batch::decode(rest, self.header.id, self.number, self.before)
+        batch::decode(rest, self.header.id, self.next_batch_number, self.previous_checksum)
     }
 
     /// Whether only a power loss explains the bytes at the current position.
@@ -182,10 +182,10 @@ impl<F: Files> Store<F> {
         if self.parity.is_some() {
             // The repair from parity has dropped a torn write, so only a check beside the running
             // log meets one.
-            return !self.keeps_segments && !self.has_later(content);
+            return !self.keeps_segments && !self.has_later_batch(content);
         }
         let id = self.header.id;
-        if self.has_later(content) || !torn::is_torn(content, self.end, id) {
+        if self.has_later_batch(content) || !torn::is_torn(content, self.end, id) {
             return false;
         }
         // One flipped bit can look like a tear. A batch that can be corrected must not be dropped.
@@ -193,8 +193,10 @@ impl<F: Files> Store<F> {
     }
 
     /// Whether a valid batch exists anywhere after the current position.
-    fn has_later(&self, content: &[u8]) -> bool {
+    fn has_later_batch(&self, content: &[u8]) -> bool {
         let mut places = (self.end..content.len()).step_by(batch::ALIGNED_BYTES);
-        places.any(|at| batch::is_later(&content[at..], self.header.id, self.number))
+        places.any(|at| {
+            batch::is_valid_at_or_after(&content[at..], self.header.id, self.next_batch_number)
+        })
     }
 }

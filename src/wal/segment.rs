@@ -28,23 +28,23 @@ pub struct Header {
     /// The segment's original size in bytes. 0: an earlier version did not record it.
     pub size: u32,
     /// The size of the pages that its parity protects. 0: it has no parity.
-    pub page: usize,
+    pub parity_page_bytes: usize,
 }
 
 impl Header {
     /// Whether parity pages follow the header.
     pub const fn has_parity(&self) -> bool {
-        self.page > 0
+        self.parity_page_bytes > 0
     }
 
     /// The offset of the segment's first batch.
     pub const fn first_batch(&self) -> usize {
-        first_batch(self.page)
+        first_batch(self.parity_page_bytes)
     }
 
     /// The parity of the segment before its first batch, if it has parity.
     pub fn parity(&self) -> Option<Parity> {
-        self.has_parity().then(|| Parity::of_header(&self.encode(), self.page))
+        self.has_parity().then(|| Parity::of_header(&self.encode(), self.parity_page_bytes))
     }
 
     /// All that a new segment has before its first batch.
@@ -75,7 +75,7 @@ impl Header {
         bytes[88..96].copy_from_slice(&self.first.1.to_le_bytes());
         bytes[96..100].copy_from_slice(&self.joined_in.to_le_bytes());
         bytes[100..104].copy_from_slice(&self.size.to_le_bytes());
-        bytes[104..112].copy_from_slice(&(self.page as u64).to_le_bytes());
+        bytes[104..112].copy_from_slice(&(self.parity_page_bytes as u64).to_le_bytes());
         let checksum = xxh3_64(&bytes[..HEADER_BYTES - 8]);
         bytes[HEADER_BYTES - 8..].copy_from_slice(&checksum.to_le_bytes());
         bytes
@@ -97,7 +97,7 @@ impl Header {
         let Some(header) = content.get(..HEADER_BYTES) else {
             return Ok(None);
         };
-        if !is_whole(header) {
+        if !has_intact_header(header) {
             return Ok(None);
         }
         let version = word(8) as u32;
@@ -119,7 +119,15 @@ impl Header {
         let segment = word(24);
         let size = (word(96) >> 32) as u32;
         let page = word(104) as usize;
-        Ok(Some(Header { owner: found, id, segment, first, joined_in, size, page }))
+        Ok(Some(Header {
+            owner: found,
+            id,
+            segment,
+            first,
+            joined_in,
+            size,
+            parity_page_bytes: page,
+        }))
     }
 }
 
@@ -129,14 +137,14 @@ pub const fn first_batch(page: usize) -> usize {
 }
 
 /// Whether `content` begins with an undamaged header.
-pub fn is_whole(content: &[u8]) -> bool {
+pub fn has_intact_header(content: &[u8]) -> bool {
     let Some(header) = content.get(..HEADER_BYTES) else { return false };
     let (fields, checksum) = header.split_at(HEADER_BYTES - 8);
     fields.starts_with(MAGIC) && checksum == xxh3_64(fields).to_le_bytes()
 }
 
 /// Whether the parity pages in `content` include no batch.
-pub fn is_as_new(content: &[u8], page: usize) -> bool {
+pub fn has_initial_parity(content: &[u8], page: usize) -> bool {
     let Some(header) = content.get(..HEADER_BYTES) else { return false };
     let parity = Parity::of_header(header, page);
     parity.is_stored_for(0, content) && parity.is_stored_for(1, content)
@@ -145,5 +153,5 @@ pub fn is_as_new(content: &[u8], page: usize) -> bool {
 /// The store's ID and the segment's number, if `content` begins with an undamaged header.
 pub fn id_and_number(content: &[u8]) -> Option<(u64, u64)> {
     let word = |at: usize| content[at..].first_chunk().copied().map(u64::from_le_bytes);
-    if is_whole(content) { word(16).zip(word(24)) } else { None }
+    if has_intact_header(content) { word(16).zip(word(24)) } else { None }
 }

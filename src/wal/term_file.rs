@@ -54,7 +54,7 @@ impl TermFile {
     }
 
     /// Whether a log that ends with this `incarnation` and `last_index` has lost its end.
-    pub fn knows_more_than(&self, incarnation: u32, last_index: Index) -> bool {
+    pub fn shows_lost_end(&self, incarnation: u32, last_index: Index) -> bool {
         let has_stopped =
             self.incarnation == incarnation && self.end != Loss::end_of_term(self.term);
         self.incarnation > incarnation || (has_stopped && self.end.index > last_index)
@@ -77,7 +77,7 @@ impl TermFile {
         match error.kind() {
             ErrorKind::NotFound => {}
             // A part of an unreadable page cannot be written.
-            _ if is_damage(&error) => aside::keep(files, TERM)?,
+            _ if is_damage(&error) => aside::quarantine(files, TERM)?,
             _ => return Err(error),
         }
         files.create(TERM, 0)?;

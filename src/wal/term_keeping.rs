@@ -11,16 +11,19 @@ impl<F: Files> Store<F> {
     /// Fails if the log that was just read lacks a start or entries that the term file knows.
     pub(super) fn check_term_file(&mut self, stored: &mut Stored) -> Result<(), StoreError> {
         let found = TermFile::read(&mut self.files);
-        if Flag::Doubt.is_raised(&mut self.files).map_err(|source| self.failed("", source))? {
+        if Flag::DroppedTornWrite
+            .is_set(&mut self.files)
+            .map_err(|source| self.failed("", source))?
+        {
             self.assume_lost_vote(stored, found);
         }
         let Some(found) = found else {
             // The first start writes its batch first, and earlier versions had no such file.
-            let has_restarted = self.number > 2;
+            let has_restarted = self.next_batch_number > 2;
             self.had_bad_term_file = self.extension.is_some() && has_restarted;
             return Ok(());
         };
-        if found.knows_more_than(self.incarnation, self.state.after) {
+        if found.shows_lost_end(self.incarnation, self.state.after) {
             let file = self.files.path(&SEGMENT.name(self.header.segment.max(1)));
             return Err(StoreError::Damaged { file, at: self.end });
         }
@@ -65,7 +68,7 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// Any I/O error.
     #[doc(hidden)]
-    pub fn note_end(&mut self) -> Result<(), StoreError> {
+    pub fn record_log_end(&mut self) -> Result<(), StoreError> {
         if self.lost_through().is_some() {
             return Ok(());
         }

@@ -10,7 +10,7 @@ use laconic_raft::{Loss, Member};
 use super::checking::check_log;
 use super::repair::bit_correction::{bit_flips, correct_batch};
 use super::repair::fragment_scan::Salvage;
-use super::repair::page_reconstruction::{Chain, restore_header};
+use super::repair::page_reconstruction::{BatchChain, restore_header};
 use super::repair::parity_repair::repair_from_parity;
 use super::tests::{entry, fill, owner};
 use super::*;
@@ -111,7 +111,7 @@ fn r67_a_log_without_its_end_keeps_its_term_and_votes_no_more_in_it() {
     for (is_clean_stop, has_first_segment) in [(false, true), (true, true), (false, false)] {
         let (directory, mut store, stored) = filled();
         if is_clean_stop {
-            store.note_end().unwrap();
+            store.record_log_end().unwrap();
         }
         let (_, last) = store.segments();
         drop(store);
@@ -146,7 +146,7 @@ fn r67_a_log_that_is_rebuilt_from_nothing_remembers_that_its_member_has_peers() 
 #[test]
 fn r67_zeros_over_the_last_batches_are_damage_after_a_clean_stop() {
     let (directory, mut store, stored) = filled();
-    store.note_end().unwrap();
+    store.record_log_end().unwrap();
     let (segment, at) = store.last_batch();
     drop(store);
     let mut content = fs::read(segment_path(directory.path(), segment)).unwrap();
@@ -324,9 +324,9 @@ fn r67_a_second_repair_keeps_the_entries_that_the_first_has_found() {
 #[test]
 fn r67_the_term_file_of_a_clean_stop_shows_a_shorter_log() {
     let (_directory, mut store, _) = filled();
-    store.note_end().unwrap();
+    store.record_log_end().unwrap();
     let file = TermFile::read(store.files()).unwrap();
-    let knows_more = [ENTRIES - 1, ENTRIES, ENTRIES + 1].map(|end| file.knows_more_than(1, end));
+    let knows_more = [ENTRIES - 1, ENTRIES, ENTRIES + 1].map(|end| file.shows_lost_end(1, end));
     assert_eq!(knows_more, [true, false, false]);
 }
 
@@ -341,10 +341,13 @@ fn r78_whole_batches_are_found_behind_a_damaged_batch() {
     let (mut store, _) = open(directory.path()).unwrap();
     fill(&mut store, (1..=5).map(|index| entry(index, TERM)));
     let mut content = last_segment(&mut store);
-    assert_eq!(Chain::of(&store.header, &content).last_behind(&content), None);
+    assert_eq!(BatchChain::of(&store.header, &content).last_batch_after_gap(&content), None);
     content[FIRST + 300] ^= 0xFF;
     let (_, at) = store.last_batch();
-    assert_eq!(Chain::of(&store.header, &content).last_behind(&content), Some(at..store.end));
+    assert_eq!(
+        BatchChain::of(&store.header, &content).last_batch_after_gap(&content),
+        Some(at..store.end)
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::batch::{LENGTH, MIN_BYTES, ZEROS};
+use super::batch::{LENGTH_FIELD, MIN_BYTES, ZERO_COUNT_FIELD};
 use super::pages::is_zero;
 
 /// The smallest unit that a disk writes.
@@ -38,10 +38,10 @@ fn field(count: u32, length: usize) -> [u8; 4] {
 }
 
 /// Writes the count into `batch`, which will begin at offset `at`.
-pub fn state_zeros(batch: &mut [u8], at: usize) {
-    batch[ZEROS].fill(1);
+pub fn write_zero_count(batch: &mut [u8], at: usize) {
+    batch[ZERO_COUNT_FIELD].fill(1);
     let field = field(count_zeros(batch, at), batch.len());
-    batch[ZEROS].copy_from_slice(&field);
+    batch[ZERO_COUNT_FIELD].copy_from_slice(&field);
 }
 
 /// Whether a power loss can explain that `segment` has no valid batch at offset `at`. `id` is the
@@ -53,18 +53,18 @@ pub fn is_torn(segment: &[u8], at: usize, id: u64) -> bool {
     // A whole header has no zeros in these places. Batches of earlier versions state no count.
     if is_zero(&tail[..CHECKSUM_BYTES])
         || (rest_of_sector(at) > CHECKSUM_BYTES && is_lost_from(CHECKSUM_BYTES - 1))
-        || is_lost_from(LENGTH.end)
-        || tail[ZEROS.end - 1] == 0
+        || is_lost_from(LENGTH_FIELD.end)
+        || tail[ZERO_COUNT_FIELD.end - 1] == 0
     {
         return true;
     }
     let number = |bytes: &[u8]| bytes.iter().rfold(0, |high, low| high << 8 | u32::from(*low));
-    let length = number(&tail[LENGTH]) as usize;
-    let stated = number(&tail[ZEROS][..3]);
+    let length = number(&tail[LENGTH_FIELD]) as usize;
+    let stated = number(&tail[ZERO_COUNT_FIELD][..3]);
     let parts = tail.split_at_checked(length).filter(|_| length >= MIN_BYTES);
     parts.is_some_and(|(batch, after)| {
         let has_lost = count_zeros(batch, at) > stated || has_cut_checksum(batch, at, id);
-        batch[ZEROS] == field(stated, length) && is_zero(after) && has_lost
+        batch[ZERO_COUNT_FIELD] == field(stated, length) && is_zero(after) && has_lost
     })
 }
 

@@ -99,6 +99,6 @@ pub fn restore(files: &mut dyn Files, name: &str, found: &Pages) -> io::Result<b
     let page = files.page_bytes();
     let mut content = found.content.clone();
     let Some(length) = restore_body(&mut content, page) else { return Ok(false) };
-    write_back(files, name, &content, &[found.outdated(&content, 0..length, page)])?;
+    write_back(files, name, &content, &[found.pages_to_rewrite(&content, 0..length, page)])?;
     Ok(true)
 }

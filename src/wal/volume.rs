@@ -9,22 +9,22 @@ use std::time::Instant;
 
 use rustix::process::{Resource, getrlimit};
 
-use super::blocks::Uncached;
+use super::blocks::DirectReader;
 use super::files::{Directory, Files};
 use super::room::Room;
 
 /// Tells a file from another that has taken its name, and shows whether it has become shorter.
 #[derive(Clone, Copy, Debug)]
-pub struct Stamp {
+pub struct FileStamp {
     /// No other file gets this number while this file is open.
     pub inode: u64,
     /// The file's length.
     pub bytes: u64,
 }
 
-impl Stamp {
-    fn of(metadata: io::Result<Metadata>) -> Option<Stamp> {
-        metadata.ok().map(|found| Stamp { inode: found.ino(), bytes: found.len() })
+impl FileStamp {
+    fn of(metadata: io::Result<Metadata>) -> Option<FileStamp> {
+        metadata.ok().map(|found| FileStamp { inode: found.ino(), bytes: found.len() })
     }
 }
 
@@ -40,7 +40,7 @@ pub trait ReadAt: Send + Sync {
     fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool;
 
     /// The stamp of this file, if it has one.
-    fn stamp(&self) -> Option<Stamp> {
+    fn stamp(&self) -> Option<FileStamp> {
         None
     }
 }
@@ -64,7 +64,7 @@ pub trait Volume: Send + Sync {
     fn size(&self, name: &str) -> io::Result<u64>;
 
     /// The stamp of the file with this name, if it has one.
-    fn stamp(&self, _name: &str) -> Option<Stamp> {
+    fn stamp(&self, _name: &str) -> Option<FileStamp> {
         None
     }
 
@@ -77,7 +77,7 @@ pub trait Volume: Send + Sync {
 
 /// Some reads that could have waited for the disk.
 #[derive(Clone, Copy, Debug)]
-pub struct Reads {
+pub struct ReadStats {
     /// How many.
     pub count: u64,
     /// Their time together.
@@ -91,10 +91,10 @@ static READ_US: AtomicU64 = AtomicU64::new(0);
 static LONGEST_READ_US: AtomicU64 = AtomicU64::new(0);
 
 /// The reads that this process has made in all its [`Directory`]s since the last call.
-pub fn take_reads() -> Reads {
+pub fn take_reads() -> ReadStats {
     let [count, time_us, longest_us] =
         [&READS, &READ_US, &LONGEST_READ_US].map(|sum| sum.swap(0, Ordering::Relaxed));
-    Reads { count, time_us, longest_us }
+    ReadStats { count, time_us, longest_us }
 }
 
 /// Makes a `read`, and counts it for [`take_reads`].
@@ -127,12 +127,12 @@ impl ReadAt for File {
         false
     }
 
-    fn stamp(&self) -> Option<Stamp> {
-        Stamp::of(self.metadata())
+    fn stamp(&self) -> Option<FileStamp> {
+        FileStamp::of(self.metadata())
     }
 }
 
-impl ReadAt for Uncached {
+impl ReadAt for DirectReader {
     fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()> {
         counted(|| self.read_exact_at(buffer, at))
     }
@@ -158,12 +158,12 @@ impl Volume for Directory {
     fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>> {
         match self.open_uncached(name)? {
             Some(uncached) => Ok(Arc::new(uncached)),
-            None => Ok(Arc::new(File::open(self.private(name))?)),
+            None => Ok(Arc::new(File::open(self.private_path(name))?)),
         }
     }
 
     fn uncached(&self) -> io::Result<Box<dyn Volume>> {
-        Ok(Box::new(self.beside().map_err(io::Error::other)?.reading_the_device()))
+        Ok(Box::new(self.beside().map_err(io::Error::other)?.with_direct_reads()))
     }
 
     fn max_open(&self) -> usize {
@@ -171,11 +171,11 @@ impl Volume for Directory {
     }
 
     fn size(&self, name: &str) -> io::Result<u64> {
-        Ok(self.private(name).metadata()?.len())
+        Ok(self.private_path(name).metadata()?.len())
     }
 
-    fn stamp(&self, name: &str) -> Option<Stamp> {
-        Stamp::of(self.private(name).metadata())
+    fn stamp(&self, name: &str) -> Option<FileStamp> {
+        FileStamp::of(self.private_path(name).metadata())
     }
 
     fn room(&self) -> io::Result<Room> {
@@ -204,7 +204,7 @@ mod tests {
             assert_eq!(found, content[part]);
         }
         assert!(file.read_at(9_999, &mut [0; 2]).is_err());
-        let has_direct_reads = Uncached::open(&directory.path().join("file")).is_ok();
+        let has_direct_reads = DirectReader::open(&directory.path().join("file")).is_ok();
         assert!(!has_direct_reads || !file.read_cached(0, &mut [0]));
     }
 

@@ -30,10 +30,10 @@ impl<F: Files> Store<F> {
         self.update_term_file(unstored)?;
 
         // A batch's bytes depend on its place in the log, so a new segment needs a new encoding.
-        let mut encoded = std::mem::take(&mut self.encoded);
+        let mut encoded = std::mem::take(&mut self.last_batch_bytes);
         let mut checksum = self.encode(unstored, false, &mut encoded);
-        let is_of_earlier_version = self.header.page != self.page_for_parity();
-        let is_full = encoded.len() > self.room_in_segment() || self.prepared.is_some();
+        let is_of_earlier_version = self.header.parity_page_bytes != self.page_for_parity();
+        let is_full = encoded.len() > self.room_in_segment() || self.prepared_segment.is_some();
         if is_full || is_of_earlier_version {
             self.begin_segment(encoded.len())?;
             checksum = self.encode(unstored, false, &mut encoded);
@@ -48,18 +48,18 @@ impl<F: Files> Store<F> {
         written?;
 
         self.is_unsynced = true;
-        self.note(unstored);
+        self.track_last_index(unstored);
         let after = unstored.after + unstored.entries.len() as Index;
         self.state = Unstored { after, entries: Arc::default(), ..unstored.clone() };
         self.written_incarnations.clone_from(&self.incarnations);
 
         // The next batch follows this one, and contains its checksum.
         let bytes = encoded.len();
-        self.last = (self.header.segment, self.end);
-        self.encoded = encoded;
-        self.before = checksum;
+        self.last_batch_at = (self.header.segment, self.end);
+        self.last_batch_bytes = encoded;
+        self.previous_checksum = checksum;
         self.end += bytes;
-        self.number += 1;
+        self.next_batch_number += 1;
         Ok(bytes)
     }
 
@@ -75,7 +75,7 @@ impl<F: Files> Store<F> {
         let Some(parity) = &mut self.parity else { return Ok(()) };
         parity.add(self.end, batch);
 
-        let at = parity::page_of(self.number, self.header.page).start;
+        let at = parity::page_of(self.next_batch_number, self.header.parity_page_bytes).start;
         self.files.write_page(name, at, parity.bytes()).map_err(|source| self.failed(name, source))
     }
 
@@ -101,15 +101,15 @@ impl<F: Files> Store<F> {
 
         let batch = Batch {
             incarnation: self.incarnation,
-            number: self.number,
-            before: self.before,
+            number: self.next_batch_number,
+            previous_checksum: self.previous_checksum,
             unstored: unstored.clone(),
             incarnations,
-            closes,
+            closes_segment: closes,
             extension: if closes { None } else { self.extension },
             checksum: 0,
         };
-        batch.encode(self.header.id, encoded, |bytes| torn::state_zeros(bytes, self.end))
+        batch.encode(self.header.id, encoded, |bytes| torn::write_zero_count(bytes, self.end))
     }
 
     /// Syncs the written batches to disk.
@@ -139,7 +139,7 @@ impl<F: Files> Store<F> {
         self.is_unsynced = false;
         let synced = self.files.sync_during(&name, &|files| create(files, &next));
         match synced.map_err(|source| self.failed(&name, source))? {
-            Ok(()) => self.prepared = Some(next),
+            Ok(()) => self.prepared_segment = Some(next),
             Err(error) if is_full_disk(&error) => {}
             Err(source) => return Err(self.failed(&SEGMENT.name(next.segment), source)),
         }
@@ -152,7 +152,7 @@ impl<F: Files> Store<F> {
     /// Any I/O error.
     #[doc(hidden)]
     pub fn remove_prepared(&mut self) -> Result<(), StoreError> {
-        self.prepared = None;
+        self.prepared_segment = None;
         let name = SEGMENT.name(self.header.segment + 1);
         if self.exists(&name)? {
             self.files.remove(&name).map_err(|source| self.failed(&name, source))?;
@@ -175,16 +175,25 @@ impl<F: Files> Store<F> {
     /// current segment. That batch is empty if there is no current segment with room for it.
     fn next_segment(&self, bytes: usize) -> (Header, Vec<u8>) {
         let mut closing = Vec::new();
-        let mut first = (self.number, self.before);
+        let mut first = (self.next_batch_number, self.previous_checksum);
         if self.end + batch::CLOSING_BYTES <= self.size {
             let checksum = self.encode(&self.state, true, &mut closing);
-            first = (self.number + 1, checksum);
+            first = (self.next_batch_number + 1, checksum);
         }
 
         let page = self.page_for_parity();
         let size = self.segment_bytes.max(self.size_for(bytes)).next_multiple_of(page.max(1));
         let segment = self.header.segment + 1;
-        (Header { segment, first, size: size as u32, page, ..self.header.clone() }, closing)
+        (
+            Header {
+                segment,
+                first,
+                size: size as u32,
+                parity_page_bytes: page,
+                ..self.header.clone()
+            },
+            closing,
+        )
     }
 
     /// Makes the next segment with room for a batch of `bytes`, unless it is prepared. Then closes
@@ -193,7 +202,7 @@ impl<F: Files> Store<F> {
         let (mut header, closing) = self.next_segment(bytes);
         let name = SEGMENT.name(header.segment);
         let least = self.size_for(bytes);
-        let prepared = self.prepared.take();
+        let prepared = self.prepared_segment.take();
         match prepared.filter(|it| it.first == header.first && it.size as usize >= least) {
             // Somebody may have deleted the file meanwhile.
             Some(prepared) if self.exists(&name)? => header = prepared,
@@ -208,7 +217,7 @@ impl<F: Files> Store<F> {
             }
         }
 
-        (self.number, self.before) = header.first;
+        (self.next_batch_number, self.previous_checksum) = header.first;
         let size = header.size as usize;
         self.enter_segment(header, size);
         Ok(())

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use laconic_admin::Remote;
 use laconic_history::Evidence;
 use laconic_sources::Sampler;
-use laconic_store_budget::console::{Following, Storage};
+use laconic_store_budget::console::{LiveEvidence, Storage};
 
 use super::endpoints::find;
 use super::source::Source;
@@ -21,9 +21,9 @@ fn is_of_other_members(evidence: &Evidence) -> bool {
 }
 
 /// Follows the cluster that was found at `endpoints`, also through changes of its members.
-pub fn follow(mut remote: Remote, endpoints: Endpoints) -> Following {
+pub fn follow(mut remote: Remote, endpoints: Endpoints) -> LiveEvidence {
     let mut may_be_outdated = false;
-    Following::new(Box::new(move |since, storage| {
+    LiveEvidence::new(Box::new(move |since, storage| {
         // If the endpoints are down, the members that were found before still serve.
         if may_be_outdated && let Ok(found) = find(&endpoints) {
             remote = found;
@@ -50,7 +50,7 @@ pub fn console_source(
         Source::Stored(evidence) => laconic_store_budget::console::Source::Saved(*evidence),
         Source::Etcd(cluster) => {
             let sampler = Sampler::start(*cluster)?;
-            laconic_store_budget::console::Source::Live(Following::new(Box::new(
+            laconic_store_budget::console::Source::Live(LiveEvidence::new(Box::new(
                 move |since, _| {
                     if sampler.length().is_zero() {
                         return Err("etcd is being sampled for the first time".to_owned());

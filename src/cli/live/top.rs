@@ -3,7 +3,7 @@
 use laconic_doctor::{Diagnosis, answer};
 use laconic_history::{Evidence, Period, ResourceKind, unix_now};
 use laconic_raft::Micros;
-use laconic_store_budget::console::Following;
+use laconic_store_budget::console::LiveEvidence;
 use laconic_store_budget::{Report, busiest};
 use laconic_util::blocks::{Block, heading};
 use laconic_util::terminal::text;
@@ -18,7 +18,7 @@ use crate::cli::failure::Failure;
 /// The time that the figures and the tables cover.
 const RECENT: Micros = Micros::from_seconds(5);
 
-pub struct Busiest(Following);
+pub struct Busiest(LiveEvidence);
 
 /// The rates, the latency and the levels in `report`.
 fn figures(report: &Report) -> Vec<String> {

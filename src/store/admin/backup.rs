@@ -21,7 +21,7 @@ use crate::calls::{alarms, current_state, directory_of};
 /// The directory for a download. The next run deletes what a killed one has left there.
 const UNFINISHED: &str = ".unfinished-backup";
 /// A member that works answers a call within 7 s, if only to say that it has timed out.
-const SILENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fails unless the member has a quorum, and the store has no alarm.
 ///
@@ -51,7 +51,7 @@ pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
     if path.exists() && !path.is_file() {
         return Err(Failure::input(path.display(), "is no plain file"));
     }
-    let (file, _) = from_any(clients, &directory_of(path), &[])?;
+    let (file, _) = download_from_any(clients, &directory_of(path), &[])?;
     persist(file, path).map_err(|error| Failure::environment(path.display(), error))
 }
 
@@ -78,9 +78,10 @@ pub fn rotate(
         fs::remove_dir_all(&unfinished).map_err(failed)?;
     }
     fs::create_dir(&unfinished).map_err(failed)?;
-    let (file, state) = from_any(clients, &unfinished, &backups_in(directory).map_err(failed)?)?;
+    let (file, state) =
+        download_from_any(clients, &unfinished, &backups_in(directory).map_err(failed)?)?;
 
-    let new = Name::now(state.keys.revision());
+    let new = BackupName::now(state.keys.revision());
     persist(file, &new.path_in(directory)).map_err(failed)?;
     fs::remove_dir(&unfinished).map_err(failed)?;
     let saved = format!("{}: {}\n", new.path_in(directory).display(), describe(&state));
@@ -88,14 +89,14 @@ pub fn rotate(
 }
 
 /// Downloads into `directory`. The disk also has the `earlier` backups.
-fn from_any(
+fn download_from_any(
     clients: Vec<Client>,
     directory: &Path,
     earlier: &[PathBuf],
 ) -> Result<(NamedTempFile, State), Failure> {
     let mut causes = Vec::new();
     for mut client in clients {
-        client.set_silence(SILENCE);
+        client.set_response_timeout(RESPONSE_TIMEOUT);
         let has_room = check_room(&mut client, directory, earlier);
         match has_room.and_then(|()| current_state(&mut client, directory)) {
             Ok(backup) => return Ok(backup),
@@ -138,22 +139,22 @@ fn persist(file: NamedTempFile, path: &Path) -> io::Result<()> {
 /// The name of a backup in a directory. The revision decides the order, because a clock can be
 /// wrong.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Name {
+struct BackupName {
     revision: Revision,
     time: String,
 }
 
-impl Name {
-    fn now(revision: Revision) -> Name {
+impl BackupName {
+    fn now(revision: Revision) -> BackupName {
         let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
-        Name { revision, time: time.replace(['-', ':'], "") }
+        BackupName { revision, time: time.replace(['-', ':'], "") }
     }
 
     /// `None` for any file that this module has not named.
-    fn parse(text: &str) -> Option<Name> {
+    fn parse(text: &str) -> Option<BackupName> {
         let (time, revision) =
             text.strip_prefix("backup-")?.strip_suffix(".db")?.split_once("-r")?;
-        let name = Name { revision: revision.parse().ok()?, time: time.to_owned() };
+        let name = BackupName { revision: revision.parse().ok()?, time: time.to_owned() };
         let is_time = time.replace(|it: char| it.is_ascii_digit(), "0") == "00000000T000000Z";
         (is_time && name.revision.to_string() == revision).then_some(name)
     }
@@ -164,10 +165,10 @@ impl Name {
 }
 
 /// The backups in `directory`, oldest first.
-fn names_in(directory: &Path) -> io::Result<Vec<Name>> {
+fn names_in(directory: &Path) -> io::Result<Vec<BackupName>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {
-        names.extend(entry?.file_name().to_str().and_then(Name::parse));
+        names.extend(entry?.file_name().to_str().and_then(BackupName::parse));
     }
     names.sort();
     Ok(names)
@@ -178,7 +179,7 @@ fn backups_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Returns a line for each backup that it deletes or spares.
-fn delete_old(directory: &Path, new: &Name, kept: NonZeroUsize) -> io::Result<String> {
+fn delete_old(directory: &Path, new: &BackupName, kept: NonZeroUsize) -> io::Result<String> {
     let mut names = names_in(directory)?;
     names.retain(|name| name != new);
     // Backups of a store that was wiped must not replace those that have its data.

@@ -12,7 +12,7 @@ use laconic_history::counts::{Observation, printable};
 use laconic_history::{AbsentMember, Detail, Evidence, MemberHistory, Quorum, unix_now};
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
-use laconic_server::for_admin::{HISTORY, OBSERVATION, QUORUM, RECORDS};
+use laconic_server::for_admin::{HISTORY_PATH, OBSERVATION_PATH, QUORUM_PATH, RECORDS_PATH};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
@@ -167,7 +167,7 @@ impl Remote {
             failed: Vec::new(),
             counter: None,
         };
-        let requests = urls.iter().map(|url| (url.clone(), OBSERVATION.into()));
+        let requests = urls.iter().map(|url| (url.clone(), OBSERVATION_PATH.into()));
         let answers = get_all(&remote.runtime, &remote.access, requests);
         for (url, answer) in urls.into_iter().zip(answers) {
             match answer.and_then(|answer| parse(&answer.bytes)) {
@@ -192,7 +192,7 @@ impl Remote {
         let access = Access::new(&Credentials { login: None, ..credentials.clone() }).ok()?;
         let runtime = connection::runtime().ok()?;
         let urls = endpoints.iter().filter_map(|endpoint| access.url_of(endpoint).ok());
-        let answers = get_all(&runtime, &access, urls.map(|url| (url, QUORUM.into())));
+        let answers = get_all(&runtime, &access, urls.map(|url| (url, QUORUM_PATH.into())));
         let parse = |answer: Answer| serde_json::from_slice::<Quorum>(&answer.bytes).ok();
         let quorums = Vec::from_iter(answers.into_iter().flatten().filter_map(parse));
         Evidence::of_outage(&quorums, unix_now())
@@ -288,7 +288,7 @@ impl Remote {
             if counts_storage == Some(rank) {
                 words.push("storage");
             }
-            format!("{OBSERVATION}?{}", words.join("&"))
+            format!("{OBSERVATION_PATH}?{}", words.join("&"))
         };
         self.ask_for_observations(path)
     }
@@ -296,7 +296,7 @@ impl Remote {
     /// The members' sums at the start of an observation. From now on they measure the round trips
     /// of all their links, until they are observed in full detail.
     pub fn begin_observing(&self) -> Vec<Observation> {
-        self.ask_for_observations(|_| format!("{OBSERVATION}?probe")).0
+        self.ask_for_observations(|_| format!("{OBSERVATION_PATH}?probe")).0
     }
 
     fn ask_for_observations(&self, path: impl Fn(u8) -> String) -> (Vec<Observation>, Vec<String>) {
@@ -320,7 +320,7 @@ impl Remote {
         let age = unix_now().since(since).0;
         let path = |rank| {
             let storage = if counts_storage == Some(rank) { "&storage" } else { "" };
-            format!("{HISTORY}?age_us={age}{storage}")
+            format!("{HISTORY_PATH}?age_us={age}{storage}")
         };
         let Pages { all: members, mut absent, has_old_version } = self.ask(path, |rank, answer| {
             let parsed = serde_json::from_slice(&answer.bytes);
@@ -351,7 +351,7 @@ impl Remote {
             let records = records.filter(|all| all.iter().all(|record| record.source.0 == rank));
             records.ok_or("its records cannot be read".to_owned())
         };
-        let Pages { all, absent, .. } = self.ask(|_| RECORDS.into(), read);
+        let Pages { all, absent, .. } = self.ask(|_| RECORDS_PATH.into(), read);
         (all, self.problems(&absent))
     }
 }

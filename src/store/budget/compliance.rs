@@ -14,7 +14,7 @@ use laconic_util::words::{capital, percent, time};
 use serde::Serialize;
 
 use super::findings::Finding;
-use super::in_force::InForce;
+use super::in_force::BudgetsInForce;
 use super::price::Settings;
 use super::shares::Share;
 use super::totals::{Totals, leader_of};
@@ -109,7 +109,7 @@ pub fn batch_wait_us(evidence: &Evidence, period: Period) -> u64 {
 
 /// Something that a leader has said about the budget.
 #[derive(Clone, Debug, Serialize)]
-pub struct NewsRow {
+pub struct BudgetEventRow {
     /// The time of the news, in Unix microseconds.
     pub at_us: u64,
     /// The leader's name.
@@ -120,8 +120,8 @@ pub struct NewsRow {
 }
 
 /// The news in `period`, oldest first. A decision stands once, with its measured saving.
-pub fn news(evidence: &Evidence, period: Period) -> Vec<NewsRow> {
-    let mut rows = Vec::<NewsRow>::new();
+pub fn news(evidence: &Evidence, period: Period) -> Vec<BudgetEventRow> {
+    let mut rows = Vec::<BudgetEventRow>::new();
     for member in &evidence.members {
         for (at, event) in member.during(period).iter().flat_map(|slice| &slice.events) {
             let Event::Budget { news } = *event else { continue };
@@ -135,7 +135,7 @@ pub fn news(evidence: &Evidence, period: Period) -> Vec<NewsRow> {
                         row.news = news;
                     }
                 }
-                _ => rows.push(NewsRow { at_us: at.0, member: member.state.name(), news }),
+                _ => rows.push(BudgetEventRow { at_us: at.0, member: member.state.name(), news }),
             }
         }
     }
@@ -166,7 +166,7 @@ pub struct Compliance {
     /// The spending over time.
     pub steps: Vec<Step>,
     /// What the leaders have said.
-    pub news: Vec<NewsRow>,
+    pub news: Vec<BudgetEventRow>,
     /// The limits that the leader cannot meet at present.
     #[serde(skip)]
     unmet_now: Vec<Limit>,
@@ -175,7 +175,7 @@ pub struct Compliance {
     lacks_voter: bool,
 }
 
-impl NewsRow {
+impl BudgetEventRow {
     fn line(&self) -> String {
         format!("{} {}: {}.", short_time(Micros(self.at_us)), self.member, event_words(&self.news))
     }
@@ -278,7 +278,7 @@ impl Compliance {
         totals: &Totals,
         evidence: &Evidence,
         period: Period,
-        in_force: &InForce,
+        in_force: &BudgetsInForce,
     ) -> Compliance {
         let stated = in_force.periods_by_limit(|budget| budget.kept.limits());
         let changed_at = in_force.changes();
@@ -358,7 +358,7 @@ impl Compliance {
 
     /// What the leader has last said about its budget.
     pub(super) fn latest_decision(&self) -> Option<String> {
-        self.news.last().map(NewsRow::line)
+        self.news.last().map(BudgetEventRow::line)
     }
 
     /// The row of `step` in the table over time.
@@ -401,7 +401,7 @@ impl Compliance {
 
         let latest = &self.news[self.news.len().saturating_sub(SHOWN_DECISIONS)..];
         if !latest.is_empty() {
-            blocks.push(Block::List(latest.iter().map(NewsRow::line).collect()));
+            blocks.push(Block::List(latest.iter().map(BudgetEventRow::line).collect()));
         }
         blocks
     }

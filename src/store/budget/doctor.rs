@@ -8,7 +8,7 @@ use crate::document::{finding, list};
 use crate::report::Report;
 
 /// The figures of a member of etcd that only its metrics have.
-const OF_METRICS: [&str; 6] = [
+const FIELDS_FROM_METRICS: [&str; 6] = [
     "requests",
     "mean_sync_us",
     "longest_sync_us",
@@ -38,7 +38,7 @@ pub fn doctor_json(report: &Report) -> Value {
     answer["problems"] = json!(report.problems);
     let rows = &report.diagnosis.member_states;
     for (place, _) in rows.iter().enumerate().filter(|(_, row)| row.lacks_metrics) {
-        for name in OF_METRICS {
+        for name in FIELDS_FROM_METRICS {
             answer["member_states"][place][name] = Value::Null;
         }
     }

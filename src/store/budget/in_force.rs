@@ -8,7 +8,7 @@ use laconic_mvcc::control::Resource;
 use laconic_raft::Micros;
 
 /// The budgets of one period.
-pub struct InForce {
+pub struct BudgetsInForce {
     /// At least one part. The parts are in order and cover the period, and neighbours differ.
     parts: Vec<(Period, StatedBudget)>,
 }
@@ -29,9 +29,13 @@ fn counts(evidence: &Evidence, member: &MemberHistory, slice: &Slice) -> bool {
     witnesses.next().is_some_and(|witness| witness.state.rank == member.state.rank)
 }
 
-impl InForce {
+impl BudgetsInForce {
     /// The budgets of `period`. The state `present` has the budget for a time without a record.
-    pub fn of(evidence: &Evidence, period: Period, present: Option<&Observation>) -> InForce {
+    pub fn of(
+        evidence: &Evidence,
+        period: Period,
+        present: Option<&Observation>,
+    ) -> BudgetsInForce {
         let present = present.map(StatedBudget::of).unwrap_or_default();
         let mut changes = Vec::new();
         for member in &evidence.members {
@@ -51,7 +55,7 @@ impl InForce {
             (from, budget) = (at, next);
         }
         parts.push((Period::new(from, period.until), budget));
-        InForce { parts }
+        BudgetsInForce { parts }
     }
 
     /// The limit on `resource` at this `time`, if there was one.

@@ -41,7 +41,7 @@ pub use document::{CHARTS, advice, brief, busiest, chart, details, document, spe
 pub use etcd::{Calls, EtcdCosts, MemberCosts};
 pub use findings::{Finding, Verified};
 pub use first_screen::first_screen;
-pub use in_force::InForce;
+pub use in_force::BudgetsInForce;
 pub use minimum::{Coverage, min_messages};
 pub use price::{Latency, Settings, Slowest};
 pub use replays::{

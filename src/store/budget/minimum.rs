@@ -10,82 +10,85 @@ use laconic_history::counts::{Observation, Spent};
 use laconic_mvcc::measure::Purpose;
 
 /// The messages that serve one need.
-pub struct Need {
+pub struct MessageCategory {
     pub name: &'static str,
     pub purposes: &'static [Purpose],
     pub minimum: fn(&Spent) -> u64,
     /// What the messages above the minimum buy, if the cluster sends them by choice.
-    pub buys: Option<&'static str>,
+    pub benefit: Option<&'static str>,
 }
 
 /// Each purpose is in exactly one of them.
-pub const NEEDS: [Need; 6] = [
-    Need {
+pub const MESSAGE_CATEGORIES: [MessageCategory; 6] = [
+    MessageCategory {
         name: "reaching a quorum",
         purposes: &[Purpose::Write, Purpose::Confirm],
         minimum: |spent| spent.min_quorum_messages,
-        buys: Some(
+        benefit: Some(
             "A request leaves without waiting for others. With five or more voters, it also goes \
              to its followers side by side, and not along a chain. With four or more, a read at a \
              follower needs a quorum too, so that it depends on no clock.",
         ),
     },
-    Need {
+    MessageCategory {
         name: "requests at followers",
         purposes: &[Purpose::Forward, Purpose::Ask],
         minimum: |spent| spent.min_follower_messages,
-        buys: Some(
+        benefit: Some(
             "A follower passes a request on without waiting for others. It also asks the leader \
              before it answers a new watcher, a progress request, or a read at a revision that it \
              lacks, so that these are exact.",
         ),
     },
-    Need {
+    MessageCategory {
         name: "commit notices",
         purposes: &[Purpose::Notice],
         minimum: |spent| spent.min_notice_messages,
-        buys: Some(
+        benefit: Some(
             "A follower is at most 100 ms behind, for its serializable reads and its copy of the \
              data. It hears at once of changes near a watched key, and before a read. For that, it \
              tells the leader when its watchers change.",
         ),
     },
-    Need {
+    MessageCategory {
         name: "heartbeats",
         purposes: &[Purpose::Heartbeat],
         minimum: |spent| spent.min_idle_messages,
-        buys: Some(
+        benefit: Some(
             "The failover goal has room for the election, and a late heartbeat causes none. A \
              longer --failover-goal needs fewer heartbeats.",
         ),
     },
-    Need {
+    MessageCategory {
         name: "catching up",
         purposes: &[Purpose::CatchUp],
         minimum: |_| 0,
-        buys: Some(
+        benefit: Some(
             "A member that is behind gets what it lacks. A learner counts here even if it is up to \
              date: it gets heartbeats, and each entry and commit at once, until you promote or \
              remove it.",
         ),
     },
-    Need {
+    MessageCategory {
         name: "elections and probes",
         purposes: &[Purpose::Election],
         minimum: |_| 0,
-        buys: None,
+        benefit: None,
     },
 ];
 
 /// The part of the first need's messages that a leader has spent on followers beyond its quorum.
 pub struct Surplus {
-    pub need: Need,
+    pub need: MessageCategory,
     pub spent: fn(&Spent) -> u64,
 }
 
 impl Surplus {
     const fn new(name: &'static str, spent: fn(&Spent) -> u64, buys: &'static str) -> Surplus {
-        Surplus { need: Need { name, purposes: &[], minimum: |_| 0, buys: Some(buys) }, spent }
+        Surplus {
+            need: MessageCategory { name, purposes: &[], minimum: |_| 0, benefit: Some(buys) },
+            spent,
+        }
     }
 }
 
@@ -106,7 +109,7 @@ pub const SURPLUSES: [Surplus; 2] = [
 
 /// The minimum of all messages in `spent`.
 pub fn min_messages(spent: &Spent) -> u64 {
-    NEEDS.iter().map(|need| (need.minimum)(spent)).fold(0, u64::saturating_add)
+    MESSAGE_CATEGORIES.iter().map(|need| (need.minimum)(spent)).fold(0, u64::saturating_add)
 }
 
 /// A member is missing if it was observed for less than this share of the period.

@@ -19,8 +19,8 @@ use serde::Serialize;
 use super::compliance::Compliance;
 use super::etcd::EtcdCosts;
 use super::findings::{Finding, findings};
-use super::in_force::InForce;
-use super::minimum::{NEEDS, Need, SURPLUSES};
+use super::in_force::BudgetsInForce;
+use super::minimum::{MESSAGE_CATEGORIES, MessageCategory, SURPLUSES};
 use super::price::{Latency, Settings};
 use super::replays::{Basis, Question, ReplayError, Replays, timers_finding};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
@@ -167,12 +167,12 @@ impl From<Costs> for [Cost; 4] {
 }
 
 fn purposes(totals: &Totals) -> Vec<Cost> {
-    let cost = |need: &Need| Cost {
+    let cost = |need: &MessageCategory| Cost {
         name: need.name,
         spent: totals.messages(need.purposes),
         minimum: (need.minimum)(&totals.spent),
     };
-    let mut costs = Vec::from_iter(NEEDS.iter().map(cost));
+    let mut costs = Vec::from_iter(MESSAGE_CATEGORIES.iter().map(cost));
 
     // The leader also counts the answers of followers that may be missing from the report.
     for surplus in &SURPLUSES {
@@ -189,14 +189,14 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
 /// What the cluster has got for the messages above their minimum, where that is worth a sentence.
 fn trade_offs(purposes: &[Cost]) -> Vec<TradeOff> {
     let all: u64 = purposes.iter().map(|cost| cost.spent).sum();
-    let trade_off = |need: &Need| {
+    let trade_off = |need: &MessageCategory| {
         let cost = purposes.iter().find(|cost| cost.name == need.name)?;
         let messages = cost.spent.saturating_sub(cost.minimum);
-        let buys = need.buys.filter(|_| part(messages, all) >= MIN_TRADED)?;
+        let buys = need.benefit.filter(|_| part(messages, all) >= MIN_TRADED)?;
         Some(TradeOff { purpose: need.name, messages, buys })
     };
     let surpluses = SURPLUSES.iter().map(|surplus| &surplus.need);
-    NEEDS.iter().chain(surpluses).filter_map(trade_off).collect()
+    MESSAGE_CATEGORIES.iter().chain(surpluses).filter_map(trade_off).collect()
 }
 
 fn controllers(totals: &Totals, recent: &Slice) -> Vec<Share> {
@@ -234,7 +234,11 @@ fn limit_rows(limits: &Limits, all: &[Observation], evidence: &Evidence) -> Vec<
 }
 
 /// The limits that are only reported, each beside the figures of the time in which it was stated.
-fn reported_limits(all: &[Observation], evidence: &Evidence, in_force: &InForce) -> Vec<LimitRow> {
+fn reported_limits(
+    all: &[Observation],
+    evidence: &Evidence,
+    in_force: &BudgetsInForce,
+) -> Vec<LimitRow> {
     let mut rows = Vec::new();
     for (limits, periods) in in_force.periods_by_limit(|budget| [budget.reported]) {
         rows.extend(limit_rows(&limits, &in_force.observations(all, evidence, &periods), evidence));
@@ -331,7 +335,7 @@ impl Report {
         let with_storage = all.iter().filter(|one| one.storage.is_some());
         let newest = with_storage.max_by_key(|one| one.started_us + one.until.0);
         let storage = newest.and_then(|one| one.storage.clone());
-        let in_force = InForce::of(evidence, period, leader_of(all));
+        let in_force = BudgetsInForce::of(evidence, period, leader_of(all));
         let budget = Compliance::of(all, &totals, evidence, period, &in_force);
         let clients = totals.shares(totals.clients.clone());
         let prefixes = totals.shares(totals.busy_prefixes());

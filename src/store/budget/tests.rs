@@ -135,7 +135,7 @@ fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
         "a put under /a/ from api took 500 ms; applying took 90 ms; it waited behind a delete of \
          9,000 keys under /big/ sent to m3"
     );
-    served.spend(Stage::Send, Micros(400_000));
+    served.add_stage_time(Stage::Send, Micros(400_000));
     assert!(served.explain(name).contains("; sending the response took 400 ms;"));
 }
 
@@ -173,7 +173,7 @@ fn clocks_are_aligned_from_the_fastest_messages() {
 #[test]
 fn json_keeps_its_released_shape() {
     let mut usage = Usage::default();
-    usage.note(Micros(7), NotableEvent::Paused(Micros(9)));
+    usage.record_notable_event(Micros(7), NotableEvent::Paused(Micros(9)));
     let observation = usage.observe(Detail::Summary);
     let saved = serde_json::to_value(&observation).unwrap();
     assert_eq!(saved["happenings"], serde_json::json!([[7, {"paused": 9}]]));

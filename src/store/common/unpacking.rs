@@ -20,7 +20,7 @@ const MAX_LAYERS: usize = 3;
 const GZIP: &[u8] = b"\x1f\x8b\x08";
 const ZIP: &[u8] = b"PK\x03\x04";
 /// Formats that the operator must unpack: a name, and the offset and bytes that show it.
-const OTHERS: [(&str, usize, &[u8]); 5] = [
+const UNSUPPORTED_FORMATS: [(&str, usize, &[u8]); 5] = [
     ("xz", 0, b"\xfd7zXZ"),
     ("zstd", 0, b"\x28\xb5\x2f\xfd"),
     ("bzip2", 0, b"BZh"),
@@ -46,7 +46,7 @@ pub fn is_added_by_macos(name: &[u8]) -> bool {
 
 fn other_format(start: &[u8]) -> Option<&'static str> {
     let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
-    OTHERS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)
+    UNSUPPORTED_FORMATS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)
 }
 
 /// The unpacked content of `path`. If that needs a copy, it is made in the directory `scratch`.

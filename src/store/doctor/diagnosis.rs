@@ -58,7 +58,7 @@ pub struct Diagnosis {
 
 /// The detectors that need only the evidence. Of two suspects that imply each other, the earlier
 /// one stays.
-const FINDERS: [fn(&Context) -> Vec<Suspect>; 12] = [
+const DETECTORS: [fn(&Context) -> Vec<Suspect>; 12] = [
     downtime::suspects,
     cpu::suspects,
     disks::suspects,
@@ -74,7 +74,7 @@ const FINDERS: [fn(&Context) -> Vec<Suspect>; 12] = [
 ];
 
 fn suspects(context: &Context) -> Vec<Suspect> {
-    let mut suspects = Vec::from_iter(FINDERS.iter().flat_map(|find| find(context)));
+    let mut suspects = Vec::from_iter(DETECTORS.iter().flat_map(|find| find(context)));
     // A quota and the load that fills it are one suspect.
     space::add_suspects(context, &mut suspects);
     // The finders look a little beyond the period, and that must explain nothing within it.
@@ -117,7 +117,7 @@ fn troubles(context: &Context, expected: &[Expected]) -> Vec<Trouble> {
     for trouble in &mut troubles {
         triggers::add_to(context, trouble);
     }
-    troubles.sort_by_key(Trouble::order);
+    troubles.sort_by_key(Trouble::sort_key);
     troubles
 }
 

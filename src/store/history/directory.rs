@@ -14,7 +14,7 @@ const INNER: &str = "observations";
 /// The members' histories of the same time. Earlier versions read only the JSON files beside it.
 const EVIDENCE: &str = "evidence.gz";
 /// How many starts of a member are kept.
-const KEPT: u32 = 100;
+const MAX_STARTS_KEPT: u32 = 100;
 
 /// Stores `observation` in `directory`, and replaces the earlier one of its incarnation.
 ///
@@ -27,7 +27,7 @@ pub fn save(directory: &Path, observation: &Observation) -> io::Result<()> {
     fs::create_dir_all(&directory)?;
     let new = directory.join(format!("{rank}.new"));
     write_private(&new, &serde_json::to_vec(observation)?)?;
-    if let Some(old) = incarnation.checked_sub(KEPT) {
+    if let Some(old) = incarnation.checked_sub(MAX_STARTS_KEPT) {
         // That start may have stored nothing.
         let _ = fs::remove_file(path(old));
     }

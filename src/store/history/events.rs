@@ -201,7 +201,7 @@ impl Event {
     }
 
     /// How many events of this kind a slice keeps. They are the latest.
-    pub(super) const fn kept(&self) -> usize {
+    pub(super) const fn max_per_slice(&self) -> usize {
         match self {
             Event::Started { .. } | Event::Ready | Event::Stopped { .. } => 16,
             Event::FailedToStart { .. } | Event::Heard { .. } | Event::Budget { .. } => 16,

@@ -159,7 +159,7 @@ impl Link {
     pub const LONG_BACKLOG_BYTES: u64 = 32 << 10;
 
     /// Whether the connection delivers as much as it can, and more waits.
-    pub const fn is_full(&self) -> bool {
+    pub const fn is_saturated(&self) -> bool {
         let backlog = Link::LONG_BACKLOG_BYTES;
         self.backlog_bytes >= backlog && self.tcp_delivered_bytes >= backlog / 2
     }

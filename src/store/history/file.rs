@@ -27,7 +27,7 @@ const MAX_BYTES: u64 = 20 << 20;
 
 /// What a file holds.
 #[derive(Debug, Default)]
-pub struct Stored {
+pub struct StoredHistory {
     /// The member's last state, without slices.
     pub state: Option<MemberHistory>,
     /// The member's slices, in order.
@@ -70,8 +70,9 @@ fn split_record(bytes: &[u8]) -> Option<(&[u8; 4], &[u8], &[u8])> {
 }
 
 /// All that can be read of a file with these bytes.
-pub fn decode(mut bytes: &[u8]) -> Stored {
-    let mut stored = Stored { intact_bytes: Some(bytes.len() as u64), ..Stored::default() };
+pub fn decode(mut bytes: &[u8]) -> StoredHistory {
+    let mut stored =
+        StoredHistory { intact_bytes: Some(bytes.len() as u64), ..StoredHistory::default() };
     let mut last_state = None;
     let mut end = Micros(0);
     let mut follows_marker = false;
@@ -102,7 +103,7 @@ pub fn decode(mut bytes: &[u8]) -> Stored {
 ///
 /// # Errors
 /// If there is none, or it cannot be read.
-pub fn read(directory: &Path) -> io::Result<Stored> {
+pub fn read(directory: &Path) -> io::Result<StoredHistory> {
     let mut bytes = Vec::new();
     File::open(directory.join(NAME))?.take(MAX_BYTES).read_to_end(&mut bytes)?;
     Ok(decode(&bytes))

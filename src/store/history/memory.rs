@@ -19,7 +19,7 @@ const WEEK: Micros = Micros::from_seconds(7 * 24 * HOUR);
 const TIERS: [(u64, u64); 4] =
     [(5 * MINUTE, 10), (30 * MINUTE, MINUTE), (3 * HOUR, 10 * MINUTE), (24 * HOUR, HOUR)];
 /// Keeps two runs apart whose real distance is unknown.
-const PAUSE: Micros = Micros::from_millis(1);
+const GAP_BETWEEN_RUNS: Micros = Micros::from_millis(1);
 /// No slice or header unpacks to more.
 const MAX_UNPACKED_BYTES: u64 = 4 << 20;
 
@@ -103,7 +103,7 @@ impl History {
     }
 
     /// How the process has ended that made the last slice.
-    pub fn ending(&self) -> ExitKind {
+    pub fn last_exit(&self) -> ExitKind {
         let Some(last) = self.slices.last() else { return ExitKind::Unknown };
         let ending = last.unpack().events.into_iter().rev().find_map(|(_, event)| match event {
             Event::Stopped { failure } => Some(ExitKind::of_stop(&failure)),
@@ -151,8 +151,9 @@ impl History {
         let first = self.slices.partition_point(|slice| slice.period.from < now);
         let (past, future) = self.slices.split_at_mut(first);
         let Some(last) = past.last() else { return false };
-        let needed =
-            future.chunk_by(CompressedSlice::continues_in).map(|run| length_of(run).0 + PAUSE.0);
+        let needed = future
+            .chunk_by(CompressedSlice::continues_in)
+            .map(|run| length_of(run).0 + GAP_BETWEEN_RUNS.0);
         let mut from = now.since(Micros(needed.sum()));
         if future.is_empty() || from <= last.period.until {
             return false;
@@ -162,7 +163,7 @@ impl History {
             for slice in run.iter_mut() {
                 slice.move_back(ahead);
             }
-            from = from + length_of(run) + PAUSE;
+            from = from + length_of(run) + GAP_BETWEEN_RUNS;
         }
         true
     }

@@ -50,7 +50,7 @@ pub struct ProbeMeter {
     /// Since when the connection is not open, or since the last slice if that is later.
     down_since: Option<Micros>,
     /// When the unanswered probe was sent.
-    asked_at: Option<Micros>,
+    probe_sent_at: Option<Micros>,
     next_probe_at: Micros,
     link: Link,
     times: Histogram,
@@ -58,7 +58,7 @@ pub struct ProbeMeter {
 
 impl ProbeMeter {
     /// The shortest time between two probes.
-    const PAUSE: Micros = Micros::from_millis(200);
+    const MIN_PROBE_INTERVAL: Micros = Micros::from_millis(200);
 
     /// The connection is wanted, but not open.
     pub fn on_down(&mut self, now: Micros) {
@@ -73,7 +73,7 @@ impl ProbeMeter {
 
     /// The connection has closed.
     pub fn on_closed(&mut self, now: Micros) {
-        let unanswered = self.asked_at.take().map_or(0, |asked_at| now.since(asked_at).0);
+        let unanswered = self.probe_sent_at.take().map_or(0, |asked_at| now.since(asked_at).0);
         self.link.merge(&Link { closes: 1, longest_probe_us: unanswered, ..Link::default() });
         self.on_down(now);
     }
@@ -85,18 +85,18 @@ impl ProbeMeter {
 
     /// Whether to send a probe now. If so, its time runs.
     pub fn begin_probe(&mut self, now: Micros) -> bool {
-        let is_free = self.down_since.is_none() && self.asked_at.is_none();
+        let is_free = self.down_since.is_none() && self.probe_sent_at.is_none();
         let is_due = is_free && now >= self.next_probe_at;
         if is_due {
-            self.asked_at = Some(now);
-            self.next_probe_at = now + ProbeMeter::PAUSE;
+            self.probe_sent_at = Some(now);
+            self.next_probe_at = now + ProbeMeter::MIN_PROBE_INTERVAL;
         }
         is_due
     }
 
     /// A receipt has arrived.
     pub fn on_receipt(&mut self, now: Micros) {
-        let Some(asked_at) = self.asked_at.take() else { return };
+        let Some(asked_at) = self.probe_sent_at.take() else { return };
         let took = now.since(asked_at).0.max(1);
         let probe =
             Link { probes: 1, fastest_probe_us: took, longest_probe_us: took, ..Link::default() };
@@ -116,7 +116,7 @@ impl ProbeMeter {
             link.down_us += now.since(*since).0;
             *since = now;
         }
-        let unanswered = self.asked_at.map_or(0, |asked_at| now.since(asked_at).0);
+        let unanswered = self.probe_sent_at.map_or(0, |asked_at| now.since(asked_at).0);
         link.longest_probe_us = link.longest_probe_us.max(unanswered);
         link
     }

@@ -80,7 +80,7 @@ impl SaveSchedule {
     }
 
     /// What to write now, if anything. The caller must then call [`SaveSchedule::on_saved`].
-    pub fn due(&mut self) -> Option<Save> {
+    pub fn take_due_save(&mut self) -> Option<Save> {
         let newest = self.unsaved.last()?;
         let waited = newest.period.until.since(self.saved_at);
         let is_writing = newest.spent.log_syncs > 0;
@@ -102,12 +102,12 @@ impl SaveSchedule {
     }
 
     /// What to write because the member starts. `marker` is from [`Slice::start_marker`].
-    pub fn first(&mut self, marker: CompressedSlice) -> Save {
+    pub fn save_at_start(&mut self, marker: CompressedSlice) -> Save {
         self.begin(vec![marker])
     }
 
     /// What to write because the member stops.
-    pub fn last(&mut self) -> Save {
+    pub fn save_at_stop(&mut self) -> Save {
         self.begin(self.unsaved.iter().map(CompressedSlice::of).collect())
     }
 

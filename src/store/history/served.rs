@@ -61,9 +61,9 @@ pub enum Timing {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadHashes {
     /// A hash of the client and of what it asked.
-    pub question: u64,
+    pub request_hash: u64,
     /// A hash that changes when the result does.
-    pub answer: u64,
+    pub result_hash: u64,
 }
 
 /// One request that a member has served.
@@ -116,7 +116,7 @@ fn under(key: &[u8]) -> String {
 
 impl ServedRequest {
     /// Adds the time of a stage. A lock can wait many times, but keeps few stages.
-    pub fn spend(&mut self, stage: Stage, time: Micros) {
+    pub fn add_stage_time(&mut self, stage: Stage, time: Micros) {
         match self.stages.iter_mut().find(|(known, _)| *known == stage) {
             Some((_, sum)) => *sum += time,
             None => self.stages.push((stage, time)),
@@ -142,9 +142,9 @@ impl ServedRequest {
     }
 
     fn add_stages(&mut self, timeline: RequestTimeline) {
-        self.spend(Stage::Queue, timeline.queue_time);
-        self.spend(Stage::Agreement(timeline.bottleneck), timeline.consensus_time);
-        self.spend(Stage::Apply, timeline.apply_time);
+        self.add_stage_time(Stage::Queue, timeline.queue_time);
+        self.add_stage_time(Stage::Agreement(timeline.bottleneck), timeline.consensus_time);
+        self.add_stage_time(Stage::Apply, timeline.apply_time);
         if timeline.saw_election {
             self.saw_election = true;
         }
@@ -183,7 +183,7 @@ impl ServedRequest {
 
     /// How long the request may take under this latency `goal`. Its own size and kind need their
     /// time.
-    pub fn slow_after(&self, goal: Micros) -> Micros {
+    pub fn slow_threshold(&self, goal: Micros) -> Micros {
         const BYTES_PER_US: u64 = 20;
         const US_PER_KEY: u64 = 10;
         let goals = match self.operation {
@@ -197,7 +197,7 @@ impl ServedRequest {
     }
 
     /// What the request has spent most of its time on.
-    pub fn wait(&self) -> Wait {
+    pub fn longest_wait(&self) -> Wait {
         let staged: u64 = self.stages.iter().map(|(_, spent)| spent.0).sum();
         let longest = self.stages.iter().max_by_key(|(_, spent)| *spent);
         match longest.filter(|(_, spent)| spent.0 >= self.tally.busy_us.saturating_sub(staged)) {

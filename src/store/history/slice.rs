@@ -265,7 +265,9 @@ impl Slice {
 
     /// Adds the `link` to the client at `address`, if it shows more than a healthy one does.
     pub fn add_client_link(&mut self, address: String, link: Link, latency_goal: Micros) {
-        if link.tcp_retransmissions > 0 || link.is_far_for_a_client(latency_goal) || link.is_full()
+        if link.tcp_retransmissions > 0
+            || link.is_far_for_a_client(latency_goal)
+            || link.is_saturated()
         {
             self.client_links.insert(address, link);
         }
@@ -294,7 +296,7 @@ impl Slice {
         self.events.retain(|(_, event)| {
             let count = seen.entry(discriminant(event)).or_insert(0);
             *count += 1;
-            *count <= event.kept()
+            *count <= event.max_per_slice()
         });
         self.events.reverse();
     }

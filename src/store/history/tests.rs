@@ -120,7 +120,7 @@ fn saved(slices: impl Iterator<Item = Slice>) -> (u64, Vec<Slice>) {
     let mut written = 0;
     for slice in slices {
         schedule.add(slice);
-        if let Some(Save::Append(slices)) = schedule.due() {
+        if let Some(Save::Append(slices)) = schedule.take_due_save() {
             let records = file::encode(&MemberHistory::default(), &slices);
             written += (bytes.len() + records.len()).div_ceil(4_096) - bytes.len() / 4_096;
             bytes.extend(&records);
@@ -276,7 +276,7 @@ fn the_marker_of_a_start_shows_a_crash_until_the_first_slice_replaces_it() {
         file::decode(&file::encode(&MemberHistory::default(), &packed)).slices
     };
 
-    assert_eq!(History::new(stored(&[&marker])).ending(), ExitKind::Crash);
+    assert_eq!(History::new(stored(&[&marker])).last_exit(), ExitKind::Crash);
     assert_eq!(stored(&[&marker, &slice(9, 10)]).len(), 2, "a later process keeps the marker");
     assert_eq!(
         Vec::from_iter(stored(&[&marker, &first]).iter().map(CompressedSlice::unpack)),

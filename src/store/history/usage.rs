@@ -22,7 +22,7 @@ use crate::uses::{Sender, UsageRow, UseTable};
 const MAX_EVENTS: usize = 64;
 const MAX_SPANS: usize = 512;
 /// How many recent reads are remembered, to find those that are repeated.
-const READS: usize = 4_096;
+const MAX_REMEMBERED_READS: usize = 4_096;
 
 /// How much an observation contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub struct Usage {
     prefixes: Table,
     operations: Table,
     latencies: BTreeMap<u64, u64>,
-    /// The stages of the requests, each at the [`stage_place`] of its time.
+    /// The stages of the requests, each at the [`stage_bucket`] of its time.
     stage_times: Vec<StageTimes>,
     /// The latest reads, each in the slot that its question's hash selects.
     reads: Vec<ReadHashes>,
@@ -97,7 +97,7 @@ impl PendingRow {
 }
 
 /// The place of a request that took `time_us`. Each doubling of the time has four places.
-fn stage_place(time_us: u64) -> usize {
+fn stage_bucket(time_us: u64) -> usize {
     let shift = time_us.max(4).ilog2() - 2;
     (4 * u64::from(shift) + (time_us >> shift)) as usize
 }
@@ -125,8 +125,8 @@ impl Usage {
         let mut tally = Tally { keys: served.keys, ..served.tally };
         if let Some(read) = served.read_hashes {
             // The first read allocates the slots.
-            self.reads.resize(READS, ReadHashes::default());
-            let slot = &mut self.reads[read.question as usize % READS];
+            self.reads.resize(MAX_REMEMBERED_READS, ReadHashes::default());
+            let slot = &mut self.reads[read.request_hash as usize % MAX_REMEMBERED_READS];
             tally.polls = u64::from(*slot == read);
             *slot = read;
         }
@@ -168,17 +168,18 @@ impl Usage {
     fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {
         let took = tally.busy_us;
         self.recent.slice.add_latency(took);
-        let place = stage_place(took);
+        let place = stage_bucket(took);
         if place >= self.stage_times.len() {
             self.stage_times.resize(place + 1, StageTimes::default());
         }
         served.count_stages(&mut self.stage_times[place]);
 
         let goal = self.latency_goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
-        if took > goal.0 && took > served.slow_after(goal).0 {
+        if took > goal.0 && took > served.slow_threshold(goal).0 {
             // A request that has failed counts as that, but still shows where the time went.
             tally.slow = served.error.is_none().into();
-            let slow = SlowRequests { wait: served.wait(), count: tally.slow, longest_us: took };
+            let slow =
+                SlowRequests { wait: served.longest_wait(), count: tally.slow, longest_us: took };
             slow.add_to(&mut self.recent.slice.slow);
         }
     }
@@ -289,7 +290,7 @@ impl Usage {
     }
 
     /// Keeps a notable event.
-    pub fn note(&mut self, at: Micros, event: NotableEvent) {
+    pub fn record_notable_event(&mut self, at: Micros, event: NotableEvent) {
         match event.clone() {
             NotableEvent::LeaderChanged(change) => self.record(at, Event::LeaderChanged { change }),
             NotableEvent::Slow(words) => self.record(at, Event::Slow { words }),

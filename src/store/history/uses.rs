@@ -146,7 +146,7 @@ pub struct UseTable {
 impl UseTable {
     const MAX_ROWS: usize = 128;
     /// Endless new names must cost little, so a full table makes room only after this many.
-    const MISSES: usize = 8 * UseTable::MAX_ROWS;
+    const MISSES_BEFORE_EVICTION: usize = 8 * UseTable::MAX_ROWS;
 
     /// Counts what `who` has done to the key or prefix `what`. Returns whether it found room.
     pub fn add(&mut self, who: Sender, operation: Operation, what: &[u8], tally: &Tally) -> bool {
@@ -167,7 +167,7 @@ impl UseTable {
     pub fn add_key(&mut self, who: Sender, key: &[u8], tally: &Tally) {
         if !self.add(who, Operation::Any, key, tally) {
             self.missed += tally.weight().max(1) as usize;
-            if self.missed >= UseTable::MISSES {
+            if self.missed >= UseTable::MISSES_BEFORE_EVICTION {
                 self.make_room();
                 self.add(who, Operation::Any, key, tally);
             }

@@ -108,7 +108,7 @@ pub fn start_from<F: Files>(
     disk.sync()?;
     // The members that have known a later state are gone.
     for flag in [Flag::Outdated, Flag::Forked] {
-        flag.lower(disk.files()).map_err(|source| failed(disk.files(), flag.name(), source))?;
+        flag.clear(disk.files()).map_err(|source| failed(disk.files(), flag.name(), source))?;
     }
     Ok(kept_in)
 }

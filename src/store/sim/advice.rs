@@ -100,7 +100,7 @@ impl Cluster {
         assert!(self.may_have_forgotten(host), "an intact disk counts as outdated");
         self.count("outdated folders");
         let is_killed_first = flag == Flag::Outdated && self.one_in(2);
-        if !is_killed_first && let Err(error) = flag.raise(&mut self.hosts[host].files) {
+        if !is_killed_first && let Err(error) = flag.set(&mut self.hosts[host].files) {
             assert!(self.hosts[host].files.is_failing(), "{error}");
         }
         self.crash(host, false, RESTART_AFTER);

@@ -33,7 +33,7 @@ fn contains(bytes: &[u8], text: &str) -> bool {
 }
 
 /// The database at `path`, unless its member runs. That would change pages while they are read.
-fn stopped(path: PathBuf) -> Result<Input, Failure> {
+fn database_if_stopped(path: PathBuf) -> Result<Input, Failure> {
     let file = File::open(&path).map_err(|error| Failure::input(path.display(), error))?;
     if flock(&file, FlockOperation::NonBlockingLockShared) == Err(rustix::io::Errno::WOULDBLOCK) {
         let cause = "its member is running: use --endpoints with --take-snapshot";
@@ -51,7 +51,7 @@ impl Input {
         if path.is_dir() {
             let mut databases = DATABASES.iter().map(|name| path.join(name));
             let found = databases.find(|file| file.is_file());
-            return found.map_or(Ok(Input::Other), stopped);
+            return found.map_or(Ok(Input::Other), database_if_stopped);
         }
         if path.file_name().is_some_and(|name| name == laconic_history::file::NAME) {
             return Ok(Input::Other);
@@ -69,7 +69,7 @@ impl Input {
             return Err(Failure::input(path.display(), cause));
         }
         if is_snapshot {
-            return stopped(path.to_owned());
+            return database_if_stopped(path.to_owned());
         }
         // The second key comes first if a program has sorted the keys.
         let is_saved = contains(&start, "\"laconic_evidence\"") || contains(&start, "\"absent\":");

@@ -19,7 +19,7 @@ fn micros(seconds: f64) -> Micros {
 }
 
 /// For how long the member had run when it served `page`, which was at the latest `now`.
-fn length(page: &Metrics, now: Micros) -> Micros {
+fn uptime(page: &Metrics, now: Micros) -> Micros {
     let collected = page.get(LAST_COLLECTION).filter(|seconds| *seconds > 0.0).map(micros);
     let served = collected.map_or(now, |at| now.clamp(at, at + COLLECTION_GAP));
     page.get("process_start_time_seconds").map_or(Micros(0), |start| served.since(micros(start)))
@@ -40,7 +40,7 @@ pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> Lifet
     let count = |name| page.count(name).unwrap_or(0);
 
     LifetimeMetrics {
-        length: length(page, now),
+        length: uptime(page, now),
         is_learner: count("etcd_server_is_learner") > 0,
         syncs: page.work(SYNCS),
         syncs_above: page.counts_above(SYNCS),

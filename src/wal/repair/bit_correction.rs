@@ -1,12 +1,12 @@
 //! Corrects one flipped bit, which needs no other copy (rule R68).
 //!
 //! A checksum only shows that something is wrong. In a few bytes, each bit can be tried. A long
-//! text has a [`Locator`], which points at one damaged byte. The checksum then decides.
+//! text has a [`ErrorLocator`], which points at one damaged byte. The checksum then decides.
 
 use std::ops::Range;
 
-use crate::batch::{CLOSING_BYTES, MIN_BYTES, stated_length, whole};
-use crate::locator::{Correction, Locator};
+use crate::batch::{CLOSING_BYTES, MIN_BYTES, stated_length, verified_batch};
+use crate::locator::{Correction, ErrorLocator};
 
 /// A locator does not cover the ends of a batch, so each bit of this many bytes is tried there.
 const TRIED_BYTES: usize = CLOSING_BYTES;
@@ -34,10 +34,10 @@ pub fn first_that_works(
 /// them as they are.
 pub(crate) fn correct_batch(bytes: &mut [u8], id: u64) -> Option<Correction> {
     let length = stated_length(bytes).min(bytes.len());
-    let located = bytes.get(MIN_BYTES..length).and_then(Locator::correction);
+    let located = bytes.get(MIN_BYTES..length).and_then(ErrorLocator::correction);
     let located = located.map(|found| found.moved_by(MIN_BYTES));
     let front = bit_flips(0..MIN_BYTES.min(bytes.len()));
     let back = bit_flips(length.saturating_sub(TRIED_BYTES)..length);
     let candidates = located.into_iter().chain(front).chain(back);
-    first_that_works(bytes, candidates, |bytes| whole(bytes, id).is_some())
+    first_that_works(bytes, candidates, |bytes| verified_batch(bytes, id).is_some())
 }

@@ -22,7 +22,7 @@ const UNREADABLE: u8 = 0xFF;
 
 /// What follows the last readable batch of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Rest {
+enum SegmentTail {
     /// Zeros, or a torn batch. Nothing was acknowledged there, as the bytes in this range show.
     Unused(Range<usize>),
     /// Damage, or the end of a shortened file.
@@ -30,16 +30,16 @@ enum Rest {
 }
 
 /// The readable part of one segment.
-struct Scanned {
+struct ScannedSegment {
     number: u64,
     batches: Vec<Batch>,
     /// Where each of them is.
-    places: Vec<Range<usize>>,
-    rest: Rest,
+    batch_ranges: Vec<Range<usize>>,
+    tail: SegmentTail,
     /// Whether its first batch is among them.
-    has_first: bool,
+    has_first_batch: bool,
     /// Whether it has bytes that are neither zeros nor part of a batch.
-    has_skipped: bool,
+    has_skipped_bytes: bool,
 }
 
 /// What is left of a damaged log.
@@ -57,7 +57,7 @@ pub struct Salvage {
     /// The highest number of a segment or a snapshot.
     pub(crate) last_number: u64,
     /// The readable entries that an earlier repair has left.
-    pub(crate) earlier: Vec<Fragment>,
+    pub(crate) earlier_fragments: Vec<Fragment>,
     /// The segments in which the log could seem to end, and the bytes that say so.
     pub(crate) open_ends: Vec<(u64, Range<usize>)>,
     /// The segments that have lost batches.
@@ -103,10 +103,11 @@ impl Salvage {
         let Some(id) = scanner.id else { return Ok(None) };
         let has_end = has_end(&newest_first, term_file);
         let oldest = newest_first.last();
-        let has_beginning = oldest.is_some_and(|one| Some(one.number) == front && one.has_first);
+        let has_beginning =
+            oldest.is_some_and(|one| Some(one.number) == front && one.has_first_batch);
         let damaged = newest_first.iter().filter(|one| one.has_lost_batches());
         let damaged_segments = damaged.map(|one| one.number).collect();
-        let open_ends = newest_first.iter().filter_map(Scanned::open_end).collect();
+        let open_ends = newest_first.iter().filter_map(ScannedSegment::open_end).collect();
         let batches = Vec::from_iter(newest_first.into_iter().rev().flat_map(|one| one.batches));
         if batches.is_empty() && term_file.is_none() {
             return Ok(None);
@@ -121,7 +122,7 @@ impl Salvage {
             has_end,
             term_file,
             last_number,
-            earlier,
+            earlier_fragments: earlier,
             open_ends,
             damaged_segments,
         }))
@@ -183,7 +184,7 @@ pub(crate) fn read_fragments(files: &mut dyn Files, id: u64) -> Vec<Fragment> {
 }
 
 /// Whether the last readable batch is certainly the last that was synced (rules R44 and R55).
-fn has_end(newest_first: &[Scanned], term_file: Option<TermFile>) -> bool {
+fn has_end(newest_first: &[ScannedSegment], term_file: Option<TermFile>) -> bool {
     let Some(place) = newest_first.iter().position(|one| !one.batches.is_empty()) else {
         return false;
     };
@@ -191,13 +192,14 @@ fn has_end(newest_first: &[Scanned], term_file: Option<TermFile>) -> bool {
     let Some(last) = own.batches.last() else { return false };
     let last_index = last.unstored.after + last.unstored.entries.len() as Index;
     let has_all_known =
-        term_file.is_none_or(|file| !file.knows_more_than(last.incarnation, last_index));
-    let is_at_end = if last.closes {
-        matches!(later, [next] if next.number == own.number + 1 && next.rest != Rest::Unknown)
+        term_file.is_none_or(|file| !file.shows_lost_end(last.incarnation, last_index));
+    let is_at_end = if last.closes_segment {
+        matches!(later, [next]
+            if next.number == own.number + 1 && next.tail != SegmentTail::Unknown)
     } else {
         // A crash may have left the next segment half-made, but no batch goes there before this
         // one is closed.
-        own.rest != Rest::Unknown && later.iter().all(|next| next.number == own.number + 1)
+        own.tail != SegmentTail::Unknown && later.iter().all(|next| next.number == own.number + 1)
     };
     has_all_known && is_at_end
 }
@@ -224,7 +226,7 @@ impl Scanner<'_> {
             }
             // It could not be removed like a file.
             Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
-                let kept = aside::keep(self.files, name);
+                let kept = aside::quarantine(self.files, name);
                 kept.map(|()| None).map_err(|source| failed(self.files, name, source))
             }
             Err(error) if is_damage(&error) => Ok(None),
@@ -247,33 +249,33 @@ impl Scanner<'_> {
         if header.and_then(|header| snapshot::decode(&content, header.id)).is_some() {
             return Ok(());
         }
-        let kept = aside::keep_copy(self.files, &name, &content);
+        let kept = aside::quarantine_copy(self.files, &name, &content);
         kept.map_err(|source| failed(self.files, &name, source))
     }
 
-    fn scan(&mut self, number: u64) -> Result<Scanned, StoreError> {
+    fn scan(&mut self, number: u64) -> Result<ScannedSegment, StoreError> {
         let name = SEGMENT.name(number);
-        let nothing = Scanned::unreadable(number);
+        let nothing = ScannedSegment::unreadable(number);
         let Some(found) = self.read(&name)? else { return Ok(nothing) };
         let mut content = found.clone();
         let mut corrections = Vec::new();
-        if content.len() >= HEADER_BYTES && !segment::is_whole(&content) {
+        if content.len() >= HEADER_BYTES && !segment::has_intact_header(&content) {
             let flips = bit_flips(0..HEADER_BYTES);
-            corrections.extend(first_that_works(&mut content, flips, segment::is_whole));
+            corrections.extend(first_that_works(&mut content, flips, segment::has_intact_header));
             corrections.iter().for_each(|correction| correction.apply(&mut content));
         }
         let header = self.header(&name, &content)?;
         let Some(id) = self.id else { return Ok(nothing) };
-        let page = header.as_ref().map(|header| header.page);
+        let page = header.as_ref().map(|header| header.parity_page_bytes);
         let first = page.map_or(HEADER_BYTES, segment::first_batch);
-        let mut scanned = Scanned::search(number, &mut content, id, first, &mut corrections);
+        let mut scanned = ScannedSegment::search(number, &mut content, id, first, &mut corrections);
         // Without a header the version is unknown, so only parity can show the end.
         scanned.find_rest(&content, id, page.unwrap_or(self.files.page_bytes()));
 
         let has_size = header.is_some_and(|header| content.len() >= header.size as usize);
-        let is_damaged = !has_size || scanned.has_skipped || !corrections.is_empty();
+        let is_damaged = !has_size || scanned.has_skipped_bytes || !corrections.is_empty();
         if is_damaged {
-            let kept = aside::keep_copy(self.files, &name, &found);
+            let kept = aside::quarantine_copy(self.files, &name, &found);
             kept.map_err(|source| failed(self.files, &name, source))?;
         }
         // The file is corrected too, because the state may have values there.
@@ -285,33 +287,34 @@ impl Scanner<'_> {
     }
 }
 
-impl Scanned {
-    const fn unreadable(number: u64) -> Scanned {
-        Scanned {
+impl ScannedSegment {
+    const fn unreadable(number: u64) -> ScannedSegment {
+        ScannedSegment {
             number,
             batches: Vec::new(),
-            places: Vec::new(),
-            rest: Rest::Unknown,
-            has_first: false,
-            has_skipped: true,
+            batch_ranges: Vec::new(),
+            tail: SegmentTail::Unknown,
+            has_first_batch: false,
+            has_skipped_bytes: true,
         }
     }
 
     fn is_closed(&self) -> bool {
-        self.batches.last().is_some_and(|last| last.closes)
+        self.batches.last().is_some_and(|last| last.closes_segment)
     }
 
     /// The segment and the bytes which show that the log ends in it.
     fn open_end(&self) -> Option<(u64, Range<usize>)> {
-        let Rest::Unused(evidence) = &self.rest else { return None };
+        let SegmentTail::Unused(evidence) = &self.tail else { return None };
         (!self.is_closed()).then(|| (self.number, evidence.clone()))
     }
 
     /// Whether a batch is missing, and not only the zeros behind the last one are damaged.
     fn has_lost_batches(&self) -> bool {
-        let is_unbroken = self.batches.windows(2).all(|pair| pair[0].checksum == pair[1].before);
-        let has_last = self.is_closed() || self.rest != Rest::Unknown;
-        !(self.has_first && is_unbroken && has_last)
+        let is_unbroken =
+            self.batches.windows(2).all(|pair| pair[0].checksum == pair[1].previous_checksum);
+        let has_last = self.is_closed() || self.tail != SegmentTail::Unknown;
+        !(self.has_first_batch && is_unbroken && has_last)
     }
 
     /// Finds all batches in `content` from the offset `first` on. It corrects those that it can,
@@ -322,13 +325,14 @@ impl Scanned {
         id: u64,
         first: usize,
         corrections: &mut Vec<Correction>,
-    ) -> Scanned {
-        let mut found = Scanned { has_skipped: false, ..Scanned::unreadable(number) };
+    ) -> ScannedSegment {
+        let mut found =
+            ScannedSegment { has_skipped_bytes: false, ..ScannedSegment::unreadable(number) };
         let mut at = first;
         while at < content.len() {
             if let Some((batch, length)) = batch::decode_any(&content[at..], id) {
-                found.has_first |= at == first;
-                found.places.push(at..at + length);
+                found.has_first_batch |= at == first;
+                found.batch_ranges.push(at..at + length);
                 found.batches.push(batch);
                 at += length;
             } else if is_zero(&content[at..]) {
@@ -337,9 +341,10 @@ impl Scanned {
                 correction.apply(&mut content[at..]);
                 corrections.push(correction.moved_by(at));
             } else {
-                found.has_skipped = true;
+                found.has_skipped_bytes = true;
                 let mut places = (at..content.len()).step_by(batch::ALIGNED_BYTES).skip(1);
-                let Some(next) = places.find(|next| batch::is_later(&content[*next..], id, 1))
+                let Some(next) =
+                    places.find(|next| batch::is_valid_at_or_after(&content[*next..], id, 1))
                 else {
                     break;
                 };
@@ -352,13 +357,13 @@ impl Scanned {
     /// Decides whether a synced batch can have followed the last readable one. `page` is as in the
     /// segment's header.
     fn find_rest(&mut self, content: &[u8], id: u64, page: usize) {
-        let at = self.places.last().map_or(segment::first_batch(page), |last| last.end);
+        let at = self.batch_ranges.last().map_or(segment::first_batch(page), |last| last.end);
         if page > 0 {
             // A power loss may have kept the last batch, and not its parity.
-            let mut newest = self.places.iter().rev().take(2);
+            let mut newest = self.batch_ranges.iter().rev().take(2);
             let is_last = newest.any(|place| parity::is_newest(content, place.clone(), page));
-            if is_last || segment::is_as_new(content, page) {
-                self.rest = Rest::Unused(parity::both_pages(page));
+            if is_last || segment::has_initial_parity(content, page) {
+                self.tail = SegmentTail::Unused(parity::both_pages(page));
             }
             return;
         }
@@ -366,7 +371,7 @@ impl Scanned {
         let rest = content.get(at..).unwrap_or_default();
         let is_unwritten = rest.len() >= batch::MIN_BYTES && is_zero(rest);
         if is_unwritten || torn::is_torn(content, at, id) {
-            self.rest = Rest::Unused(at..at + batch::MIN_BYTES);
+            self.tail = SegmentTail::Unused(at..at + batch::MIN_BYTES);
         }
     }
 }

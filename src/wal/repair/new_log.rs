@@ -12,7 +12,7 @@ use laconic_raft::message::Position;
 use laconic_raft::{Fragment, Incarnation, Loss, Stored, Unstored};
 
 use super::fragment_scan::{Salvage, failed, read_fragments};
-use super::page_reconstruction::Chain;
+use super::page_reconstruction::BatchChain;
 use crate::batch::{self, Batch, Extension};
 use crate::names::{FRAGMENTS, SEGMENT};
 use crate::segment::{self, HEADER_BYTES, Header};
@@ -20,7 +20,7 @@ use crate::{Files, Owner, Snapshot, Store, StoreError, aside, state_of, torn};
 
 /// A log that is ready to replace a damaged one.
 #[derive(Debug)]
-pub struct Rebuilt {
+pub struct RebuiltLog {
     owner: Owner,
     id: u64,
     /// The state, with the entries up to the first gap.
@@ -40,7 +40,7 @@ fn fragments_of(batches: &[Batch]) -> Vec<Fragment> {
     let mut before = None;
     for batch in batches {
         let Unstored { after, commit, ref entries, .. } = batch.unstored;
-        let follows = before.replace(batch.checksum) == Some(batch.before);
+        let follows = before.replace(batch.checksum) == Some(batch.previous_checksum);
         // A batch skips entries where a snapshot was installed.
         match fragments.last_mut().filter(|last| follows && after <= last.last_index()) {
             Some(last) => {
@@ -59,7 +59,7 @@ fn fragments_of(batches: &[Batch]) -> Vec<Fragment> {
 ///
 /// A leader never replaces its own entries. So if a later fragment begins in the term of an earlier
 /// one's entry, no lost batch has replaced that entry, and the later commit index covers it.
-fn pass_commits_back(fragments: &mut [Fragment]) {
+fn propagate_commit_indexes(fragments: &mut [Fragment]) {
     for split in (1..fragments.len()).rev() {
         let (earlier, rest) = fragments.split_at_mut(split);
         let later = &rest[0];
@@ -90,7 +90,7 @@ fn append(stored: &mut Stored, fragment: &Fragment) -> bool {
 impl Salvage {
     /// The log that continues `base`, the rows of the member's state. `None` if both the end of the
     /// log and the term file are lost, so that the member cannot know what it has promised.
-    pub fn rebuild(mut self, base: Log, joined_in: u32) -> Option<Rebuilt> {
+    pub fn rebuild(mut self, base: Log, joined_in: u32) -> Option<RebuiltLog> {
         let mut stored = Stored { joined_in, ..Stored::of_cleaned(base) };
         let (incarnation, mut lost_through) = self.restore_term(&mut stored)?;
         let has_earlier_loss = self.has_end && lost_through > Position::default();
@@ -103,7 +103,7 @@ impl Salvage {
         }
 
         // An earlier repair may have been interrupted. Its entries stay valid as long as its loss.
-        for mut fragment in std::mem::take(&mut self.earlier) {
+        for mut fragment in std::mem::take(&mut self.earlier_fragments) {
             if !has_earlier_loss {
                 fragment.keep_committed();
             }
@@ -120,7 +120,7 @@ impl Salvage {
             // A lost batch may have had a later announcement of this member (rule R80).
             *own = Incarnation::default();
         }
-        Some(Rebuilt {
+        Some(RebuiltLog {
             owner: self.owner,
             id: self.id,
             stored,
@@ -148,7 +148,7 @@ impl Salvage {
             // The log's snapshot has all before it, even if no batch has recorded that commit.
             first.commit = first.commit.max(first.after);
         }
-        pass_commits_back(&mut fragments);
+        propagate_commit_indexes(&mut fragments);
         let newest = fragments.pop();
         // The lost batches may have replaced any entry that was not committed.
         fragments.iter_mut().for_each(Fragment::keep_committed);
@@ -161,7 +161,7 @@ impl Salvage {
     fn knows_incarnations(&self) -> bool {
         let latest = self.batches.iter().rposition(|batch| !batch.incarnations.is_empty());
         let since = &self.batches[latest.unwrap_or(0)..];
-        since.windows(2).all(|pair| pair[0].checksum == pair[1].before)
+        since.windows(2).all(|pair| pair[0].checksum == pair[1].previous_checksum)
     }
 
     /// The latest readable incarnations of the others. If those are lost, an unknown one takes
@@ -182,7 +182,7 @@ impl Salvage {
             stored.term = last.unstored.term;
             stored.voted_for = last.unstored.voted_for;
             stored.longest_promise = last.unstored.longest_promise;
-            let extension = self.batches.iter().rfind(|batch| !batch.closes)?.extension;
+            let extension = self.batches.iter().rfind(|batch| !batch.closes_segment)?.extension;
             let earlier_loss = extension.and_then(|extension| extension.lost_through);
             return Some((last.incarnation, earlier_loss.unwrap_or_default()));
         }
@@ -201,7 +201,7 @@ impl Salvage {
     }
 }
 
-impl Rebuilt {
+impl RebuiltLog {
     /// The entries up to the first gap.
     pub const fn log(&self) -> &Log {
         &self.stored.log
@@ -239,10 +239,10 @@ impl Rebuilt {
             first: (1, 0),
             joined_in: self.stored.joined_in,
             size: content.len() as u32,
-            page,
+            parity_page_bytes: page,
         };
         content[..HEADER_BYTES].copy_from_slice(&header.encode());
-        Chain::of(&header, &content).store_parity(&mut content);
+        BatchChain::of(&header, &content).store_parity(&mut content);
         let name = SEGMENT.name(header.segment);
         aside::replace(files, &name, &content).map_err(|source| failed(files, &name, source))?;
         let rows = self.stored.log.cleaned().map(|(through, entry)| (through, entry.clone()));
@@ -262,10 +262,10 @@ impl Rebuilt {
         Batch {
             incarnation: self.incarnation,
             number: 1,
-            before: 0,
+            previous_checksum: 0,
             unstored,
             incarnations: self.incarnations.clone(),
-            closes: false,
+            closes_segment: false,
             extension: Some(Extension { lost_through: self.loss.as_ref().map(|it| it.through) }),
             checksum: 0,
         }
@@ -300,7 +300,8 @@ impl Rebuilt {
             batch.unstored.entries = log.range(after + 1, last);
             batch.unstored.commit = self.stored.commit.min(last);
             let at = content.len();
-            batch.before = batch.encode(self.id, &mut encoded, |it| torn::state_zeros(it, at));
+            batch.previous_checksum =
+                batch.encode(self.id, &mut encoded, |it| torn::write_zero_count(it, at));
             batch.number += 1;
             content.extend(&encoded);
             if is_last {
@@ -344,7 +345,7 @@ mod tests {
             Fragment { after, entries: entries.collect(), commit }
         };
         let mut fragments = Vec::from_iter(fragments.iter().map(fragment));
-        pass_commits_back(&mut fragments);
+        propagate_commit_indexes(&mut fragments);
         fragments.iter().map(|fragment| fragment.commit).collect()
     }
 

@@ -7,14 +7,14 @@
 use std::ops::Range;
 
 use crate::batch::{self, ALIGNED_BYTES, MIN_BYTES};
-use crate::locator::Locator;
+use crate::locator::ErrorLocator;
 use crate::pages::is_zero;
 use crate::parity::{self, Parity};
 use crate::segment::{self, HEADER_BYTES, Header};
 
 /// The unbroken run of batches at the front of a segment.
 #[derive(Debug)]
-pub struct Chain {
+pub struct BatchChain {
     id: u64,
     page: usize,
     /// The number and the checksum of its last batch, which may be in the previous segment.
@@ -28,18 +28,18 @@ pub struct Chain {
     pub parity: Parity,
 }
 
-impl Chain {
+impl BatchChain {
     /// Follows the batches of `segment` as far as they are whole.
-    pub fn of(header: &Header, segment: &[u8]) -> Chain {
+    pub fn of(header: &Header, segment: &[u8]) -> BatchChain {
         let (first, checksum) = header.first;
-        let mut chain = Chain {
+        let mut chain = BatchChain {
             id: header.id,
-            page: header.page,
+            page: header.parity_page_bytes,
             number: first - 1,
             checksum,
             last: header.first_batch()..header.first_batch(),
             previous_start: header.first_batch(),
-            parity: Parity::of_header(&segment[..HEADER_BYTES], header.page),
+            parity: Parity::of_header(&segment[..HEADER_BYTES], header.parity_page_bytes),
         };
         chain.follow(segment);
         chain
@@ -81,13 +81,15 @@ impl Chain {
     /// Whether the last batch closes the segment.
     pub fn is_closed(&self, segment: &[u8]) -> bool {
         let last = batch::decode_any(&segment[self.last.clone()], self.id);
-        last.is_some_and(|(batch, _)| batch.closes)
+        last.is_some_and(|(batch, _)| batch.closes_segment)
     }
 
     /// The last whole batch behind this chain, if there is one.
-    pub fn last_behind(&self, segment: &[u8]) -> Option<Range<usize>> {
+    pub fn last_batch_after_gap(&self, segment: &[u8]) -> Option<Range<usize>> {
         let places = (self.last.end..used_bytes(segment, self.page)).step_by(ALIGNED_BYTES);
-        let at = places.rev().find(|at| batch::is_later(&segment[*at..], self.id, self.number + 1));
+        let at = places
+            .rev()
+            .find(|at| batch::is_valid_at_or_after(&segment[*at..], self.id, self.number + 1));
         at.map(|at| at..at + batch::stated_length(&segment[at..]))
     }
 
@@ -111,7 +113,7 @@ impl Chain {
                 if is_zero(error.bytes()) {
                     continue;
                 }
-                for part in self.suspects(segment, stated_end, &error) {
+                for part in self.suspect_ranges(segment, stated_end, &error) {
                     if self.corrects(segment, part, &error) {
                         return true;
                     }
@@ -127,7 +129,9 @@ impl Chain {
         let at = self.last.end;
         let mut ends = vec![used_bytes(segment, self.page), stated_end];
         ends.extend([at + 1, at + MIN_BYTES, stated_end].map(|it| it.next_multiple_of(self.page)));
-        ends.extend(self.last_behind(segment).into_iter().flat_map(|last| [last.start, last.end]));
+        ends.extend(
+            self.last_batch_after_gap(segment).into_iter().flat_map(|last| [last.start, last.end]),
+        );
         ends.retain(|end| (at + 1..=segment.len()).contains(end));
         ends.sort_unstable();
         ends.dedup();
@@ -135,7 +139,12 @@ impl Chain {
     }
 
     /// The parts of the next batch that may have this `error`.
-    fn suspects(&self, segment: &[u8], stated_end: usize, error: &Parity) -> Vec<Range<usize>> {
+    fn suspect_ranges(
+        &self,
+        segment: &[u8],
+        stated_end: usize,
+        error: &Parity,
+    ) -> Vec<Range<usize>> {
         let at = self.last.end;
         let page_from = |begin: usize| begin..segment.len().min(begin + self.page);
         let second_page = (at + 1).next_multiple_of(self.page);
@@ -145,10 +154,10 @@ impl Chain {
         suspects.push(last_page);
         // A checksum of a large batch for each of its pages would take minutes. The locator's sum
         // rules out nearly all of them.
-        let lacking = Locator::lacking_sum(&segment[at + MIN_BYTES..stated_end]);
+        let lacking = ErrorLocator::sum_difference(&segment[at + MIN_BYTES..stated_end]);
         suspects.extend(later.filter(|part| {
-            let found = Locator::of(&segment[part.clone()]).sum();
-            let corrected = Locator::of(error.with(segment, part.clone()).bytes()).sum();
+            let found = ErrorLocator::of(&segment[part.clone()]).sum();
+            let corrected = ErrorLocator::of(error.with(segment, part.clone()).bytes()).sum();
             corrected.wrapping_sub(found) == lacking
         }));
         suspects
@@ -192,7 +201,7 @@ pub fn restore_header(segment: &mut [u8], page: usize) -> bool {
         for number in [0, 1] {
             let error = found.with(segment, parity::page_of(number, page));
             error.apply(segment, 0..HEADER_BYTES);
-            if segment::is_whole(segment) {
+            if segment::has_intact_header(segment) {
                 return true;
             }
             error.apply(segment, 0..HEADER_BYTES);

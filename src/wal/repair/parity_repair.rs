@@ -4,7 +4,7 @@
 use std::io;
 
 use super::fragment_scan::failed;
-use super::page_reconstruction::{Chain, restore_header};
+use super::page_reconstruction::{BatchChain, restore_header};
 use super::write_back::write_back;
 use crate::flag::Flag;
 use crate::names::{SEGMENT, SNAPSHOT};
@@ -23,7 +23,7 @@ pub struct ParityRepairs {
 
 /// What the parity says about the bytes behind a segment's last readable batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
+enum SegmentEnd {
     /// The log goes on in the next segment.
     Closed,
     /// No later write was completed.
@@ -34,21 +34,21 @@ enum End {
     Unknown,
 }
 
-impl End {
-    fn of(chain: &Chain, segment: &[u8]) -> End {
+impl SegmentEnd {
+    fn of(chain: &BatchChain, segment: &[u8]) -> SegmentEnd {
         if chain.is_closed(segment) {
-            End::Closed
-        } else if chain.last_behind(segment).is_some() {
-            End::Unknown
+            SegmentEnd::Closed
+        } else if chain.last_batch_after_gap(segment).is_some() {
+            SegmentEnd::Unknown
         } else if chain.earlier_parity(segment).is_stored_for(chain.number + 1, segment) {
-            End::Certain
+            SegmentEnd::Certain
         } else if chain.parity.is_stored_for(chain.number, segment) {
-            End::Doubtful
+            SegmentEnd::Doubtful
         } else if chain.lacks_last_parity(segment) && is_zero(&segment[chain.last.end..]) {
             // The last batch was never synced, unless both parity pages are bad.
-            End::Doubtful
+            SegmentEnd::Doubtful
         } else {
-            End::Unknown
+            SegmentEnd::Unknown
         }
     }
 }
@@ -73,7 +73,9 @@ pub fn repair_from_parity(
             read => read.map_err(|source| failed(files, &name, source))?,
         };
         let mut content = found.content.clone();
-        if !segment::is_whole(&content) && !restore_header(&mut content, files.page_bytes()) {
+        if !segment::has_intact_header(&content)
+            && !restore_header(&mut content, files.page_bytes())
+        {
             continue;
         }
         let header = Header::decode(&files.path(&name), &content, owner)?;
@@ -95,30 +97,31 @@ struct Segment<'a> {
 
 impl Segment<'_> {
     fn repair(mut self, files: &mut dyn Files, repairs: &mut ParityRepairs) -> io::Result<()> {
-        let mut chain = Chain::of(&self.header, &self.content);
-        let mut end = End::of(&chain, &self.content);
+        let mut chain = BatchChain::of(&self.header, &self.content);
+        let mut end = SegmentEnd::of(&chain, &self.content);
         let mut has_rest = !is_zero(&self.content[chain.last.end..]);
-        if has_rest || matches!(end, End::Doubtful | End::Unknown) {
+        if has_rest || matches!(end, SegmentEnd::Doubtful | SegmentEnd::Unknown) {
             chain.restore(&mut self.content);
-            end = End::of(&chain, &self.content);
+            end = SegmentEnd::of(&chain, &self.content);
             has_rest = !is_zero(&self.content[chain.last.end..]);
         }
         let damaged_at = self.first_damage();
         // No power loss shortens a file.
-        let is_cut_off = end == End::Doubtful && self.found.content.len() < self.content.len();
-        if end == End::Unknown || is_cut_off {
+        let is_cut_off =
+            end == SegmentEnd::Doubtful && self.found.content.len() < self.content.len();
+        if end == SegmentEnd::Unknown || is_cut_off {
             return self.store_restored(files, &chain);
         }
-        if damaged_at.is_some() || end == End::Doubtful {
-            aside::keep_copy(files, self.name, &self.found.content)?;
+        if damaged_at.is_some() || end == SegmentEnd::Doubtful {
+            aside::quarantine_copy(files, self.name, &self.found.content)?;
         }
-        if end == End::Doubtful {
+        if end == SegmentEnd::Doubtful {
             // The next step erases the reason for the doubt.
-            Flag::Doubt.raise(files)?;
+            Flag::DroppedTornWrite.set(files)?;
         }
         self.store_ending_at(files, &chain)?;
         repairs.restored.extend(damaged_at.map(|at| (files.path(self.name), at)));
-        if end == End::Doubtful || (end == End::Certain && has_rest) {
+        if end == SegmentEnd::Doubtful || (end == SegmentEnd::Certain && has_rest) {
             repairs.torn = Some((files.path(self.name), chain.last.end));
         }
         Ok(())
@@ -126,31 +129,34 @@ impl Segment<'_> {
 
     /// The first page that was unreadable or missing, or that is restored.
     fn first_damage(&self) -> Option<usize> {
-        self.found.outdated(&self.content, 0..self.content.len(), self.header.page).first().copied()
+        self.found
+            .pages_to_rewrite(&self.content, 0..self.content.len(), self.header.parity_page_bytes)
+            .first()
+            .copied()
     }
 
     /// Writes only the pages that are wholly restored. An unreadable page may yet come back.
-    fn store_restored(&self, files: &mut dyn Files, chain: &Chain) -> io::Result<()> {
+    fn store_restored(&self, files: &mut dyn Files, chain: &BatchChain) -> io::Result<()> {
         write_back(files, self.name, &self.content, &self.steps_before_last_page(chain))
     }
 
     /// Parity makes up for one page, so a power loss must not meet two of these being written.
-    fn steps_before_last_page(&self, chain: &Chain) -> Vec<Vec<usize>> {
-        let page = self.header.page;
+    fn steps_before_last_page(&self, chain: &BatchChain) -> Vec<Vec<usize>> {
+        let page = self.header.parity_page_bytes;
         let mut restored =
-            self.found.outdated(&self.content, 0..chain.last.end / page * page, page);
+            self.found.pages_to_rewrite(&self.content, 0..chain.last.end / page * page, page);
         restored.retain(|at| !parity::both_pages(page).contains(at));
         restored.into_iter().map(|at| vec![at]).collect()
     }
 
     /// Makes the file what it was after the sync of the last batch of `chain`.
-    fn store_ending_at(&mut self, files: &mut dyn Files, chain: &Chain) -> io::Result<()> {
+    fn store_ending_at(&mut self, files: &mut dyn Files, chain: &BatchChain) -> io::Result<()> {
         let lacks_last_parity = chain.lacks_last_parity(&self.content);
         self.content[chain.last.end..].fill(0);
         chain.store_parity(&mut self.content);
 
         // In this order, one parity page protects the last page while that is written.
-        let page = self.header.page;
+        let page = self.header.parity_page_bytes;
         let mut parts = [
             parity::page_of(chain.number, page),
             chain.last.end / page * page..self.content.len(),
@@ -161,7 +167,7 @@ impl Segment<'_> {
             parts.rotate_right(1);
         }
         let mut steps = self.steps_before_last_page(chain);
-        steps.extend(parts.map(|part| self.found.outdated(&self.content, part, page)));
+        steps.extend(parts.map(|part| self.found.pages_to_rewrite(&self.content, part, page)));
         write_back(files, self.name, &self.content, &steps)
     }
 }

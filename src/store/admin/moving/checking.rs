@@ -25,7 +25,7 @@ use crate::calls::{alarms, current_state, members};
 /// What a new member needs besides its data: etcd's two log files, or Laconic's log and reserve.
 const SPARE_BYTES: u64 = 128 << 20;
 /// About the time to stop a member, to start it, and to elect a leader.
-const RESTART: Duration = Duration::from_secs(8);
+const RESTART_TIME: Duration = Duration::from_secs(8);
 
 impl Move {
     /// Checks the running store, the settings and the disk. It changes nothing.
@@ -150,7 +150,7 @@ impl Move {
         };
         check_quota(bytes, flags.quota(), report);
         // Both stores are compared with the snapshot, which reads two snapshots each time.
-        let pause = began.elapsed() + 4 * saving + RESTART;
+        let pause = began.elapsed() + 4 * saving + RESTART_TIME;
         report.good(format!("clients will be refused for about {} s", pause.as_secs()));
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! The charts of a budget: the spending beside each limit, the batch wait, and the decisions.
 
-use crate::InForce;
+use crate::BudgetsInForce;
 use crate::compliance::{Resource, batch_wait_us, news, spending};
 use laconic_budget::drawing::{Panel, bar, text};
 use laconic_history::budget_words::event_words;
@@ -24,7 +24,12 @@ fn series(grid: Grid, value: impl Fn(Period) -> Option<f64>) -> Series {
 }
 
 /// The chart of `resource`, if it had a limit at some time.
-fn limit(evidence: &Evidence, grid: Grid, resource: Resource, in_force: &InForce) -> Option<Plot> {
+fn limit(
+    evidence: &Evidence,
+    grid: Grid,
+    resource: Resource,
+    in_force: &BudgetsInForce,
+) -> Option<Plot> {
     let allowed = series(grid, |column| in_force.limit_at(column.until.since(Micros(1)), resource));
     if allowed.iter().all(Option::is_none) {
         return None;
@@ -69,8 +74,11 @@ fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
 
 /// The panels of the cluster's budget; none if it has none.
 pub fn panels(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Vec<Panel> {
-    let in_force =
-        InForce::of(evidence, grid.period(), evidence.authoritative_member().map(|it| &it.state));
+    let in_force = BudgetsInForce::of(
+        evidence,
+        grid.period(),
+        evidence.authoritative_member().map(|it| &it.state),
+    );
     let limits = Resource::ALL.into_iter().filter_map(|it| limit(evidence, grid, it, &in_force));
     let mut plots = Vec::from_iter(limits);
     if plots.is_empty() {

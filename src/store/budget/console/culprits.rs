@@ -40,7 +40,7 @@ fn row(place: usize, source: &UsageRow, sum: &Slice) -> Element {
     let name =
         tag("p").with(tag("b").with(&*source.who)).with(tag("span").class("quiet").with(what));
     let figure = |share| tag("span").class("figure").with(percent(share)).with(meter(share, ""));
-    let row = tag("div").class("culprit").explained(format!("culprit-{place}"), &details);
+    let row = tag("div").class("culprit").with_tooltip(format!("culprit-{place}"), &details);
     row.with(name).with_all(shares(source, sum).map(figure))
 }
 

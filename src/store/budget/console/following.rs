@@ -27,17 +27,17 @@ pub type Fetch = Box<dyn FnMut(Micros, Storage) -> Result<Evidence, String> + Se
 
 /// When all evidence was last fetched, from which time on, and when it was last extended.
 #[derive(Clone, Copy)]
-struct Fetched {
+struct FetchTimes {
     at: Instant,
     since: Micros,
     extended_at: Instant,
 }
 
 /// The evidence of a running cluster.
-pub struct Following {
+pub struct LiveEvidence {
     fetch: Fetch,
     evidence: Evidence,
-    fetched: Option<Fetched>,
+    fetched: Option<FetchTimes>,
 }
 
 /// Puts the `earlier` history of a member before its `later` one, which may repeat some slices.
@@ -53,10 +53,10 @@ pub(crate) fn join(mut earlier: MemberHistory, later: &mut MemberHistory) {
     later.state.storage = earlier.state.storage;
 }
 
-impl Following {
+impl LiveEvidence {
     /// Follows the cluster that `fetch` asks.
-    pub fn new(fetch: Fetch) -> Following {
-        Following { fetch, evidence: Evidence::default(), fetched: None }
+    pub fn new(fetch: Fetch) -> LiveEvidence {
+        LiveEvidence { fetch, evidence: Evidence::default(), fetched: None }
     }
 
     /// Adds what is new. Returns false if a member has returned, whose past is then missing.
@@ -82,16 +82,16 @@ impl Following {
     /// If no member answers.
     pub fn since(&mut self, start: Micros) -> Result<&Evidence, String> {
         let since = start.since(Diagnosis::LEAD_TIME);
-        let is_usable = |it: &Fetched| it.since <= since && it.at.elapsed() < START_AGAIN_AFTER;
+        let is_usable = |it: &FetchTimes| it.since <= since && it.at.elapsed() < START_AGAIN_AFTER;
         match self.fetched.filter(is_usable) {
             Some(fetched) if fetched.extended_at.elapsed() < FRESH_FOR => {}
             Some(fetched) if self.extend()? => {
-                self.fetched = Some(Fetched { extended_at: Instant::now(), ..fetched });
+                self.fetched = Some(FetchTimes { extended_at: Instant::now(), ..fetched });
             }
             _ => {
                 self.evidence = (self.fetch)(since, Storage::Count)?;
                 let now = Instant::now();
-                self.fetched = Some(Fetched { at: now, since, extended_at: now });
+                self.fetched = Some(FetchTimes { at: now, since, extended_at: now });
             }
         }
         Ok(&self.evidence)

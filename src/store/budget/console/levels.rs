@@ -40,7 +40,7 @@ fn level(row: &LevelRow, diagnosis: &Diagnosis) -> Element {
     let bar = if limit > 0 { meter(value as f64 / limit as f64, tone) } else { tag("span") };
     tag("div")
         .class("level")
-        .explained(format!("level-{name:?}"), &details(row))
+        .with_tooltip(format!("level-{name:?}"), &details(row))
         .with(tag("span").with(capital(resource_label(name))))
         .with(bar)
         .with(tag("span").class(format!("figure {tone}")).with(format!("{sign}{figure}")))
@@ -60,7 +60,10 @@ fn limit((place, limit): (usize, &PrefixLimit)) -> Element {
     }
     tag("div")
         .class("level limit")
-        .explained(format!("limit-{place}"), &format!("{} writes since it was set", count(*writes)))
+        .with_tooltip(
+            format!("limit-{place}"),
+            &format!("{} writes since it was set", count(*writes)),
+        )
         .with(tag("span").with(label))
         .with(bar)
         .with(tag("span").class("figure").with(figure))

@@ -83,7 +83,7 @@ impl Element {
     }
 
     /// Gives it a tooltip, which the keyboard reaches too. `key` finds it again after an update.
-    pub fn explained(self, key: impl fmt::Display, words: &str) -> Element {
+    pub fn with_tooltip(self, key: impl fmt::Display, words: &str) -> Element {
         self.set("tabindex", 0).set("data-key", key).set("data-tip", words)
     }
 

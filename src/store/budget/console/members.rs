@@ -87,7 +87,7 @@ impl Table<'_> {
         // Colour alone must not carry the news.
         let (class, sign) =
             blame.map_or(("chip".to_owned(), ""), |it| (format!("chip blamed {it}"), "▲ "));
-        let element = tag("span").class(class).explained(key, &chip.details);
+        let element = tag("span").class(class).with_tooltip(key, &chip.details);
         tag("td").with(element.with(format!("{sign}{}", chip.figure)))
     }
 

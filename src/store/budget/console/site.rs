@@ -21,7 +21,7 @@ use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::Mutex;
 
-use crate::console::following::Following;
+use crate::console::following::LiveEvidence;
 use crate::console::markup::Html;
 use crate::console::page::console_page;
 use crate::console::query::Query;
@@ -34,7 +34,7 @@ const USUAL_WINDOW: Micros = Micros::from_seconds(300);
 /// What a console shows.
 pub enum Source {
     /// A running cluster.
-    Live(Following),
+    Live(LiveEvidence),
     /// What a file or a directory holds.
     Saved(Evidence),
 }

@@ -125,7 +125,7 @@ fn incident(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Element>
         let label = format!("{title}, {began} to {ended}\n{}", trouble.culprit);
         let button = tag("button").set("type", "button").set("style", &place);
         let button = button.set("data-from", from).set("data-to", to).set("aria-label", &label);
-        buttons.push(button.explained(format!("mark-{row}-{from}"), &label));
+        buttons.push(button.with_tooltip(format!("mark-{row}-{from}"), &label));
         shades.push(tag("div").class(format!("shade {tone}")).set("style", place));
     }
     let lane = tag("div").class(format!("beside incident {tone}")).with(tag("b").with(title));

@@ -7,13 +7,13 @@ use laconic_history::{Evidence, Period};
 const MAX_MOVE_DIVISOR: u64 = 10;
 
 /// The latest finding, and the report for which it was made.
-struct Checked {
+struct CachedFinding {
     period: Period,
     settings: Settings,
     finding: Option<Finding>,
 }
 
-impl Checked {
+impl CachedFinding {
     fn fits(&self, report: &Report) -> bool {
         let (old, new) = (self.period, report.diagnosis.verdict.period);
         let moved_us = old.from.0.abs_diff(new.from.0).max(old.until.0.abs_diff(new.until.0));
@@ -24,13 +24,13 @@ impl Checked {
 
 /// Adds `pinned_timers` to a console's reports.
 #[derive(Default)]
-pub struct TimerCheck(Option<Checked>);
+pub struct TimerCheck(Option<CachedFinding>);
 
 impl TimerCheck {
     /// Adds the finding to `report`, which was made of `evidence`.
     pub fn complete(&mut self, report: &mut Report, evidence: &Evidence) {
         self.0.take_if(|checked| !checked.fits(report));
-        let checked = self.0.get_or_insert_with(|| Checked {
+        let checked = self.0.get_or_insert_with(|| CachedFinding {
             period: report.diagnosis.verdict.period,
             settings: report.settings,
             finding: report.pinned_timers(evidence),

@@ -9,7 +9,7 @@ use crate::console::markup::{Element, sentence, tag};
 
 /// Which period a report is of.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Choice {
+pub enum PeriodChoice {
     /// All that the charts show.
     Whole,
     /// A part that someone has selected.
@@ -47,19 +47,19 @@ fn trouble(place: usize, trouble: &Trouble, verdict: &Verdict) -> Element {
     entry.with(summary).with(tag("dl").with_all(lines))
 }
 
-fn period(verdict: &Verdict, choice: Choice) -> Element {
+fn period(verdict: &Verdict, choice: PeriodChoice) -> Element {
     let is_known = verdict.status != Status::Unknown;
     let words = is_known.then(|| tag("span").class("quiet").with(period_words(verdict.period)));
     let actions = [("zoom", "Zoom in"), ("clear", "Clear the selection")].map(|(action, label)| {
         let button = tag("button").set("type", "button").set("data-action", action);
         button.set("data-key", action).with(label)
     });
-    let actions = actions.into_iter().filter(|_| choice == Choice::Selected);
+    let actions = actions.into_iter().filter(|_| choice == PeriodChoice::Selected);
     tag("div").class("period").with_all(words).with_all(actions)
 }
 
 /// The top of the page.
-pub fn verdict(report: &Report, choice: Choice) -> Element {
+pub fn verdict(report: &Report, choice: PeriodChoice) -> Element {
     let verdict = &report.diagnosis.verdict;
     let tone = match verdict.status {
         Status::Healthy => "good",

@@ -12,7 +12,7 @@ use crate::console::markup::{Element, Html, tag};
 use crate::console::members::members;
 use crate::console::timeline::timeline;
 use crate::console::timers::TimerCheck;
-use crate::console::verdict::{Choice, verdict};
+use crate::console::verdict::{PeriodChoice, verdict};
 
 const KEYS_OF_REPORT: &str = "The cluster over time. The arrow keys read its values.";
 const KEYS_OF_CONSOLE: &str = "Drag to diagnose a period. Keys: ← → read the values, Shift \
@@ -39,7 +39,7 @@ struct Parts {
 }
 
 impl Parts {
-    fn new(evidence: &Evidence, report: &Report, choice: Choice, timeline: Html) -> Parts {
+    fn new(evidence: &Evidence, report: &Report, choice: PeriodChoice, timeline: Html) -> Parts {
         let diagnosis = &report.diagnosis;
         let optional = |section: Option<Element>| section.map(Html::from).unwrap_or_default();
         Parts {
@@ -98,8 +98,8 @@ pub fn explore(
     timers.complete(&mut report, evidence);
 
     let (choice, troubles) = match selection {
-        Some(_) => (Choice::Selected, Diagnosis::troubles(evidence, window)),
-        None => (Choice::Whole, report.diagnosis.troubles.clone()),
+        Some(_) => (PeriodChoice::Selected, Diagnosis::troubles(evidence, window)),
+        None => (PeriodChoice::Whole, report.diagnosis.troubles.clone()),
     };
     let timeline = timeline(evidence, window, &troubles).into();
     Parts::new(evidence, &report, choice, timeline).arrange(Layout::Console)
@@ -109,6 +109,6 @@ pub fn explore(
 pub fn fixed(evidence: &Evidence, report: &Report) -> Html {
     let Diagnosis { verdict, troubles, .. } = &report.diagnosis;
     let timeline = timeline(evidence, verdict.period, troubles).into();
-    let rest = Parts::new(evidence, report, Choice::Whole, timeline).arrange(Layout::Report);
+    let rest = Parts::new(evidence, report, PeriodChoice::Whole, timeline).arrange(Layout::Report);
     answer(report).with(rest).into()
 }

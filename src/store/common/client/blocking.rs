@@ -15,7 +15,7 @@ use crate::client::connection::{
 };
 
 /// A member may read its whole store before it answers.
-const LONGEST_SILENCE: Duration = Duration::from_secs(120);
+const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A client of one member of Laconic or etcd.
@@ -25,13 +25,13 @@ pub struct Client {
     access: Access,
     connection: Option<Connection>,
     /// For how long a call is repeated while the member cannot serve it.
-    patience: Duration,
+    retry_timeout: Duration,
     /// How long the member may say nothing, before it counts as hanging.
-    silence: Duration,
+    response_timeout: Duration,
 }
 
 /// Whether a later call may succeed, because the member is starting or has no leader yet.
-fn may_pass(error: &Error) -> bool {
+fn is_retryable(error: &Error) -> bool {
     let is_temporary = matches!(
         code_of(error),
         None | Some(Code::Unavailable | Code::DeadlineExceeded | Code::Unknown)
@@ -53,12 +53,19 @@ impl Client {
         let access = Access::new(credentials)?;
         let url = access.url_of(endpoint)?;
         let runtime = connection::runtime()?;
-        Ok(Client { runtime, url, access, connection: None, patience, silence: LONGEST_SILENCE })
+        Ok(Client {
+            runtime,
+            url,
+            access,
+            connection: None,
+            retry_timeout: patience,
+            response_timeout: MAX_RESPONSE_TIMEOUT,
+        })
     }
 
     /// Gives up on a member that says nothing for this long.
-    pub const fn set_silence(&mut self, silence: Duration) {
-        self.silence = silence;
+    pub const fn set_response_timeout(&mut self, silence: Duration) {
+        self.response_timeout = silence;
     }
 
     /// The member's URL.
@@ -88,7 +95,7 @@ impl Client {
         request: &impl Message,
     ) -> Result<R, Error> {
         let began = Instant::now();
-        let silence = self.silence;
+        let silence = self.response_timeout;
         loop {
             let connected = self.connect();
             let answer = connected.and_then(|open| self.wait(silence, open.call(method, request)));
@@ -99,7 +106,7 @@ impl Client {
                     if code_of(&error) != Some(Code::ResourceExhausted) {
                         self.connection = None;
                     }
-                    if !may_pass(&error) || began.elapsed() >= self.patience {
+                    if !is_retryable(&error) || began.elapsed() >= self.retry_timeout {
                         return Err(error);
                     }
                 }
@@ -117,13 +124,13 @@ impl Client {
         preparation: Duration,
         mut take: impl FnMut(R) -> io::Result<()>,
     ) -> Result<io::Result<()>, Failure> {
-        let mut silence = LONGEST_SILENCE.min(self.silence + preparation);
+        let mut silence = MAX_RESPONSE_TIMEOUT.min(self.response_timeout + preparation);
         let connected = self.connect();
         let begun = connected.and_then(|open| self.wait(silence, open.stream(method, Vec::new())));
         let mut responses = begun.map_err(|error| self.failure(&error))?;
         loop {
             let next = self.wait(silence, responses.next());
-            silence = self.silence;
+            silence = self.response_timeout;
             let Some(response) = next.map_err(|error| self.failure(&error))? else {
                 return Ok(Ok(()));
             };
@@ -156,7 +163,7 @@ impl Client {
         if let Some(open) = &self.connection {
             return Ok(open.clone());
         }
-        let opened = self.wait(self.silence, self.access.connect(&self.url, None))?;
+        let opened = self.wait(self.response_timeout, self.access.connect(&self.url, None))?;
         self.connection = Some(opened.clone());
         Ok(opened)
     }

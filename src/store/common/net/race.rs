@@ -31,7 +31,7 @@ pub struct Connected {
 
 /// A look-up or an attempt that has failed.
 #[derive(Debug)]
-pub struct Failed {
+pub struct FailedAttempt {
     /// The position of its host among those of the race.
     pub host: usize,
     /// Why it has failed.
@@ -40,7 +40,7 @@ pub struct Failed {
 
 /// What a failure shows about the other machine. A race reports the last kind that it has met.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Evidence {
+enum FailureKind {
     /// The name has no address, or this machine cannot use the address.
     NothingSent,
     Refusal,
@@ -48,15 +48,15 @@ enum Evidence {
     NoAnswer,
 }
 
-impl Evidence {
-    fn of(error: &io::Error) -> Evidence {
+impl FailureKind {
+    fn of(error: &io::Error) -> FailureKind {
         match Errno::from_io_error(error) {
-            Some(Errno::CONNREFUSED) => Evidence::Refusal,
+            Some(Errno::CONNREFUSED) => FailureKind::Refusal,
             Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT | Errno::NETUNREACH | Errno::INVAL) => {
-                Evidence::NothingSent
+                FailureKind::NothingSent
             }
-            None if error.kind() != ErrorKind::TimedOut => Evidence::NothingSent,
-            _ => Evidence::NoAnswer,
+            None if error.kind() != ErrorKind::TimedOut => FailureKind::NothingSent,
+            _ => FailureKind::NoAnswer,
         }
     }
 }
@@ -77,7 +77,7 @@ pub struct Race {
     untried: VecDeque<(usize, SocketAddr)>,
     attempts: JoinSet<(usize, SocketAddr, io::Result<TcpStream>)>,
     next_attempt_at: Instant,
-    failure: Option<Failed>,
+    failure: Option<FailedAttempt>,
 }
 
 impl Race {
@@ -147,21 +147,21 @@ impl Race {
     /// # Errors
     /// If no address is left. The error is a refusal only if the last used address has refused, or
     /// each address that this machine can use.
-    pub async fn next_connection(&mut self) -> Result<Connected, Failed> {
+    pub async fn next_connection(&mut self) -> Result<Connected, FailedAttempt> {
         loop {
             self.start_attempt_if_due();
             if self.attempts.is_empty() && self.lookups.is_empty() {
                 let error = io::Error::other("the host has no address");
-                return Err(self.failure.take().unwrap_or(Failed { host: 0, error }));
+                return Err(self.failure.take().unwrap_or(FailedAttempt { host: 0, error }));
             }
 
             tokio::select! {
                 Some(Ok((host, address, result))) = self.attempts.join_next() => match result {
                     Ok(stream) => return Ok(Connected { host, address, stream }),
                     Err(error) => {
-                        let is_refused = Evidence::of(&error) == Evidence::Refusal;
+                        let is_refused = FailureKind::of(&error) == FailureKind::Refusal;
                         if is_refused && Some(address) == self.last_used {
-                            return Err(Failed { host, error });
+                            return Err(FailedAttempt { host, error });
                         }
                         self.next_attempt_at = Instant::now();
                         self.on_failed(host, error);
@@ -195,9 +195,9 @@ impl Race {
     }
 
     fn on_failed(&mut self, host: usize, error: io::Error) {
-        let earlier = self.failure.as_ref().map(|failed| Evidence::of(&failed.error));
-        if earlier < Some(Evidence::of(&error)) {
-            self.failure = Some(Failed { host, error });
+        let earlier = self.failure.as_ref().map(|failed| FailureKind::of(&failed.error));
+        if earlier < Some(FailureKind::of(&error)) {
+            self.failure = Some(FailedAttempt { host, error });
         }
     }
 }

@@ -18,7 +18,7 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::failure::Failure;
 use algorithms::provider;
-use verify::{Allowed, Trust, Verifier};
+use verify::{AllowedNames, TrustedAuthorities, Verifier};
 
 /// The files of a certificate and its key.
 pub type Pair = (PathBuf, PathBuf);
@@ -46,7 +46,8 @@ pub fn connector(
             None => Ok(None),
         };
     };
-    let verifier = Verifier::new(Some(Trust::load(authorities, None, Allowed::default())?));
+    let verifier =
+        Verifier::new(Some(TrustedAuthorities::load(authorities, None, AllowedNames::default())?));
     let identity = identity.map(|(chain, key)| files::identity(chain, key)).transpose()?;
     let mut client = client_config(provider().into(), verifier, identity)?;
     client.alpn_protocols = vec![b"h2".to_vec()];

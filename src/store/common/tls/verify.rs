@@ -29,16 +29,16 @@ pub fn is_valid_for(certificate: &CertificateDer, host: &str) -> bool {
 
 /// What the other side's certificate must name. An empty list allows all.
 #[derive(Clone, Debug, Default)]
-pub struct Allowed {
+pub struct AllowedNames {
     /// The allowed common names.
     pub common_names: Vec<String>,
     /// The hosts, for one of which the certificate must be valid.
     pub hosts: Vec<String>,
 }
 
-impl Allowed {
+impl AllowedNames {
     /// Whether any name is allowed.
-    pub fn is_everyone(&self) -> bool {
+    pub fn allows_all(&self) -> bool {
         self.common_names.is_empty() && self.hosts.is_empty()
     }
 
@@ -57,16 +57,20 @@ impl Allowed {
 
 /// The certificates in a file of authorities.
 #[derive(Debug)]
-pub struct Trust {
+pub struct TrustedAuthorities {
     clients: Arc<dyn ClientCertVerifier>,
     servers: Arc<WebPkiServerVerifier>,
     authorities: Vec<CertificateDer<'static>>,
-    allowed: Allowed,
+    allowed: AllowedNames,
 }
 
-impl Trust {
+impl TrustedAuthorities {
     /// Reads the authorities at `path`, and perhaps a file with the `revoked` certificates.
-    pub fn load(path: &Path, revoked: Option<&Path>, allowed: Allowed) -> Result<Trust, Failure> {
+    pub fn load(
+        path: &Path,
+        revoked: Option<&Path>,
+        allowed: AllowedNames,
+    ) -> Result<TrustedAuthorities, Failure> {
         let authorities = files::certificates(path)?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities.clone());
@@ -81,12 +85,12 @@ impl Trust {
         let failed = |error| Failure::input(path.display(), error);
         let clients = clients.map_err(failed)?;
         let servers = servers.map_err(failed)?;
-        Ok(Trust { clients, servers, authorities, allowed })
+        Ok(TrustedAuthorities { clients, servers, authorities, allowed })
     }
 
     /// Whether `error` only says that the certificate is an authority's, and it is one of ours. The
     /// library checks the dates before that, and the handshake proves that the sender has its key.
-    fn is_own(&self, certificate: &CertificateDer, error: &Error) -> bool {
+    fn is_trusted_authority(&self, certificate: &CertificateDer, error: &Error) -> bool {
         matches!(cause_of(error), Some(webpki::Error::CaUsedAsEndEntity))
             && self.authorities.iter().any(|own| own == certificate)
     }
@@ -100,13 +104,13 @@ fn explained(error: Error) -> Error {
 #[derive(Debug)]
 pub struct Verifier {
     /// `None` under `--auto-tls`: clients need no certificate, and every server is accepted.
-    trust: Option<Trust>,
+    trust: Option<TrustedAuthorities>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
     /// Without `trust`, it accepts everyone.
-    pub fn new(trust: Option<Trust>) -> Arc<Verifier> {
+    pub fn new(trust: Option<TrustedAuthorities>) -> Arc<Verifier> {
         Arc::new(Verifier { trust, algorithms: provider().signature_verification_algorithms })
     }
 }
@@ -155,7 +159,7 @@ impl ClientCertVerifier for Verifier {
     ) -> Result<ClientCertVerified, Error> {
         let trust = self.trust.as_ref().ok_or(Error::NoCertificatesPresented)?;
         match trust.clients.verify_client_cert(certificate, chain, now) {
-            Err(error) if !trust.is_own(certificate, &error) => Err(explained(error)),
+            Err(error) if !trust.is_trusted_authority(certificate, &error) => Err(explained(error)),
             _ => trust.allowed.check(certificate).map(|()| ClientCertVerified::assertion()),
         }
     }
@@ -176,7 +180,7 @@ impl ServerCertVerifier for Verifier {
         // A member that may not call must not get the log by being called.
         trust.allowed.check(certificate)?;
         match trust.servers.verify_server_cert(certificate, chain, name, stapled, now) {
-            Err(error) if trust.is_own(certificate, &error) => {
+            Err(error) if trust.is_trusted_authority(certificate, &error) => {
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
                 Ok(ServerCertVerified::assertion())
             }

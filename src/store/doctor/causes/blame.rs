@@ -12,7 +12,7 @@ use crate::model::symptoms::Symptom;
 /// An election, new connections and the backlog take at most this long after a fault has ended.
 const MAX_RECOVERY_TIME: Micros = Micros::from_seconds(5);
 /// A queue makes a request wait for several delays of its resource.
-const QUEUEING: u64 = 4;
+const QUEUEING_FACTOR: u64 = 4;
 
 /// Where a suspect is, seen from a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,10 +74,10 @@ fn explained_share(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
     let is_enough = match suspect.severity {
         _ if suspect.resource == Resource::Load || delay >= SECOND.0 => true,
         // A lasting fault can build up a queue of any length.
-        Some(_) => QUEUEING * delay >= symptom.delay || 2 * time >= symptom.delay + SECOND.0,
+        Some(_) => QUEUEING_FACTOR * delay >= symptom.delay || 2 * time >= symptom.delay + SECOND.0,
         // A request needs the CPU at each of its steps.
         None if matches!(suspect.resource, Resource::Processor(_)) => {
-            (1..=QUEUEING * delay).contains(&symptom.delay)
+            (1..=QUEUEING_FACTOR * delay).contains(&symptom.delay)
         }
         None => 2 * delay >= symptom.delay && symptom.delay > 0,
     };

@@ -105,7 +105,7 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
 
 fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
     if !words.is_empty() {
-        cause.add(words);
+        cause.add_sentence(words);
         cause.effects.push(effect.kind);
     }
     if effect.kind == Kind::MassDeletion {
@@ -190,7 +190,7 @@ fn unexplained_leader_change(context: &Context, change: &ExplainedChange) -> Sus
 /// Adds the changes of leader that `suspect` has caused to its words.
 fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedChange]) {
     let Some(last) = changes.last() else { return };
-    suspect.add(&match changes.len() {
+    suspect.add_sentence(&match changes.len() {
         1 if last.from == last.to => format!("{} lost the lead, and was elected again.", last.to),
         1 => format!("The leader changed from {} to {}.", last.from, last.to),
         count => format!("The leader changed {}.", counted(count as u64, "time", "times")),
@@ -201,8 +201,8 @@ fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedCh
     };
     if context.etcd().is_none() && state.goals.failover.is_none() && state.timeout < SECOND {
         let timeout = time(state.timeout.0);
-        suspect.add(&format!("--election-timeout pins the timeout to only {timeout}."));
-        suspect.advice.then("Remove --election-timeout and --heartbeat-interval.");
+        suspect.add_sentence(&format!("--election-timeout pins the timeout to only {timeout}."));
+        suspect.advice.push_step("Remove --election-timeout and --heartbeat-interval.");
     }
 }
 

@@ -20,7 +20,7 @@ use crate::model::symptoms::{Symptom, are_an_incident};
 const CLEARLY_LARGER: u64 = 3;
 
 /// A fault can delay requests for this long before its own figures show it.
-const DETECTION: Micros = Micros::from_seconds(3);
+const MAX_DETECTION_DELAY: Micros = Micros::from_seconds(3);
 
 /// Suspects with one cause, and what is blamed on them.
 pub struct Group {
@@ -141,12 +141,13 @@ fn unexplained(context: &Context, run: &[Symptom]) -> Suspect {
         suspect.advice = "Let it read in pages, and check the network to it.".into();
     }
     if let Some(failures) = run.iter().flat_map(|it| &it.failures).max_by_key(|it| it.count) {
-        suspect.add(&format!("The error was \"{}\".", error_without_times(&failures.text)));
+        suspect
+            .add_sentence(&format!("The error was \"{}\".", error_without_times(&failures.text)));
     }
     let events = context.during(worst.member, worst.period).iter().flat_map(|it| &it.events);
     for (_, event) in events {
         if let Event::Slow { words } = event {
-            suspect.add(&format!("For example, {words}."));
+            suspect.add_sentence(&format!("For example, {words}."));
         }
     }
     suspect
@@ -210,7 +211,9 @@ pub fn groups(
     // An incident has stragglers that fit no path, such as the requests behind its backlog.
     for Group { suspects, symptoms, .. } in groups.iter_mut().filter(|group| group.has_hurt) {
         let is_near = |symptom: &mut Symptom| {
-            suspects.iter().any(|it| can_affect(it, symptom.window().widened(Micros(0), DETECTION)))
+            suspects
+                .iter()
+                .any(|it| can_affect(it, symptom.window().widened(Micros(0), MAX_DETECTION_DELAY)))
         };
         symptoms.extend(left.extract_if(.., is_near));
     }

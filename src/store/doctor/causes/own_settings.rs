@@ -115,7 +115,7 @@ impl LimitDifference {
     fn blame(&self, context: &Context, suspect: &mut Suspect) {
         suspect.words = format!("{} {}", self.words(context), suspect.words);
         if self.flag == QUOTA && !self.fits_highest_quota(context) {
-            return suspect.advice.first(self.step(context));
+            return suspect.advice.prepend_step(self.step(context));
         }
 
         suspect.culprit = self.names(context).into();
@@ -123,7 +123,7 @@ impl LimitDifference {
         suspect.suggested_limit = None;
         suspect.advice = self.step(context).into();
         if suspect.kind == Kind::QuotaFull {
-            suspect.advice.then(format!("Allow puts again with {DISARM}."));
+            suspect.advice.push_step(format!("Allow puts again with {DISARM}."));
         }
     }
 
@@ -180,8 +180,11 @@ fn blame_retention(context: &Context, suspect: &mut Suspect) {
     let shortest = delays.min_by_key(|(delay, _)| *delay).filter(|(delay, _)| *delay < MINUTE);
     if let Some((Micros(delay), member)) = shortest {
         let name = member.state.name();
-        suspect.add(&format!("{name} compacts the history within {} by itself.", time(delay)));
-        suspect.advice.first("Raise --auto-compaction-retention on all members.");
+        suspect.add_sentence(&format!(
+            "{name} compacts the history within {} by itself.",
+            time(delay)
+        ));
+        suspect.advice.prepend_step("Raise --auto-compaction-retention on all members.");
     }
 }
 
@@ -220,7 +223,7 @@ pub fn downgrade_distant_learners(context: &Context, suspects: &mut [Suspect]) {
         if pairs.iter().all(|(one, other)| context.is_learner(*one) || context.is_learner(*other)) {
             suspect.resource = Resource::None;
             suspect.severity = Some(Severity::Note);
-            suspect.add("No request waits for a learner.");
+            suspect.add_sentence("No request waits for a learner.");
             suspect.advice = "Look at that distance again before you promote the learner.".into();
         }
     }

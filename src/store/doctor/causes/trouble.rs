@@ -110,7 +110,7 @@ fn advice(group: &Group, is_over: bool) -> Advice {
     for command in
         reported_suspects(group).flat_map(|suspect| &suspect.suggested_limit).filter(|_| !is_over)
     {
-        advice.then(suggested_limits::step(command));
+        advice.push_step(suggested_limits::step(command));
     }
     advice
 }
@@ -206,7 +206,7 @@ impl Trouble {
     /// Sorts what is wrong now first. A member that is down needs someone first, whatever has
     /// slowed more requests. Only a lost directory is more urgent, because the advice for another
     /// trouble may be a restart, which would destroy that member's data.
-    pub(crate) fn order(&self) -> impl Ord + use<> {
+    pub(crate) fn sort_key(&self) -> impl Ord + use<> {
         let urgency = [Kind::LostFolder, Kind::LostMajority, Kind::MissingMember]
             .map(|kind| self.kind == kind);
         let harm = (self.severity, self.is_ongoing, self.failed, self.slow);

@@ -72,7 +72,7 @@ pub enum Unit {
 
 /// One cause mostly changes several figures of a group, so each group gets its turn in the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Group {
+pub enum FigureGroup {
     Errors,
     Resources,
     Load,
@@ -83,7 +83,7 @@ pub enum Group {
 /// What a comparison needs to know of a figure.
 pub struct FigureProperties {
     pub label: &'static str,
-    pub group: Group,
+    pub group: FigureGroup,
     pub unit: Unit,
     /// A value below this says nothing. It is added to both values before they are divided.
     pub noise_floor: f64,
@@ -91,13 +91,18 @@ pub struct FigureProperties {
 
 impl Figure {
     pub(super) const fn properties(self) -> FigureProperties {
-        const fn of(label: &'static str, group: Group, unit: Unit, floor: f64) -> FigureProperties {
+        const fn of(
+            label: &'static str,
+            group: FigureGroup,
+            unit: Unit,
+            floor: f64,
+        ) -> FigureProperties {
             FigureProperties { label, group, unit, noise_floor: floor }
         }
-        use Group::{Levels, Load, Resources};
+        use FigureGroup::{Levels, Load, Resources};
         use Unit::*;
         match self {
-            Figure::Errors => of("Errors", Group::Errors, PerSecond, 0.005),
+            Figure::Errors => of("Errors", FigureGroup::Errors, PerSecond, 0.005),
             Figure::SyncTime => of("The time of a sync at", Resources, Microseconds, 3e3),
             Figure::ApplyTime => of("The time to apply entries at", Resources, Microseconds, 3e3),
             Figure::Paused => of("The time without a CPU at", Resources, Share, 0.05),
@@ -117,7 +122,7 @@ impl Figure {
             Figure::Events => of("Events", Load, PerSecond, 1.0),
             Figure::BytesWritten => of("Bytes written", Load, BytesPerSecond, 20e3),
             Figure::BytesReturned => of("Bytes returned", Load, BytesPerSecond, 20e3),
-            Figure::Latency => of("The time of a request", Group::Latency, Microseconds, 5e3),
+            Figure::Latency => of("The time of a request", FigureGroup::Latency, Microseconds, 5e3),
         }
     }
 }

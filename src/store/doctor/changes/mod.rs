@@ -13,7 +13,7 @@ use serde::Serialize;
 use crate::model::context::{Context, MINUTE};
 use crate::model::phrases::{about, few, under};
 pub use figures::{Figure, Unit};
-use figures::{Group, Subject};
+use figures::{FigureGroup, Subject};
 use series::{AllSeries, TimeAxis};
 use shift::{MIN_STEPS, MIN_STEPS_BEFORE, Shift, ShiftSearch};
 
@@ -78,7 +78,7 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    const fn group(&self) -> Group {
+    const fn group(&self) -> FigureGroup {
         self.figure.properties().group
     }
 
@@ -91,7 +91,9 @@ impl Candidate<'_> {
         let (own, others) = (&self.shift.steps, &other.shift.steps);
         let is_simultaneous = own.start < others.end && others.start < own.end;
         let is_related = match self.group() {
-            Group::Load => other.group() == Group::Load && self.subject.overlaps(&other.subject),
+            FigureGroup::Load => {
+                other.group() == FigureGroup::Load && self.subject.overlaps(&other.subject)
+            }
             _ => (self.figure, self.subject.error) == (other.figure, other.subject.error),
         };
         is_related && is_simultaneous && self.shift.is_rise() == other.shift.is_rise()
@@ -100,7 +102,7 @@ impl Candidate<'_> {
     /// Whether a load may only seem to change, because the evidence lacks a part of it.
     fn is_doubtful(&self, context: &Context, axis: &TimeAxis, all: &AllSeries) -> bool {
         let Shift { past, steps, before, after, .. } = &self.shift;
-        let is_summed = self.group() == Group::Load
+        let is_summed = self.group() == FigureGroup::Load
             || matches!(self.figure, Figure::Watchers | Figure::Connections);
         // The clients of a member that does not answer have come to the others.
         if is_summed && self.shift.is_rise() && !context.evidence.absent.is_empty() {
@@ -110,7 +112,7 @@ impl Candidate<'_> {
         if is_summed && context.members().any(|member| has_lost_history(member, lower)) {
             return true;
         }
-        if self.group() != Group::Load {
+        if self.group() != FigureGroup::Load {
             return false;
         }
         // A source can drop out of a full table, but that does not change its operation's sum.
@@ -135,7 +137,7 @@ impl Candidate<'_> {
         }
         if !client.is_empty() {
             words += &format!(" of {client}");
-        } else if self.group() == Group::Load {
+        } else if self.group() == FigureGroup::Load {
             words += " of all clients";
         }
         words

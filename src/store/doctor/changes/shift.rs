@@ -5,7 +5,7 @@ use std::ops::Range;
 use laconic_history::Period;
 use laconic_raft::Micros;
 
-use super::figures::{FigureProperties, Group};
+use super::figures::{FigureGroup, FigureProperties};
 use super::series::{Series, TimeAxis};
 use crate::model::context::{DAY, HOUR, LOOKBACK};
 
@@ -52,7 +52,7 @@ impl ShiftSearch<'_> {
         let after = self.series.mean(&steps)?;
         let ratio = self.ratio(after, before);
         // Fewer errors or a faster disk explain no trouble.
-        let may_fall = matches!(self.properties.group, Group::Load | Group::Levels);
+        let may_fall = matches!(self.properties.group, FigureGroup::Load | FigureGroup::Levels);
         if ratio < MIN_RATIO && !(may_fall && ratio * MIN_RATIO <= 1.0) {
             return None;
         }

@@ -18,17 +18,17 @@ use crate::model::thresholds::{CLIENT_LINK_LOSS, CLIENT_LINK_SECONDS, IDLE_CUTS}
 const MIN_RETRANSMISSIONS: u64 = 8;
 
 /// What the member with this rank has measured in a period.
-type Measured<'a> = (u8, Period, &'a Link);
+type ClientLinkSample<'a> = (u8, Period, &'a Link);
 
 /// Whether the links of `run` show something for long, and for a third of its time.
-fn is_sustained(run: &[Measured], shows: impl Fn(&Link) -> bool) -> bool {
+fn is_sustained(run: &[ClientLinkSample], shows: impl Fn(&Link) -> bool) -> bool {
     let periods = BTreeSet::from_iter(run.iter().filter(|it| shows(it.2)).map(|it| it.1));
     let whole = span(periods.iter().copied()).seconds();
     let seconds = periods.iter().map(|period| period.seconds()).sum::<f64>().min(whole);
     seconds >= CLIENT_LINK_SECONDS && 3.0 * seconds >= whole
 }
 
-fn suspect(context: &Context, client: &str, run: &[Measured]) -> Option<Suspect> {
+fn suspect(context: &Context, client: &str, run: &[ClientLinkSample]) -> Option<Suspect> {
     let mut all = Link::default();
     run.iter().for_each(|(.., link)| all.merge(link));
     let period = span(run.iter().map(|(_, period, _)| *period));
@@ -78,7 +78,8 @@ pub fn blame_download(context: &Context, suspect: &mut Suspect) {
     let mut downloads = BTreeMap::<(u8, &str), (u64, f64)>::new();
     for rank in context.members().map(|member| member.state.rank).filter(|rank| is_on_all(*rank)) {
         for slice in context.during(rank, period) {
-            for (client, link) in slice.client_links.iter().filter(|(_, link)| link.is_full()) {
+            for (client, link) in slice.client_links.iter().filter(|(_, link)| link.is_saturated())
+            {
                 let (bytes, seconds) = downloads.entry((rank, client)).or_default();
                 *bytes += link.tcp_delivered_bytes;
                 *seconds += slice.period.seconds();
@@ -143,7 +144,7 @@ fn idle_timeouts(context: &Context) -> Vec<Suspect> {
 }
 
 pub fn suspects(context: &Context) -> Vec<Suspect> {
-    let mut by_client = BTreeMap::<&str, Vec<Measured>>::new();
+    let mut by_client = BTreeMap::<&str, Vec<ClientLinkSample>>::new();
     for member in context.members() {
         for slice in context.around(member) {
             for (client, link) in &slice.client_links {

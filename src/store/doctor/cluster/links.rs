@@ -24,7 +24,7 @@ const RETRANSMISSION_US: u64 = 200_000;
 /// A closed connection costs the requests that were on it about this long.
 const CLOSE_US: u64 = 1_000_000;
 /// A connection to a member that was away is open again after this time.
-const REDIAL: Micros = Micros::from_seconds(4);
+const RECONNECT_TIME: Micros = Micros::from_seconds(4);
 /// A silence of this length is a cut, if TCP has seen a loss too.
 const SHORT_SILENCE: Delay = Delay(300);
 
@@ -77,7 +77,8 @@ fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option
     ];
     let delay = delay.into_iter().max().filter(|delay| *delay >= context.us(DISTANT_ROUND_TRIP))?;
     let mut occurrence = Occurrence::of_delay(slice.period, link.longest_probe_us);
-    let earlier = occurrence.period.widened(if is_broken { REDIAL } else { Micros(0) }, Micros(0));
+    let earlier =
+        occurrence.period.widened(if is_broken { RECONNECT_TIME } else { Micros(0) }, Micros(0));
     // A paused receiver delays its acknowledgements, and the sender then repeats a segment.
     let explained =
         if is_broken { delay } else { link.longest_probe_us.max(context.us(DISTANT_ROUND_TRIP)) };
@@ -91,7 +92,8 @@ fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option
         occurrence.period.widened(before, if link.closes > 0 { SECOND } else { Micros(0) });
     let is_away = |rank| !was_running(context, rank, around);
     // A peer whose history begins later may still be far, but it is not known to have run.
-    let has_history = !context.during(to, Period::new(Micros(0), around.until + REDIAL)).is_empty();
+    let has_history =
+        !context.during(to, Period::new(Micros(0), around.until + RECONNECT_TIME)).is_empty();
     let is_judged = has_history || is_broken || is_silent(context, link);
     if is_excused(from) || is_excused(to) || (is_judged && (is_away(from) || is_away(to))) {
         return None;
@@ -124,7 +126,7 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let has_queue = all.tcp_round_trip_us >= context.us(DISTANT_ROUND_TRIP) || !is_lossy;
     let far_seconds =
         seconds_with(run, |link| link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP));
-    if seconds_with(run, Link::is_full) >= LINK_SECONDS
+    if seconds_with(run, Link::is_saturated) >= LINK_SECONDS
         && has_queue
         && all.longest_probe_us >= context.us(DISTANT_ROUND_TRIP)
     {
@@ -384,11 +386,11 @@ fn suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
         context.leaders(context.end()) == [rank] && context.leaders(suspect.span()).contains(&rank)
     };
     if common.is_some_and(still_leads) && worst.fault >= Fault::Flapping {
-        suspect.add("It is the leader, so every request depends on that.");
+        suspect.add_sentence("It is the leader, so every request depends on that.");
         let mut others =
             context.peers().filter(|(rank, it)| Some(*rank) != common && !it.is_learner);
         if let Some((_, Peer { id, name, .. })) = others.next() {
-            suspect.advice.first(format!(
+            suspect.advice.prepend_step(format!(
                 "Make {name} the leader: send `etcdctl move-leader {id:x}` to the leader."
             ));
         }
@@ -397,7 +399,7 @@ fn suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
         blame_download(context, &mut suspect);
     }
     if worst.fault == Fault::Saturated {
-        suspect.add(&top_writer(&context.sum(suspect.span())).unwrap_or_default().1);
+        suspect.add_sentence(&top_writer(&context.sum(suspect.span())).unwrap_or_default().1);
     }
     suspect
 }

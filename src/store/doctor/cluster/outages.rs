@@ -44,7 +44,7 @@ fn advice_for(context: &Context, missing: &[u8], present: &[u8]) -> Advice {
         Some(survivor) if context.etcd().is_some() => {
             advice.extend(&Procedure::Recover.advice(context, *survivor));
         }
-        _ => advice.then(format!(
+        _ => advice.push_step(format!(
             "If those directories are lost for good, {}, and delete no directory.",
             context.by_product("follow docs/guides/back-up-and-recover.md", "restore a snapshot"),
         )),
@@ -53,7 +53,7 @@ fn advice_for(context: &Context, missing: &[u8], present: &[u8]) -> Advice {
 }
 
 /// That the running cluster has no leader, unless a suspect explains that, and then says so.
-fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
+fn current_outage(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
     let voters = context.peers().filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| rank);
     let is_absent = |rank: &u8| context.evidence.absent.iter().any(|absent| absent.rank == *rank);
     let (missing, present): (Vec<u8>, Vec<u8>) = voters.partition(is_absent);
@@ -75,7 +75,7 @@ fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
         );
         suspect.advice = advice_for(context, &missing, &present);
         for (_, remedy) in missing.iter().filter_map(|rank| rejection_of(context, *rank)) {
-            suspect.advice.first(remedy);
+            suspect.advice.prepend_step(remedy);
         }
         suspect.members = missing;
         suspect
@@ -88,7 +88,7 @@ fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
         // A missing member explains the lack of a leader better than a lasting distance does.
         let candidates = suspects.iter_mut().filter(|it| is_current(&&**it));
         let cause = candidates.max_by_key(|it| (it.severity, it.kind == Kind::MissingMember));
-        cause?.add("No member leads, so nothing can be committed.");
+        cause?.add_sentence("No member leads, so nothing can be committed.");
         return None;
     };
     suspect.severity = Some(Severity::Hurt);
@@ -122,7 +122,7 @@ fn is_proven(context: &Context, suspects: &[Suspect], period: Period, down: &BTr
 }
 
 /// The times in which so many members were down at once that the others had no majority.
-fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
+fn past_outages(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     let is_voter = |rank: u8| context.peers().any(|(it, peer)| it == rank && !peer.is_learner);
     let mut absences = Vec::new();
     // Most logs of etcd begin with a start, and say nothing about the time before it.
@@ -181,6 +181,6 @@ fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
 }
 
 pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
-    let found = current(context, suspects).or_else(|| past(context, suspects));
+    let found = current_outage(context, suspects).or_else(|| past_outages(context, suspects));
     suspects.extend(found);
 }

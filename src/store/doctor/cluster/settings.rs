@@ -22,7 +22,9 @@ fn impossible_goal(context: &Context, suspects: &mut [Suspect]) -> Option<Suspec
         _ => false,
     };
     if let Some(cause) = suspects.iter_mut().filter(is_cause).max_by_key(|it| it.longest_delay()) {
-        cause.add(&format!("A failover now needs {needed}, and not the {goal} of its goal."));
+        cause.add_sentence(&format!(
+            "A failover now needs {needed}, and not the {goal} of its goal."
+        ));
         return None;
     }
     let pauses = match delays.pause {
@@ -121,7 +123,7 @@ fn snapshot_loop(context: &Context, rank: u8, suspects: &mut [Suspect]) -> Optio
         it.members.contains(&rank) && it.severity.is_some() && it.span().overlaps(period)
     };
     if let Some(cause) = suspects.iter_mut().find(is_cause) {
-        cause.add(&words);
+        cause.add_sentence(&words);
         return None;
     }
     let mut suspect = Suspect::warning(Kind::LaggingMember, name, period);

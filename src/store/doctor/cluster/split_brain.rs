@@ -57,7 +57,7 @@ fn from_refusals(context: &Context, refusals: &[Refusal]) -> Option<Suspect> {
     } else {
         format!("What runs at the peer URL of {names} belongs to another cluster.")
     };
-    suspect.add(&format!(
+    suspect.add_sentence(&format!(
         "The calls end with: {error}. So clients see different data on each side. That happens \
          after a start with an empty directory, other --initial-cluster flags, a restore, or \
          --force-new-cluster."
@@ -74,7 +74,7 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
             Suspect::warning(Kind::SplitCluster, context.evidence.foreign.clone(), context.end())
         };
         let split = split.get_or_insert_with(new);
-        split.add(&format!(
+        split.add_sentence(&format!(
             "The endpoints are not of one cluster: {urls} and {} have different data.",
             context.by_product("the first one", "the others"),
         ));
@@ -82,7 +82,7 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
         for side in sides.chunk_by(|one, other| one.cluster == other.cluster) {
             let names = list(side.iter().map(|member| member.name.clone()));
             let revision = side.iter().map(|member| member.revision).max().unwrap_or(0);
-            split.add(&format!("One side has {names}, at revision {revision}."));
+            split.add_sentence(&format!("One side has {names}, at revision {revision}."));
         }
 
         let is_foreign = |url: &String| context.evidence.foreign.contains(url);

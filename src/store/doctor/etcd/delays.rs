@@ -105,15 +105,19 @@ pub fn suspect(context: &Context, etcd: &Etcd, run: Vec<Symptom>) -> Suspect {
     if let Some(row) = largest(&sources, |tally| tally.bytes_returned) {
         let each = row.tally.bytes_returned / row.tally.requests.max(1);
         if is_reading || each >= LARGE_RESPONSE_BYTES {
-            suspect.add(&format!("Slow ranges{} returned {} each.", under(&row.what), size(each)));
-            suspect.advice.then(pages);
+            suspect.add_sentence(&format!(
+                "Slow ranges{} returned {} each.",
+                under(&row.what),
+                size(each)
+            ));
+            suspect.advice.push_step(pages);
         }
     }
 
     if let Some(failures) = run.iter().flat_map(|it| &it.failures).max_by_key(|it| it.count) {
-        suspect.add(&format!("Requests failed with \"{}\".", failures.text));
+        suspect.add_sentence(&format!("Requests failed with \"{}\".", failures.text));
         if !etcd.is_single {
-            suspect.advice.first(
+            suspect.advice.prepend_step(
                 "A lost majority looks the same, so check `etcdctl endpoint status --cluster`.",
             );
         }
@@ -149,13 +153,15 @@ fn slow_disk_in_totals(context: &Context, rank: u8, totals: &MetricTotals) -> Op
         format!("These are totals since the start of {name}, so they do not show when.");
     for (work, job) in [(syncs, "sync"), (commits, "commit of the database")] {
         if work.count > 0 {
-            suspect.add(&format!("A {job} took {} on average.", time(work.mean_us())));
+            suspect.add_sentence(&format!("A {job} took {} on average.", time(work.mean_us())));
         }
     }
     if long_syncs.count > 0 {
         let (long, all) = (count(long_syncs.count), count(syncs.count));
-        suspect
-            .add(&format!("{long} of {all} syncs took over {}.", time(MetricTotals::LONG_SYNC_US)));
+        suspect.add_sentence(&format!(
+            "{long} of {all} syncs took over {}.",
+            time(MetricTotals::LONG_SYNC_US)
+        ));
     }
     suspect.advice = Advice::from([TEST_DISK, "Give the doctor the log, which shows the times."]);
 

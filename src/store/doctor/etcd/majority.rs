@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use laconic_history::{Etcd, Event, LoggedMessage, Period};
 
-use super::messages::{Effect, Row};
+use super::messages::{MessageEffect, Row};
 use super::procedures::Procedure;
 use super::remarks::{during, have_others_a_leader, period_of, quotation, still_holds};
 use crate::model::advice::Advice;
@@ -34,14 +34,14 @@ struct Outage<'a> {
     /// The remark that ends last.
     last: &'a LoggedMessage,
     /// The ranks of those members.
-    stuck: BTreeSet<u8>,
+    leaderless: BTreeSet<u8>,
     finding: OutageKind,
 }
 
 /// Whether `remark` shows more than an ordinary election. A member finds no leader after its
 /// removal.
 fn is_outage(context: &Context, remark: &LoggedMessage) -> bool {
-    let fits = |row: &Row| row.effect == Effect::Leaderless && remark.count >= row.min_lines;
+    let fits = |row: &Row| row.effect == MessageEffect::Leaderless && remark.count >= row.min_lines;
     let has_lasted = remark.period.length() >= GAP && remark.count > 2;
     let mut removals = context.evidence.removals();
     let is_removed =
@@ -70,20 +70,20 @@ impl<'a> Outage<'a> {
         Outage {
             period: span(run.iter().map(|remark| period_of(context, remark))),
             last,
-            stuck: run.iter().map(|remark| remark.rank).collect(),
+            leaderless: run.iter().map(|remark| remark.rank).collect(),
             finding,
         }
     }
 
     fn names(&self, context: &Context) -> Vec<String> {
-        self.stuck.iter().map(|rank| context.name(*rank)).collect()
+        self.leaderless.iter().map(|rank| context.name(*rank)).collect()
     }
 
     /// The voters that none of the stuck members is known to reach.
     fn missing(&self, context: &Context) -> Vec<u8> {
         let links = context.sum(self.period).links;
         let voters = context.peers().filter(|(_, peer)| !peer.is_learner);
-        let others = voters.map(|(rank, _)| rank).filter(|rank| !self.stuck.contains(rank));
+        let others = voters.map(|(rank, _)| rank).filter(|rank| !self.leaderless.contains(rank));
         let (down, rest): (Vec<_>, _) =
             others.partition(|rank| links.get(rank).is_some_and(|link| link.down_us > 0));
         if down.is_empty() { rest } else { down }
@@ -131,7 +131,7 @@ impl<'a> Outage<'a> {
         if self.finding == OutageKind::LostMajority {
             advice.extend(&Procedure::Recover.advice(context, self.last.rank));
         } else {
-            advice.then("If that does not help, give the doctor a later log of each member.");
+            advice.push_step("If that does not help, give the doctor a later log of each member.");
         }
         advice
     }
@@ -143,7 +143,7 @@ impl<'a> Outage<'a> {
     fn suspect(&self, context: &Context, cause: Option<Kind>) -> Suspect {
         let missing = self.missing(context);
         let missing_names = Vec::from_iter(missing.iter().map(|rank| context.name(*rank)));
-        let stuck = Vec::from_iter(self.stuck.iter().copied());
+        let stuck = Vec::from_iter(self.leaderless.iter().copied());
         let (kind, members, remark) = match self.finding {
             OutageKind::Brief => {
                 (Kind::NoLeader, stuck, "The input is too short to show whether that lasted.")
@@ -157,16 +157,21 @@ impl<'a> Outage<'a> {
         let mut suspect = Suspect::new(kind, culprits, vec![Occurrence::of_outage(self.period)]);
         suspect.members = members;
         suspect.severity = Some(Severity::Hurt);
-        suspect.resource = Resource::Links(self.stuck.iter().map(|rank| (*rank, *rank)).collect());
+        suspect.resource =
+            Resource::Links(self.leaderless.iter().map(|rank| (*rank, *rank)).collect());
         suspect.impact = self.harm(context);
         suspect.words =
             format!("{} reached no majority, and had no leader.", list(self.names(context)));
-        suspect.add(&quotation(context, self.last));
+        suspect.add_sentence(&quotation(context, self.last));
         let links = context.sum(self.period).links;
         for (rank, link) in links.iter().filter(|(_, link)| !link.error.is_empty()).take(2) {
-            suspect.add(&format!("Calls to {} ended with: {}.", context.name(*rank), link.error));
+            suspect.add_sentence(&format!(
+                "Calls to {} ended with: {}.",
+                context.name(*rank),
+                link.error
+            ));
         }
-        suspect.add(remark);
+        suspect.add_sentence(remark);
 
         suspect.advice = match cause {
             Some(kind) => format!("Follow the steps for {kind}, which is the likely cause.").into(),
@@ -175,7 +180,7 @@ impl<'a> Outage<'a> {
         let may_be_over = self.finding == OutageKind::Brief
             || context.etcd().is_some_and(|etcd| etcd.hides_recovery);
         if still_holds(context, self.last) && may_be_over {
-            suspect.advice.first(
+            suspect.advice.prepend_step(
                 "Check with `etcdctl endpoint health` that the outage goes on, because this input \
                  may lack its end.",
             );
@@ -187,7 +192,7 @@ impl<'a> Outage<'a> {
     fn add_to(&self, context: &Context, cause: &mut Suspect) {
         cause.severity = Some(Severity::Hurt);
         cause.impact = self.harm(context);
-        cause.add(&format!("{} had no leader.", list(self.names(context))));
+        cause.add_sentence(&format!("{} had no leader.", list(self.names(context))));
     }
 }
 

@@ -81,7 +81,7 @@ fn backlog(context: &Context, member: &MemberHistory, suspects: &mut [Suspect]) 
     if let Some(cause) =
         suspects.iter_mut().find(|it| it.members.contains(&rank) && it.severity.is_some())
     {
-        cause.add(&words);
+        cause.add_sentence(&words);
         return None;
     }
     let mut suspect = Suspect::warning(Kind::LaggingMember, name.clone(), period);

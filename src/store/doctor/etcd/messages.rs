@@ -16,7 +16,7 @@ const MIN_PART_BYTES: usize = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
-pub enum Effect {
+pub enum MessageEffect {
     /// A healthy member logs it too.
     Harmless,
     /// The message has many causes, so it is a trouble only if no other trouble explains it.
@@ -41,7 +41,7 @@ pub struct Row {
     /// The versions of etcd that write some of these messages.
     pub versions: String,
     /// What the messages say about their member.
-    pub effect: Effect,
+    pub effect: MessageEffect,
     /// Parts of "message: error". One `*` may stand for any text. Case matters only after it.
     pub(crate) patterns: Vec<String>,
     /// Whether etcd logs them as mere information.
@@ -129,8 +129,8 @@ impl Row {
             let mut lengths = MIN_PART_BYTES.min(text.len())..start.len();
             let is_begun = lengths.any(|length| text.ends_with(&start[..length]));
             match row.effect {
-                Effect::Harmless => is_begun || text.contains(&start),
-                Effect::Hint => is_begun && start.starts_with(&text),
+                MessageEffect::Harmless => is_begun || text.contains(&start),
+                MessageEffect::Hint => is_begun && start.starts_with(&text),
                 _ => false,
             }
         };
@@ -150,13 +150,16 @@ impl Row {
         match level {
             LogLevel::Info => self.is_info,
             LogLevel::Unstated => true,
-            LogLevel::Warning | LogLevel::Error => self.effect != Effect::Ending,
-            LogLevel::Fatal => matches!(self.effect, Effect::Fault | Effect::Stop | Effect::Ending),
+            LogLevel::Warning | LogLevel::Error => self.effect != MessageEffect::Ending,
+            LogLevel::Fatal => matches!(
+                self.effect,
+                MessageEffect::Fault | MessageEffect::Stop | MessageEffect::Ending
+            ),
         }
     }
 
     /// Whether the process ends after these messages.
     pub const fn ends_process(&self) -> bool {
-        matches!(self.effect, Effect::Stop | Effect::Ending)
+        matches!(self.effect, MessageEffect::Stop | MessageEffect::Ending)
     }
 }

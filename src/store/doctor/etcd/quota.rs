@@ -47,20 +47,20 @@ fn main_writer(contents: &SnapshotContents) -> Option<&StorageUsage> {
 
 fn add_contents(suspect: &mut Suspect, contents: &SnapshotContents) {
     let StorageUsage { live_bytes, old_bytes, written_bytes, .. } = contents.total;
-    suspect.add(&format!(
+    suspect.add_sentence(&format!(
         "Current values take {}, and old versions {}.",
         size(live_bytes),
         size(old_bytes)
     ));
     if let Some(top) = contents.prefixes.first() {
         let share = percent(part(top.bytes(), contents.total.bytes()));
-        suspect.add(&format!("{} holds {share} of their sum.", top.what));
+        suspect.add_sentence(&format!("{} holds {share} of their sum.", top.what));
     }
     let Some(writer) = main_writer(contents) else { return };
     let who = if writer.who.is_empty() { "a client" } else { &writer.who };
     let place =
         if writer.what.is_empty() { String::new() } else { format!(" to the key {}", writer.what) };
-    suspect.add(&format!(
+    suspect.add_sentence(&format!(
         "Since the last compaction, {who} wrote {}{place} in {}, {} of the bytes.",
         size(writer.written_bytes),
         counted(writer.writes, "write", "writes"),
@@ -160,12 +160,12 @@ fn step_for_live_data(etcd: &Etcd, quota: u64) -> String {
 /// The steps that keep old versions from filling the quota again.
 fn add_lasting_steps(context: &Context, etcd: &Etcd, suspect: &mut Suspect, quota: u64) {
     if etcd.contents.is_none() {
-        suspect.advice.then(format!(
+        suspect.advice.push_step(format!(
             "If the file is still large, delete keys and repeat these steps. Or {}.",
             raise_quota_step(quota)
         ));
     }
-    suspect.advice.then(if is_compacted_regularly(context, etcd) {
+    suspect.advice.push_step(if is_compacted_regularly(context, etcd) {
         "If the job that compacts has stopped, start it again. Otherwise compact more often."
     } else {
         "Make sure that something compacts regularly: Kubernetes' API server, or etcd itself with \
@@ -191,13 +191,13 @@ pub fn add_quota_breakdown(
     let file = value(ResourceKind::Quota).unwrap_or(0);
     let free = value(ResourceKind::FreePages).unwrap_or(0);
     if NOTABLE.is_reached(free, file) {
-        suspect.add(&format!("{} of the file is free pages.", percent(part(free, file))));
+        suspect.add_sentence(&format!("{} of the file is free pages.", percent(part(free, file))));
     }
     let is_mostly_free = MAIN_PART.is_reached(free, file);
     if !is_mostly_free {
         if let Some((revisions, keys)) = value(ResourceKind::History).zip(value(ResourceKind::Keys))
         {
-            suspect.add(&history_words(context, etcd, revisions, keys));
+            suspect.add_sentence(&history_words(context, etcd, revisions, keys));
         }
         if let Some(contents) = &etcd.contents {
             add_contents(suspect, contents);
@@ -214,21 +214,21 @@ pub fn add_quota_breakdown(
     let is_full = suspect.kind == Kind::QuotaFull;
     suspect.advice = preconditions(context, file);
     if is_live_data && !is_mostly_free {
-        suspect.advice.then(step_for_live_data(etcd, quota));
+        suspect.advice.push_step(step_for_live_data(etcd, quota));
     }
     // A second compaction of the same revision fails.
     if value(ResourceKind::History) != Some(0) && (is_full || !is_mostly_free) {
         let compact = format!("etcdctl compact --physical --command-timeout=10m {REVISION}");
-        suspect.advice.then(format!("Drop the old versions with `{compact}`."));
+        suspect.advice.push_step(format!("Drop the old versions with `{compact}`."));
     }
-    suspect.advice.then(defragmentation(context));
+    suspect.advice.push_step(defragmentation(context));
     if is_full {
-        suspect.advice.then(format!("Allow puts again with {DISARM}."));
+        suspect.advice.push_step(format!("Allow puts again with {DISARM}."));
     }
 
     if let [culprit] = suspect.culprit.names() {
         let step = format!("The quota fills up again unless the writes of {culprit} slow down.");
-        suspect.advice.then(step);
+        suspect.advice.push_step(step);
     }
     if !is_mostly_free && !is_live_data {
         add_lasting_steps(context, etcd, suspect, quota);

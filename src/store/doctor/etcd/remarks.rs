@@ -8,7 +8,7 @@ use laconic_raft::Micros;
 use laconic_util::words::counted;
 use serde::Serialize;
 
-use super::messages::{Effect, Row};
+use super::messages::{MessageEffect, Row};
 use super::procedures::fill_for;
 use crate::model::advice::Advice;
 use crate::model::context::{Context, GAP, MINUTE, SECOND};
@@ -67,7 +67,7 @@ fn known(context: &Context, remark: &LoggedMessage, row: &Row) -> Option<Suspect
     suspect.subject.clone_from(&row.name);
     suspect.is_shared = remark.level < LogLevel::Fatal;
     suspect.words = filled(&row.cause);
-    suspect.add(&quotation(context, remark));
+    suspect.add_sentence(&quotation(context, remark));
 
     suspect.advice = row.steps.iter().map(filled).collect();
     if let Some(procedure) = row.procedure {
@@ -91,7 +91,7 @@ fn unknown_ending(context: &Context, remark: &LoggedMessage) -> Suspect {
     let mut suspect = base_suspect(context, Kind::Crash, remark);
     suspect.subject.clone_from(&remark.quote);
     suspect.words = format!("{name} has ended with an error that the doctor does not know.");
-    suspect.add(&quotation(context, remark));
+    suspect.add_sentence(&quotation(context, remark));
     suspect.advice = Advice::from([
         format!("Copy the data directory of {name}, and delete nothing in it."),
         "Search etcd's issues for this error. A panic is often a bug that a later patch release \
@@ -106,7 +106,7 @@ fn add_downtime(context: &Context, remark: &LoggedMessage, suspect: &mut Suspect
     suspect.resource = Resource::Process(remark.rank);
     suspect.occurrences[0].delay = Occurrence::UNBOUNDED_DELAY;
     if !still_holds(context, remark) {
-        suspect.add("The member has run again since then.");
+        suspect.add_sentence("The member has run again since then.");
         if Row::of(remark).is_some() {
             suspect.advice = "Nothing now.".into();
         }
@@ -123,7 +123,7 @@ fn add_downtime(context: &Context, remark: &LoggedMessage, suspect: &mut Suspect
 fn cause(context: &Context, remark: &LoggedMessage) -> Option<Suspect> {
     let is_fatal = remark.level == LogLevel::Fatal;
     let mut suspect = match Row::of(remark) {
-        Some(row) if is_fatal || row.effect == Effect::Fault => known(context, remark, row)?,
+        Some(row) if is_fatal || row.effect == MessageEffect::Fault => known(context, remark, row)?,
         None if is_fatal => unknown_ending(context, remark),
         _ => return None,
     };
@@ -206,7 +206,7 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
             // These lines are symptoms, and have got their cause already.
             Some(row) if row.is_failed_request => None,
             // An orderly restart explains only what ends with it.
-            Some(row) if row.effect == Effect::Hint => {
+            Some(row) if row.effect == MessageEffect::Hint => {
                 let is_restart =
                     |it: &Suspect| matches!(it.kind, Kind::Restart | Kind::MissingMember);
                 // The times of the slow requests say more than a count of warnings does.
@@ -240,7 +240,7 @@ pub struct MessageCount {
 /// The warnings and errors that name no cause: first the unknown errors, and then the commonest.
 pub fn other_messages(context: &Context, etcd: &Etcd) -> Vec<MessageCount> {
     let is_other = |it: &&LoggedMessage| {
-        let names_no_cause = Row::of(it).is_none_or(|row| row.effect == Effect::Hint);
+        let names_no_cause = Row::of(it).is_none_or(|row| row.effect == MessageEffect::Hint);
         names_no_cause && it.level < LogLevel::Fatal && !it.quote.is_empty()
     };
     let mut counts = BTreeMap::new();

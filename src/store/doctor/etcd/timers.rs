@@ -19,7 +19,7 @@ const MIN_STALL_US: u64 = 16_000;
 /// mean of this many samples, which take a quarter of an hour.
 const SETTLED_SAMPLES: u64 = 60;
 /// The troubles that a longer timeout may relieve.
-const OF_TIMERS: [Kind; 8] = [
+const TIMER_RELATED_KINDS: [Kind; 8] = [
     Kind::Unknown,
     Kind::NoLeader,
     Kind::DistantMember,
@@ -210,10 +210,11 @@ pub fn quote(context: &Context, suspects: &mut [Suspect]) {
     }
     step += &format!(" `laconic budget{}` gives the reasons.", context.endpoints_flag());
 
-    for suspect in suspects.iter_mut().filter(|suspect| OF_TIMERS.contains(&suspect.kind)) {
+    for suspect in suspects.iter_mut().filter(|suspect| TIMER_RELATED_KINDS.contains(&suspect.kind))
+    {
         // Whoever sees a distance wonders about the timers, also if they are good.
         if advice.verdict != Verdict::Keep || suspect.kind == Kind::DistantMember {
-            suspect.advice.then(step.as_str());
+            suspect.advice.push_step(step.as_str());
         }
     }
 }

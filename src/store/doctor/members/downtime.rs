@@ -145,17 +145,17 @@ fn add_cause(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
     }
     match (reported_exit(context, rank), link) {
         (Some((_, ExitKind::Failure(failure))), _) => {
-            suspect.add(&format!("It ended with: {failure}."));
+            suspect.add_sentence(&format!("It ended with: {failure}."));
             suspect.advice = advice_after(&failure).into();
         }
         (Some(_), _) => {
-            suspect.add("It was asked to stop.");
+            suspect.add_sentence("It was asked to stop.");
             suspect.advice = format!("Start {name}.").into();
             if latest.timeouts + latest.unanswered > latest.refusals {
-                suspect.add(&peer_observations(context, &latest));
+                suspect.add_sentence(&peer_observations(context, &latest));
             }
         }
-        (None, Some(link)) => suspect.add(&peer_observations(context, link)),
+        (None, Some(link)) => suspect.add_sentence(&peer_observations(context, link)),
         (None, None) => {}
     }
 }
@@ -192,10 +192,10 @@ fn add_join_failure_cause(context: &Context, suspect: &mut Suspect, id: u64, lin
     // A removal needs a leader.
     if context.members().any(|member| !member.state.is_leaderless) {
         let remove = format!("etcdctl member remove {id:x}");
-        suspect.advice.then(format!("If you do not want that member, run `{remove}`."));
+        suspect.advice.push_step(format!("If you do not want that member, run `{remove}`."));
     }
     if let Some(link) = link.filter(|link| !link.error.is_empty()) {
-        suspect.add(&format!("Calls to it end with: {}.", link.error));
+        suspect.add_sentence(&format!("Calls to it end with: {}.", link.error));
     }
 }
 
@@ -279,17 +279,17 @@ fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> S
     let length = time(silence.period.length().0);
     suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
     if context.is_learner(rank) {
-        suspect.add("It is a learner, so the majority does not need it.");
+        suspect.add_sentence("It is a learner, so the majority does not need it.");
     }
     if reported_exit(context, rank).is_some_and(|(at, _)| at < silence.period.until) {
         add_cause(context, &mut suspect, None);
     } else if context.evidence.member(rank).is_some() {
-        suspect.add(context.by_product(
+        suspect.add_sentence(context.by_product(
             "Its history ends without a stop, so it crashed or was killed.",
             "Nothing shows that it was asked to stop, so it crashed, was killed or is frozen.",
         ));
     } else {
-        suspect.add(&peer_observations(context, &silence.link));
+        suspect.add_sentence(&peer_observations(context, &silence.link));
         suspect.advice = format!(
             "Give the doctor the {} of that member too.",
             context.by_product("data directory", "log")
@@ -302,8 +302,10 @@ fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> S
         suspect.is_normal =
             context.etcd().is_some() && is_back && !is_loop && silence.link.timeouts == 0;
         if context.etcd().is_some() && !silence.link.error.is_empty() {
-            suspect.add(&format!("Calls to it ended with: {}.", silence.link.error));
-            suspect.advice.first("Check that it runs, and that no firewall blocks its peer port.");
+            suspect.add_sentence(&format!("Calls to it ended with: {}.", silence.link.error));
+            suspect
+                .advice
+                .prepend_step("Check that it runs, and that no firewall blocks its peer port.");
         }
     }
     suspect
@@ -341,12 +343,12 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
             let has_quoted =
                 matches!(reported_exit(context, rank), Some((_, ExitKind::Failure(_))));
             if has_quoted {
-                missing.add(&format!(
+                missing.add_sentence(&format!(
                     "It has failed {} before.",
                     counted(crashes.occurrences.len() as u64, "time", "times")
                 ));
             } else {
-                missing.add(&crashes.words);
+                missing.add_sentence(&crashes.words);
             }
             if failed_start(context, rank, missing.span()).is_none() {
                 missing.advice = crashes.advice;

@@ -186,29 +186,31 @@ pub fn advice_after(failure: &str) -> String {
 fn add_memory(suspect: &mut Suspect, last: &Restart) {
     let full = last.memory.filter(|(used, limit)| part(*used, *limit) >= FULL_MEMORY);
     if let Some(MemoryKills { count, limit, is_of_machine: true }) = last.memory_kills {
-        suspect.add(&format!(
+        suspect.add_sentence(&format!(
             "It probably ran out of its {} of memory: the kernel has killed {} on its machine for \
              that reason since its last sign of life.",
             size(limit),
             counted(count, "process", "processes"),
         ));
     } else if let Some(MemoryKills { count, limit, .. }) = last.memory_kills {
-        suspect.add(&format!(
+        suspect.add_sentence(&format!(
             "It runs out of memory: the kernel has killed {} in its cgroup, whose limit is now {}.",
             counted(count, "process", "processes"),
             size(limit),
         ));
     } else if let Some((used, limit)) = full {
         let share = percent(part(used, limit));
-        suspect.add(&format!("It had used {share} of its {} of memory.", size(limit)));
+        suspect.add_sentence(&format!("It had used {share} of its {} of memory.", size(limit)));
     } else {
         return;
     }
     suspect.advice = "Raise its memory limit.".into();
     match last.memory {
-        _ if full.is_some() => suspect.add("Its keys, history and watchers take the memory."),
+        _ if full.is_some() => {
+            suspect.add_sentence("Its keys, history and watchers take the memory.")
+        }
         Some((used, _)) => {
-            suspect.add(&format!(
+            suspect.add_sentence(&format!(
                 "Its history ends at only {}, so something took the rest in a short time, and has \
                  left no trace. Large lists without pages can do that.",
                 size(used)
@@ -278,11 +280,14 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
     if let Some(failure) =
         failed_start(context, rank, Period::new(last.period.from, last.started_at))
     {
-        suspect.add(&format!("In between, its start failed with: {failure}."));
+        suspect.add_sentence(&format!("In between, its start failed with: {failure}."));
     }
     let catching_up = last.period.until.since(last.started_at);
     if catching_up >= MAX_DETECTION_TIME {
-        suspect.add(&format!("After its start, it could not serve for {}.", time(catching_up.0)));
+        suspect.add_sentence(&format!(
+            "After its start, it could not serve for {}.",
+            time(catching_up.0)
+        ));
     }
     Some(suspect)
 }

@@ -15,7 +15,7 @@ pub struct Advice(Vec<String>);
 
 impl Advice {
     /// Adds a `step` at the end, unless it is empty or already there.
-    pub fn then(&mut self, step: impl Into<String>) {
+    pub fn push_step(&mut self, step: impl Into<String>) {
         let step = step.into();
         if !step.is_empty() && !self.0.contains(&step) {
             self.0.push(step);
@@ -23,14 +23,14 @@ impl Advice {
     }
 
     /// Adds a `step` before all others.
-    pub fn first(&mut self, step: impl Into<String>) {
+    pub fn prepend_step(&mut self, step: impl Into<String>) {
         self.0.insert(0, step.into());
     }
 
     /// Adds the steps of `other` that are new.
     pub fn extend(&mut self, other: &Advice) {
         for step in &other.0 {
-            self.then(step);
+            self.push_step(step);
         }
     }
 
@@ -61,7 +61,7 @@ impl<Step: Into<String>> FromIterator<Step> for Advice {
     fn from_iter<Steps: IntoIterator<Item = Step>>(steps: Steps) -> Advice {
         let mut advice = Advice::default();
         for step in steps {
-            advice.then(step);
+            advice.push_step(step);
         }
         advice
     }

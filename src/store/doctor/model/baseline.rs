@@ -19,7 +19,7 @@ const PAUSE_FACTOR: u64 = 3;
 const LAST_GAPS: usize = 32;
 
 /// The requests in `slice` that are clients' work. Monitoring and this doctor make the others.
-pub fn work(slice: &Slice) -> u64 {
+pub fn client_request_count(slice: &Slice) -> u64 {
     let others = slice.operations.iter().filter(|row| {
         [Operation::Maintenance, Operation::Login, Operation::Backup, Operation::Defragment]
             .contains(&row.operation)
@@ -35,7 +35,9 @@ pub fn is_new(context: &Context, seen: Period, shows: impl Fn(&Slice) -> bool) -
     // A brief occurrence, as when a client starts, does not count as an earlier one.
     let like = times.filter(|time| 2 * time.length().0 >= seen.length().min(MINUTE).0);
     let began = like.map(|time| time.from).fold(seen.from, Micros::min);
-    let is_calm = |slice: &Slice| work(slice) > 0 && slice.period.from + MIN_BASELINE_TIME <= began;
+    let is_calm = |slice: &Slice| {
+        client_request_count(slice) > 0 && slice.period.from + MIN_BASELINE_TIME <= began
+    };
     let end = context.period.until;
     seen.until + RECENT >= end && began + BASELINE_AGE > end && context.past().any(is_calm)
 }

@@ -202,7 +202,7 @@ impl Suspect {
     }
 
     /// Adds a sentence to its words.
-    pub fn add(&mut self, sentence: &str) {
+    pub fn add_sentence(&mut self, sentence: &str) {
         if !sentence.is_empty() && !self.words.contains(sentence) {
             self.words = format!("{} {sentence}", self.words).trim_start().to_owned();
         }

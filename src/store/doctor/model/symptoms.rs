@@ -10,7 +10,7 @@ use super::context::Context;
 use super::phrases::{list, time};
 
 /// One request that takes this many times the goal is an incident.
-const VERY_SLOW: u64 = 5;
+const VERY_SLOW_FACTOR: u64 = 5;
 /// Less slow requests are an incident if they occur in this many seconds, and are this part of all
 /// requests.
 const SLOW_SECONDS: f64 = 2.5;
@@ -86,7 +86,9 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
         found.push(Symptom { delay, waiting: slice.standing.waiting, ..plain.clone() });
     }
     // Requests that arrive during a pause wait in the kernel, where no member sees them.
-    if slice.processor.longest_pause_us >= VERY_SLOW * context.goal && slice.total.requests > 0 {
+    if slice.processor.longest_pause_us >= VERY_SLOW_FACTOR * context.goal
+        && slice.total.requests > 0
+    {
         let delay = slice.processor.longest_pause_us;
         found.push(Symptom { wait: Wait::Other, delay, ..plain.clone() });
     }
@@ -127,8 +129,9 @@ pub fn all(context: &Context) -> Vec<Symptom> {
 
 /// Whether `symptoms` are more than the odd slow request that any machine has.
 pub fn are_an_incident(context: &Context, symptoms: &[Symptom]) -> bool {
-    let is_bad =
-        |symptom: &Symptom| symptom.failed() > 0 || symptom.delay >= VERY_SLOW * context.goal;
+    let is_bad = |symptom: &Symptom| {
+        symptom.failed() > 0 || symptom.delay >= VERY_SLOW_FACTOR * context.goal
+    };
     if symptoms.iter().any(is_bad) {
         return true;
     }

@@ -12,7 +12,7 @@ const SHORTEST_SECONDS: f64 = 6.0;
 const FORECAST_FACTOR: f64 = 1_000.0;
 const DISK_FORECAST_FACTOR: f64 = 20.0;
 /// Compactions have stopped after this many of their intervals.
-const OVERDUE: u64 = 3;
+const OVERDUE_INTERVALS: u64 = 3;
 const LAST_INTERVALS: usize = 7;
 /// Kubernetes compacts this often.
 pub const USUAL_COMPACTION: Micros = Micros::from_seconds(300);
@@ -100,7 +100,7 @@ pub fn stopped_compaction(slices: &[Slice]) -> Option<(Micros, Micros)> {
     let compactions = compactions(slices);
     let interval = usual_interval(slices, &compactions)?;
     let pause = slices.last()?.period.until.since(slices[*compactions.last()?].period.until);
-    (pause.0 > OVERDUE * interval.0).then_some((interval, pause))
+    (pause.0 > OVERDUE_INTERVALS * interval.0).then_some((interval, pause))
 }
 
 /// The last time in `slices` throughout which `resource_kind` had this `share` of its limit.
@@ -118,7 +118,8 @@ pub fn lasting_growth(slices: &[Slice], resource_kind: ResourceKind, limit: u64)
     let Some(&last) = compactions.last() else { return growth(slices, resource_kind) };
     let time_of = |place: usize| slices[place].period.until;
     let interval = usual_interval(slices, &compactions).unwrap_or(USUAL_COMPACTION);
-    let has_stopped = time_of(slices.len() - 1).since(time_of(last)) > Micros(OVERDUE * interval.0);
+    let has_stopped =
+        time_of(slices.len() - 1).since(time_of(last)) > Micros(OVERDUE_INTERVALS * interval.0);
     let is_too_fast =
         |growth: &Growth| growth.seconds_until(limit).is_some_and(|it| it < interval.as_seconds());
     let recent = growth(&slices[last..], resource_kind).filter(|it| has_stopped || is_too_fast(it));

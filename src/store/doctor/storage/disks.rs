@@ -106,13 +106,18 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
         let around = Slice::sum(context.during(rank, period.widened(GAP, GAP)));
         let usual = usual_sync(&around);
         if usual >= context.us(SLOW_SYNC) {
-            suspect.add(&format!("The other syncs at that time took {} on average.", time(usual)));
+            suspect.add_sentence(&format!(
+                "The other syncs at that time took {} on average.",
+                time(usual)
+            ));
         }
     }
     if sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds {
-        suspect.add(&format!("It wrote {}.", byte_rate(sum.spent.bytes_written, seconds)));
+        suspect.add_sentence(&format!("It wrote {}.", byte_rate(sum.spent.bytes_written, seconds)));
     }
-    suspect.add(&maintenance(&Slice::sum(context.during(rank, period.widened(SECOND, SECOND)))));
+    suspect.add_sentence(&maintenance(&Slice::sum(
+        context.during(rank, period.widened(SECOND, SECOND)),
+    )));
     suspect
 }
 
@@ -165,17 +170,18 @@ fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     if context.etcd().is_some()
         && own.sources.iter().any(|source| source.operation == Operation::Defragment)
     {
-        suspect.add("It was being defragmented, and serves nothing meanwhile.");
+        suspect.add_sentence("It was being defragmented, and serves nothing meanwhile.");
         suspect.advice = "Defragment one member at a time, while no client uses it.".into();
         suspect.is_normal = true;
         return suspect;
     }
     if context.etcd().is_some() {
-        suspect.add("That is the time in which it commits its database file to the disk.");
-        suspect.advice.then(ADVICE);
+        suspect.add_sentence("That is the time in which it commits its database file to the disk.");
+        suspect.advice.push_step(ADVICE);
     }
     if let Some(source) = sum.sources.iter().find(|source| source.operation == Operation::Compact) {
-        suspect.add(&format!("{} compacted the history at that time.", subject(&source.who)));
+        suspect
+            .add_sentence(&format!("{} compacted the history at that time.", subject(&source.who)));
     }
     suspect
 }

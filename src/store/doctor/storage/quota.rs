@@ -7,7 +7,7 @@ use laconic_util::words::{percent, size};
 
 use crate::etcd;
 use crate::model::advice::{Advice, DISARM, REVISION};
-use crate::model::baseline::{MIN_BASELINE_TIME, work};
+use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count};
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, list, top_writer, under};
@@ -64,7 +64,11 @@ fn accepted_writes(context: &Context, period: Period) -> Slice {
 /// Those of the `written` rows whose clients wrote much less before `period`. `None` if the members
 /// remember too little to compare with.
 fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slice> {
-    let began = context.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
+    let began = context
+        .past()
+        .filter(|slice| client_request_count(slice) > 0)
+        .map(|it| it.period.from)
+        .min()?;
     let past = Period::new(began, period.from);
     if past.length() < MIN_BASELINE_TIME {
         return None;
@@ -93,7 +97,7 @@ const fn is_history(storage: &Storage, quota: u64) -> bool {
 fn add_storage(suspect: &mut Suspect, storage: &Storage) {
     let Storage { live, old, .. } = *storage;
     let never = if storage.was_compacted { "" } else { ": the history was never compacted" };
-    suspect.add(&format!(
+    suspect.add_sentence(&format!(
         "Current values take {}, and old versions {}{never}.",
         size(live),
         size(old)
@@ -103,7 +107,7 @@ fn add_storage(suspect: &mut Suspect, storage: &Storage) {
     };
     if let Some((prefix, own_live, own_old)) = storage.prefixes.first().filter(is_large) {
         let share = percent(part(own_live + own_old, live + old));
-        suspect.add(&format!("{prefix} holds {share} of their sum."));
+        suspect.add_sentence(&format!("{prefix} holds {share} of their sum."));
     }
 }
 
@@ -180,7 +184,7 @@ pub fn add_quota_breakdown<'a>(
     let stopped =
         stopped_compaction(growing).and(stopped_compaction(context.history_until_end(member)));
     if let Some((interval, pause)) = stopped {
-        suspect.add(&format!(
+        suspect.add_sentence(&format!(
             "Compaction has stopped: it ran every {}, and last {} ago.",
             about(interval.as_seconds()),
             about(pause.as_seconds())
@@ -207,14 +211,16 @@ pub fn add_quota_breakdown<'a>(
         None => top_writer(&written).filter(|_| !has_history || stopped.is_none()),
     };
     if let Some((source, words)) = &writer {
-        suspect.add(&format!("In {}, {words}", about(written.period.seconds())));
-        suspect.add(&suggested_limits::why_limit_failed(context, &source.what));
+        suspect.add_sentence(&format!("In {}, {words}", about(written.period.seconds())));
+        suspect.add_sentence(&suggested_limits::why_limit_failed(context, &source.what));
         suspect.culprit = source.who.clone().into();
     } else {
-        suspect.add("No single client has begun to write much more.");
+        suspect.add_sentence("No single client has begun to write much more.");
     }
     if is_full && lasts && written.sources.iter().any(|row| row.is_controller) {
-        suspect.add("Kubernetes cannot compact by itself now, because it begins that with a put.");
+        suspect.add_sentence(
+            "Kubernetes cannot compact by itself now, because it begins that with a put.",
+        );
     }
 
     if !lasts {
@@ -224,10 +230,10 @@ pub fn add_quota_breakdown<'a>(
     let source = writer.map(|(source, _)| source);
     suspect.advice = free_space_advice(context, storage, source.as_ref(), is_full);
     if has_history || stopped.is_some() {
-        suspect.advice.then(compaction_step(context, stopped.is_some()));
+        suspect.advice.push_step(compaction_step(context, stopped.is_some()));
     }
     if let Some(UsageRow { who, what, .. }) = source {
-        suspect.advice.then(format!("If those writes are a fault, correct or stop {who}."));
+        suspect.advice.push_step(format!("If those writes are a fault, correct or stop {who}."));
         suspect.suggested_limit =
             suggested_limits::command(context, suspect, Target::Prefix(&what), &written);
     }

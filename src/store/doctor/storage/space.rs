@@ -128,7 +128,7 @@ fn no_space(context: &Context) -> Option<Suspect> {
         if member.compacts_within.is_some()
             && RECOVERED_QUOTA_SHARE.is_reached(quota.peak, quota.limit)
         {
-            suspect.advice.then(
+            suspect.advice.push_step(
                 "The quota filled up despite the automatic compaction. If old versions filled it, \
                  shorten the retention on all members.",
             );
@@ -182,7 +182,7 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
         format!("The store has {} of its quota of {}.", percent(share), size(level.limit));
     if let Some((growth, seconds)) = forecast {
         let rate = byte_rate(growth.per_second as u64, 1.0);
-        suspect.add(&format!(
+        suspect.add_sentence(&format!(
             "It grows by {rate}, and at that rate is full in about {}.",
             about(seconds)
         ));
@@ -203,7 +203,7 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
     let is_the_writer =
         |it: &&mut Suspect| is_common && is_writer(it, &suspect) && it.severity.is_some();
     if let Some((writer, (_, seconds))) = suspects.iter_mut().find(is_the_writer).zip(forecast) {
-        writer.add(&format!("It fills the quota in about {}.", about(seconds)));
+        writer.add_sentence(&format!("It fills the quota in about {}.", about(seconds)));
         if is_due {
             writer.is_normal = false;
             writer.advice = suspect.advice;
@@ -237,10 +237,12 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let words = disk_words(context, member, level);
     suspect.words = format!("The disk of {} runs out of space: {words}", suspect.culprit);
     if let Some((_, seconds)) = forecast {
-        suspect.add(&format!("It is full in about {}.", about(seconds)));
+        suspect.add_sentence(&format!("It is full in about {}.", about(seconds)));
     }
     if lacks_room {
-        suspect.add("The member cannot catch up, because the leader's snapshot does not fit.");
+        suspect.add_sentence(
+            "The member cannot catch up, because the leader's snapshot does not fit.",
+        );
     }
     suspect.advice = "`du -x` shows what fills that disk. Delete no file of the data directory: \
                       deleting keys and compacting makes that smaller."
@@ -265,7 +267,10 @@ fn corruption(context: &Context) -> Option<Suspect> {
         if let Some(rank) = odd {
             suspect.culprit = context.name(rank).into();
             suspect.members = vec![rank];
-            suspect.add(&format!("etcd names {} as the member that differs.", context.name(rank)));
+            suspect.add_sentence(&format!(
+                "etcd names {} as the member that differs.",
+                context.name(rank)
+            ));
         }
         suspect.advice = context.by_product(
             "Compare `etcdctl endpoint hashkv --cluster`, and follow \
@@ -323,13 +328,14 @@ fn damage(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     }
     suspect.words = format!("{} has found damage on its disk.", suspect.culprit);
     for line in lines.into_iter().take(2) {
-        suspect.add(&format!("It logged: {line}."));
+        suspect.add_sentence(&format!("It logged: {line}."));
     }
     suspect.advice =
         "Check that disk with smartctl and `dmesg`. Replace it if this repeats.".into();
     if lost > 0 {
-        suspect.add(&format!("{} no good copy.", counted(lost, "value has", "values have")));
-        suspect.advice.first("Put or delete the lost keys, which its log names.");
+        suspect
+            .add_sentence(&format!("{} no good copy.", counted(lost, "value has", "values have")));
+        suspect.advice.prepend_step("Put or delete the lost keys, which its log names.");
     }
     Some(suspect)
 }

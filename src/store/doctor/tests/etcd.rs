@@ -5,7 +5,7 @@ use strum::IntoEnumIterator;
 
 use super::world::{World, slow, time};
 use crate::etcd::procedures::{Procedure, fill};
-use crate::messages::{Effect, Row};
+use crate::messages::{MessageEffect, Row};
 
 fn log(world: &mut World, second: u64, remark: LoggedMessage) {
     let period = Period::new(time(second), time(second + 1));
@@ -40,7 +40,8 @@ pub fn slow_requests(world: &mut World, longest_us: u64) {
 #[test]
 fn each_row_has_advice_and_no_pattern_is_hidden_by_an_earlier_row() {
     for row in Row::all() {
-        let needs_advice = !matches!(row.effect, Effect::Harmless | Effect::Leaderless);
+        let needs_advice =
+            !matches!(row.effect, MessageEffect::Harmless | MessageEffect::Leaderless);
         let has_advice = !row.steps.is_empty() || row.procedure.is_some();
         assert_eq!([has_advice, row.trouble.is_some()], [needs_advice; 2], "{}", row.name);
 

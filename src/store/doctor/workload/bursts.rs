@@ -61,7 +61,10 @@ fn floods(context: &Context) -> Vec<Suspect> {
             );
             if let Some(top) = largest(&cluster.sources, |tally| tally.requests) {
                 let (operation, place) = (&top.operation, under(&top.what));
-                suspect.add(&format!("The most frequent is {operation}{place} by {}.", top.who));
+                suspect.add_sentence(&format!(
+                    "The most frequent is {operation}{place} by {}.",
+                    top.who
+                ));
             }
             suspect.advice = "Limit the rate of that client, or let it batch and watch.".into();
             found.push(suspect);
@@ -99,7 +102,7 @@ fn escalate_repeated_reads(context: &Context, slices: &[&Slice], suspect: &mut S
     let before = other_work(Period::new(period.from.since(MINUTE), period.from));
     let has_stopped = other_work(Period::new(times[0].until, period.until)) < LEFTOVER * before;
     suspect.culprit = who.clone().into();
-    suspect.add(&format!(
+    suspect.add_sentence(&format!(
         "The same read came {} times in {}.",
         times.len(),
         about(period.seconds())
@@ -108,7 +111,7 @@ fn escalate_repeated_reads(context: &Context, slices: &[&Slice], suspect: &mut S
         suspect.is_normal = false;
         suspect.severity = Some(Severity::Hurt);
         suspect.impact = format!("{who} does not get past that read: its other work has stopped.");
-        suspect.advice.first("Raise that client's limit on the size of a response.");
+        suspect.advice.prepend_step("Raise that client's limit on the size of a response.");
     } else if is_new(context, period, has_it) {
         suspect.is_normal = false;
     }
@@ -190,7 +193,7 @@ fn mass_expiries(context: &Context) -> Vec<Suspect> {
             count(keys),
         );
         if !suspect.culprit.names().is_empty() {
-            suspect.add(&format!("Most leases were granted to {}.", suspect.culprit));
+            suspect.add_sentence(&format!("Most leases were granted to {}.", suspect.culprit));
         }
         suspect.advice = "Attach fewer keys to one lease, and vary the leases' times.".into();
         suspect

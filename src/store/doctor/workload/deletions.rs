@@ -85,7 +85,7 @@ fn removal(context: &Context, at: Micros, rank: u8, name: &str) -> Suspect {
     // A log may lack members, or end in the middle of a replacement.
     if voters < MIN_VOTERS && !context.has_only_files() {
         let left = counted(voters as u64, "voting member is", "voting members are");
-        suspect.add(&format!("{left} left, so the cluster survives no failure."));
+        suspect.add_sentence(&format!("{left} left, so the cluster survives no failure."));
     } else {
         suspect.severity = Some(Severity::Note);
     }

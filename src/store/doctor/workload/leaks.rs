@@ -22,7 +22,7 @@ const LONGEST_RENEWAL_GAP: f64 = 200.0;
 /// A count is usual if it has reached this part of its value before.
 const USUAL_SHARE: Percent = Percent(67);
 /// gRPC's clients wait at most this long before they try again.
-const RETRY: Micros = Micros::from_seconds(120);
+const MAX_GRPC_BACKOFF: Micros = Micros::from_seconds(120);
 /// A member needs fewer files than this for itself, besides a sixteenth of its limit.
 const OWN_FILES: u64 = 512;
 const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it.";
@@ -276,8 +276,8 @@ impl LeakKind {
             errors.map(|failures| failures.count).sum()
         };
         let ends = member.during(context.period).iter().filter(|slice| refusals(slice) > 0);
-        let windows =
-            ends.map(|last| Period::new(last.period.until.since(RETRY), last.period.until));
+        let windows = ends
+            .map(|last| Period::new(last.period.until.since(MAX_GRPC_BACKOFF), last.period.until));
         let refused = windows.map(|window| member.during(window).iter().map(refusals).sum()).max();
         peak.level.limit.max(peak.level.peak) + refused.unwrap_or(0)
     }
@@ -297,12 +297,13 @@ impl LeakKind {
         if let Some(ttl) =
             lease_ttl(context, peak.period).filter(|_| self.resource_kind == ResourceKind::Leases)
         {
-            suspect.add(&format!("A typical lease lives for {}.", about(ttl.as_seconds())));
+            suspect
+                .add_sentence(&format!("A typical lease lives for {}.", about(ttl.as_seconds())));
         }
         if let Some(holder) =
             peak.level.holders.first().filter(|_| self.resource_kind == ResourceKind::Waiters)
         {
-            suspect.advice.then(holder_step(&holder.what));
+            suspect.advice.push_step(holder_step(&holder.what));
         }
         let has_limit = context.etcd().is_none() || member.open_files.is_some();
         let Some(flag) = self.flag.filter(|_| peak.is_nearly_full && has_limit) else {
@@ -313,12 +314,14 @@ impl LeakKind {
         if let Some(files) =
             member.open_files.filter(|_| self.resource_kind == ResourceKind::Connections)
         {
-            suspect
-                .add(&format!("That is because the process may open only {} files.", count(files)));
+            suspect.add_sentence(&format!(
+                "That is because the process may open only {} files.",
+                count(files)
+            ));
             let files = (enough + OWN_FILES).max(2 * files).next_power_of_two();
-            suspect
-                .advice
-                .then(format!("Raise the limit with LimitNOFILE={files} or `ulimit -n {files}`."));
+            suspect.advice.push_step(format!(
+                "Raise the limit with LimitNOFILE={files} or `ulimit -n {files}`."
+            ));
         }
         let is_flag_too_low = member.flags.get(flag).is_some_and(|limit| *limit < enough);
         if is_flag_too_low
@@ -327,7 +330,7 @@ impl LeakKind {
         {
             suspect
                 .advice
-                .then(format!("`{flag}={enough}` allows twice the demand that was seen."));
+                .push_step(format!("`{flag}={enough}` allows twice the demand that was seen."));
         }
         Some(suspect)
     }

@@ -18,7 +18,7 @@ use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_i
 use crate::model::thresholds::*;
 
 /// A load can be the cause of a delay from this part of its threshold on.
-const SUSPICIOUS: f64 = 1.0 / 3.0;
+const SUSPICIOUS_LOAD_SHARE: f64 = 1.0 / 3.0;
 
 /// The requests that make up a load.
 struct LoadRequests {
@@ -132,7 +132,7 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         min_seconds: 8.0,
         delays: |seen| {
             seen.all.tally.bytes_written as f64 / 1e6
-                >= SUSPICIOUS * WRITTEN_MEGABYTES * seen.seconds
+                >= SUSPICIOUS_LOAD_SHARE * WRITTEN_MEGABYTES * seen.seconds
         },
         words: |seen| {
             let LoadRequests { all, senders, seconds, .. } = seen;
@@ -260,7 +260,7 @@ impl LoadPattern {
             }
             for (group, rows) in own {
                 if rows.iter().map(|row| (self.weight)(row)).sum::<f64>()
-                    >= SUSPICIOUS * slice.period.seconds()
+                    >= SUSPICIOUS_LOAD_SHARE * slice.period.seconds()
                 {
                     groups
                         .entry(group)
@@ -278,7 +278,7 @@ impl LoadPattern {
             let rows = (self.rows)(slice).iter().filter(|row| (self.group)(row) == group);
             // An old slice is long, and may have had the load for only a part of its time.
             let seconds = slice.period.seconds().min(period.seconds());
-            rows.map(self.weight).sum::<f64>() >= SUSPICIOUS * seconds
+            rows.map(self.weight).sum::<f64>() >= SUSPICIOUS_LOAD_SHARE * seconds
         })
     }
 
@@ -300,7 +300,7 @@ impl LoadPattern {
         let active = periods.iter().map(|period| period.seconds()).sum::<f64>().min(seconds);
         let is_notable = active >= self.min_seconds && weight >= seconds;
         let is_written_once = self.kind == Kind::HotKey && tally.commits == 1;
-        if is_written_once || (!is_notable && weight < SUSPICIOUS) {
+        if is_written_once || (!is_notable && weight < SUSPICIOUS_LOAD_SHARE) {
             return None;
         }
         let culprit = Vec::from_iter(senders.iter().cloned());
@@ -332,7 +332,9 @@ impl LoadPattern {
         suspect.suggested_limit =
             target.and_then(|it| suggested_limits::command(context, &suspect, it, &seen.cluster));
         if is_encrypted {
-            suspect.add("Kubernetes encrypts these values, so their controller cannot be named.");
+            suspect.add_sentence(
+                "Kubernetes encrypts these values, so their controller cannot be named.",
+            );
         }
         Some(suspect)
     }

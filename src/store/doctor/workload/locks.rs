@@ -37,7 +37,7 @@ fn stray_key_suspect(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
         severity: Some(Severity::Hurt),
         ..Suspect::new(Kind::StuckLock, stray_key.clone(), vec![occurrence])
     };
-    suspect.add(fate);
+    suspect.add_sentence(fate);
     suspect
 }
 

@@ -234,7 +234,12 @@ impl ErrorClass {
 }
 
 /// What the `errors` were, with this `main` one among their `rows`.
-fn evidence(context: &Context, errors: &[Symptom], main: &Failures, rows: &[Failures]) -> String {
+fn describe_errors(
+    context: &Context,
+    errors: &[Symptom],
+    main: &Failures,
+    rows: &[Failures],
+) -> String {
     let Failures { text, who, operation, what, count, .. } = main;
     let keys = context.sum(span(errors.iter().map(|symptom| symptom.period))).keys;
     let key = keys.iter().find(|key| key.who == *who && 2 * key.tally.failed > *count);
@@ -272,11 +277,11 @@ fn suspect(context: &Context, class: ErrorClass, errors: Vec<Symptom>) -> Option
         class.error_cause.and_then(specific_explanation).unwrap_or((cause, advice));
     let occurrences = errors.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
     let mut suspect = Suspect::new(class.kind(), main.who.clone(), occurrences);
-    suspect.words = format!("{cause}: {}", evidence(context, &errors, main, &rows));
+    suspect.words = format!("{cause}: {}", describe_errors(context, &errors, main, &rows));
     suspect.subject = cause.to_owned();
     suspect.advice = advice.into();
     if context.etcd().is_some() && class.error == ErrorKind::Mistake {
-        suspect.add(
+        suspect.add_sentence(
             "etcd has this code for a request that is too large, lacks a user, or is invalid.",
         );
         suspect.advice = Advice::from([
@@ -293,11 +298,13 @@ fn suspect(context: &Context, class: ErrorClass, errors: Vec<Symptom>) -> Option
     let learner = context.peers().find(|(rank, peer)| *rank == errors[0].member && peer.is_learner);
     if let Some((_, peer)) = learner.filter(|_| class.error == ErrorKind::Learner) {
         let promote = format!("etcdctl member promote {:x}", peer.id);
-        suspect.advice.then(format!("If the learner should vote, run `{promote}` at a voter."));
+        suspect
+            .advice
+            .push_step(format!("If the learner should vote, run `{promote}` at a voter."));
     }
     if class.error == ErrorKind::Denied && !main.who.is_empty() {
         let look = format!("etcdctl user get --detail {}", argument(&main.who));
-        suspect.advice.first(format!("See the roles of that user with `{look}`."));
+        suspect.advice.prepend_step(format!("See the roles of that user with `{look}`."));
     }
     // The operator has asked for these errors, so they must not page.
     if class.error == ErrorKind::Limited {

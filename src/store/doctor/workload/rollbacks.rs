@@ -23,7 +23,7 @@ fn empty_start(context: &Context, member: &MemberHistory) -> Option<Micros> {
 pub fn explain(context: &Context, suspect: &mut Suspect) {
     let starts: Option<Vec<_>> = context.members().map(|it| empty_start(context, it)).collect();
     if let Some(founded) = starts.into_iter().flatten().min() {
-        suspect.add(&format!(
+        suspect.add_sentence(&format!(
             "This store was founded empty at {}, so the client has known another one.",
             time_of_day(founded)
         ));
@@ -33,8 +33,9 @@ pub fn explain(context: &Context, suspect: &mut Suspect) {
             "If that directory is lost, restore a backup, or save the data from a client.",
         ]);
     } else {
-        suspect
-            .add("That happens after a restore from a backup, or a start with an old directory.");
+        suspect.add_sentence(
+            "That happens after a restore from a backup, or a start with an old directory.",
+        );
         suspect.advice = Advice::from([
             "Save the newer writes from that client, whose cache may be their last copy.",
             "Restart that client. A restore with `--bump-revision=1000000000 --mark-compacted` \

@@ -6,7 +6,7 @@ use laconic_history::{ErrorKind, Failures, MemberHistory, Operation, Period, Res
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
-use crate::model::baseline::{MIN_BASELINE_TIME, work};
+use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count};
 use crate::model::context::{Context, DAY, GAP, HOUR, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, few, rate, under};
@@ -51,8 +51,8 @@ fn minute_before(context: &Context, pause: Period) -> Slice {
 /// The suspect of `pause`, which is one of `all`, unless most requests have gone on.
 fn silence(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> {
     let mut before = minute_before(context, pause);
-    let usual_rate = work(&before) as f64 / before.period.seconds();
-    let requests = count_in(context, pause, work);
+    let usual_rate = client_request_count(&before) as f64 / before.period.seconds();
+    let requests = count_in(context, pause, client_request_count);
     if requests as f64 / pause.seconds() > LEFTOVER * usual_rate {
         return None;
     }
@@ -64,7 +64,7 @@ fn silence(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> 
         counted(requests, "request", "requests"),
         about(pause.seconds()),
         few(&clients),
-        rate(work(&before), before.period.seconds()),
+        rate(client_request_count(&before), before.period.seconds()),
     );
     suspect.advice = "If those clients should be running, try `etcdctl endpoint health` on one of \
                       their machines. Check the firewall, load balancer and DNS in between."
@@ -119,11 +119,15 @@ fn of_kubernetes(context: &Context) -> Vec<Suspect> {
 
 /// A present silence that is far longer than any before.
 fn unusual_silence(context: &Context) -> Option<Suspect> {
-    let all = pauses(context, |slice| work(slice) > 0);
+    let all = pauses(context, |slice| client_request_count(slice) > 0);
     let (last, earlier) = all.split_last().filter(|(last, _)| last.overlaps(context.end()))?;
     let longest = earlier.iter().map(|pause| ready_time(context, *pause).0).max().unwrap_or(0);
     let least = (SILENCE_FACTOR * longest).max(SILENCE_SECONDS * SECOND.0);
-    let began = context.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
+    let began = context
+        .past()
+        .filter(|slice| client_request_count(slice) > 0)
+        .map(|it| it.period.from)
+        .min()?;
     let past = last.from.since(began);
     if ready_time(context, *last).0 < least || past < MIN_BASELINE_TIME {
         return None;
@@ -220,7 +224,7 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
         let has_error = |it: &&Slice| it.errors.iter().any(|it| it.kind == ErrorKind::LeaseLost);
         let last_use = context.past().filter(has_error).map(|slice| slice.period.until).max();
         suspect.occurrences[0].period.until = period.until.max(last_use.unwrap_or_default());
-        suspect.add(&format!(
+        suspect.add_sentence(&format!(
             "Its keys are deleted, but {who} went on using it ({operation}{}).",
             under(&what)
         ));
@@ -261,7 +265,7 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     for silence in silences {
         match suspects.iter_mut().find(|cause| explains(cause, &silence)) {
             Some(cause) => {
-                cause.add(&silence.words);
+                cause.add_sentence(&silence.words);
                 cause.impact.clone_from(&silence.impact);
                 cause.severity = cause.severity.max(silence.base_severity());
             }

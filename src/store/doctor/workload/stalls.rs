@@ -178,12 +178,13 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
         count(overdue),
     );
     if let Some(ttl) = lease_ttl(context, period) {
-        suspect.add(&format!("A typical lease should live for {}.", about(ttl.as_seconds())));
+        suspect
+            .add_sentence(&format!("A typical lease should live for {}.", about(ttl.as_seconds())));
     }
     if elections.is_empty() {
         suspect.advice = "Restart the leader, which is the member that ends leases.".into();
     } else {
-        suspect.add(&format!(
+        suspect.add_sentence(&format!(
             "The leader changed {}, and each new leader gives all leases their whole time again.",
             counted(elections.len() as u64, "time", "times"),
         ));

@@ -67,7 +67,7 @@ fn suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)]) -> Su
         }
     };
     if context.etcd().is_some() {
-        suspect.add("While etcd serves watchers that are behind, its writes wait.");
+        suspect.add_sentence("While etcd serves watchers that are behind, its writes wait.");
     }
     suspect.severity = Some(Severity::Hurt);
     // A compaction cancels a watcher that is behind.

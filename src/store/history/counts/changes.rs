@@ -50,18 +50,18 @@ pub struct ExplainedChange {
 
 /// Explains a change of leader from what one member saw of it. `name` gives a member's name.
 pub fn explain(change: LeaderChange, name: impl Fn(u8) -> String) -> ExplainedChange {
-    Evidence { views: vec![change], has_restarted: false }.explain(name)
+    ChangeRecords { views: vec![change], has_restarted: false }.explain(name)
 }
 
 /// What is known of one change of leader.
-struct Evidence {
+struct ChangeRecords {
     /// How each member saw it.
     views: Vec<LeaderChange>,
     /// Whether the former leader is known to have started again since it led.
     has_restarted: bool,
 }
 
-impl Evidence {
+impl ChangeRecords {
     fn explain(mut self, name: impl Fn(u8) -> String) -> ExplainedChange {
         // A member that was away may have missed a leader in between, so the view with the shortest
         // silence names the former leader.
@@ -69,7 +69,7 @@ impl Evidence {
         let LeaderChange { term, from, to, .. } = *closest.expect("a member saw the change");
         let waited = self.views.iter().map(|view| view.longest_wait).max().unwrap_or_default();
         self.views.retain(|view| view.from == from);
-        let clients = self.clients(waited, &name(from));
+        let clients = self.client_impact_words(waited, &name(from));
         let (cause, why) = self.cause();
 
         // The former leader may have been away for much longer than the others lacked a leader.
@@ -99,7 +99,7 @@ impl Evidence {
 
     /// What happened to the clients. A former leader that was paused or has left no view cannot say
     /// for how long its own have waited.
-    fn clients(&self, waited: Micros, former: &str) -> String {
+    fn client_impact_words(&self, waited: Micros, former: &str) -> String {
         let own_cause = self.views.iter().find_map(|view| view.own_cause);
         let knows_all = own_cause.is_some_and(|cause| !matches!(cause, StepDownCause::Paused(_)));
         match (waited, knows_all) {
@@ -171,7 +171,7 @@ pub fn leader_changes(all: &[Observation], name: impl Fn(u8) -> String) -> Vec<E
         let has_restarted =
             all.iter().any(|one| one.rank == first.from && one.started_us > last_heard_us);
         let views = views.into_iter().map(|(_, view)| view).collect();
-        let evidence = Evidence { views, has_restarted };
+        let evidence = ChangeRecords { views, has_restarted };
         ExplainedChange { at_us, ..evidence.explain(&name) }
     });
     explained.collect()

@@ -30,7 +30,7 @@ pub type Rows = BTreeMap<String, Row>;
 pub(crate) struct Table {
     rows: FxHashMap<Box<[u8]>, WeightedRow>,
     /// The serial of the newest row.
-    serial: u64,
+    last_serial: u64,
 }
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ struct WeightedRow {
     /// How busy the row was recently.
     weight: u64,
     /// The row's counts at the last call of [`Table::take_recent`].
-    taken: Tally,
+    last_reported: Tally,
 }
 
 impl WeightedRow {
@@ -62,9 +62,9 @@ impl Table {
         if self.rows.len() >= MAX_ROWS {
             self.make_room();
         }
-        self.serial += 1;
-        let row = Row { serial: self.serial, tally: *tally };
-        self.rows.insert(name.into(), WeightedRow { row, weight, taken: Tally::default() });
+        self.last_serial += 1;
+        let row = Row { serial: self.last_serial, tally: *tally };
+        self.rows.insert(name.into(), WeightedRow { row, weight, last_reported: Tally::default() });
     }
 
     fn make_room(&mut self) {
@@ -80,9 +80,9 @@ impl Table {
 
     /// What each name has added since the last call.
     pub fn take_recent(&mut self) -> impl Iterator<Item = (String, Tally)> {
-        let changed = self.rows.iter_mut().filter(|(_, it)| it.taken != it.row.tally);
+        let changed = self.rows.iter_mut().filter(|(_, it)| it.last_reported != it.row.tally);
         changed.map(|(name, it)| {
-            let before = std::mem::replace(&mut it.taken, it.row.tally);
+            let before = std::mem::replace(&mut it.last_reported, it.row.tally);
             (printable(name), it.row.tally.without(&before))
         })
     }

@@ -12,7 +12,7 @@
 
 use std::io::{self, ErrorKind};
 
-use laconic_wal::claims::{self, Claims, start_of};
+use laconic_wal::claims::{self, OwnedFiles, start_of};
 use laconic_wal::names::{
     ASIDE, DAMAGED, DOUBT, FORKED, FRAGMENTS, HISTORY, HISTORY_MAGIC, IDENTITY, IDENTITY_COPY,
     IDENTITY_MAGIC, OUTDATED, RESERVE, SEGMENT, STATE, SUBDIRECTORY, TOKENS, UNFINISHED,
@@ -42,9 +42,9 @@ pub enum Layout {
     /// No file of a store, and no marker.
     Unmarked,
     /// The files of an earlier version.
-    OldLayout(Claims),
+    OldLayout(OwnedFiles),
     /// What is left of these files, because their move was interrupted.
-    MoveInterrupted(Claims),
+    MoveInterrupted(OwnedFiles),
     /// The marker.
     Marked,
 }
@@ -67,8 +67,12 @@ impl Layout {
             let names = marker.lines().filter_map(|line| line.strip_prefix(word));
             names.map(str::to_owned).collect()
         };
-        let list = Claims { certain: listed(MOVE), possible: listed(LINK) };
-        Ok(if list == Claims::default() { Layout::Marked } else { Layout::MoveInterrupted(list) })
+        let list = OwnedFiles { certain: listed(MOVE), possible: listed(LINK) };
+        Ok(if list == OwnedFiles::default() {
+            Layout::Marked
+        } else {
+            Layout::MoveInterrupted(list)
+        })
     }
 
     /// Moves the files of this layout into the subdirectory, and leaves the marker. Returns the
@@ -114,7 +118,7 @@ fn write_marker_if_absent(files: &mut dyn Files) -> io::Result<()> {
 }
 
 /// Puts the marker in the place of the identity. Returns the files that it lists.
-fn begin_conversion(files: &mut dyn Files, mut claims: Claims) -> io::Result<Claims> {
+fn begin_conversion(files: &mut dyn Files, mut claims: OwnedFiles) -> io::Result<OwnedFiles> {
     if claims.certain.iter().any(|name| name == RESERVE) {
         // A full disk needs this room now, and the start makes the reserve again.
         files.remove(RESERVE)?;
@@ -190,7 +194,7 @@ pub fn is_identity(start: &[u8]) -> bool {
 
 /// The files of an earlier version among `names`; `None` if nothing shows that it has run here.
 /// Files whose content proves nothing come before those that vouch for them.
-fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<Claims>> {
+fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<OwnedFiles>> {
     let has = |wanted: &&str| names.iter().any(|name| name == wanted);
     let mut claims = claims::of_log(directory, names)?;
     add_state(directory, names, &mut claims)?;
@@ -224,7 +228,7 @@ fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<Cla
 }
 
 /// Adds the state files, and the files of values that the newest one needs.
-fn add_state(directory: &dyn Volume, names: &[String], claims: &mut Claims) -> io::Result<()> {
+fn add_state(directory: &dyn Volume, names: &[String], claims: &mut OwnedFiles) -> io::Result<()> {
     let mut newest = None;
     for index in STATE.numbers(names) {
         let list = match state_file::classify_file(directory, index)? {

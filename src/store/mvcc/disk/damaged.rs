@@ -53,5 +53,5 @@ pub(super) fn remove_repair_leftovers(values: &ValueFiles) -> io::Result<()> {
 /// Keeps all files with data until the operator deletes them. Returns the path of their directory.
 pub(crate) fn quarantine_all_data(files: &mut dyn Files) -> io::Result<String> {
     let has_data = |name: &str| FileId::of(name).is_some() || STATE.number(name).is_some();
-    aside::keep_for_good(files, has_data)
+    aside::quarantine_permanently(files, has_data)
 }

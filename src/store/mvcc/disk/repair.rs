@@ -9,7 +9,7 @@ use std::sync::Arc;
 use laconic_raft::Index;
 use laconic_raft::log::Log;
 use laconic_raft::message::Position;
-use laconic_wal::locator::Locator;
+use laconic_wal::locator::ErrorLocator;
 use laconic_wal::names::STATE;
 use laconic_wal::repair::fragment_scan::Salvage;
 use laconic_wal::repair::parity_repair::repair_from_parity;
@@ -133,7 +133,7 @@ fn check_flags(files: &mut Box<dyn Files>) -> Result<(), StartupFailure> {
     for (flag, unusable) in
         [(Flag::Forked, StartupFailure::Forked), (Flag::Outdated, StartupFailure::Outdated)]
     {
-        if flag.is_raised(files).map_err(|source| failed(files, "", source))? {
+        if flag.is_set(files).map_err(|source| failed(files, "", source))? {
             return Err(unusable);
         }
     }
@@ -196,7 +196,7 @@ fn rebuild(
     if has_bad_state_file {
         for index in state_files(&mut files)? {
             let name = STATE.name(index);
-            aside::keep(&mut files, &name).map_err(|source| failed(&files, &name, source))?;
+            aside::quarantine(&mut files, &name).map_err(|source| failed(&files, &name, source))?;
         }
     }
     let last_used = segments.last().copied().unwrap_or(0);
@@ -236,7 +236,7 @@ fn read_base(
         read => read.map_err(|source| failed(files, &name, source))?,
     };
     if found.content.len() as u64 <= max_quarantine_bytes(values) {
-        let kept = aside::keep_copy(files, &name, &found.content);
+        let kept = aside::quarantine_copy(files, &name, &found.content);
         kept.map_err(|source| failed(files, &name, source))?;
     }
     if trailer::restore(files, &name, &found).map_err(|source| failed(files, &name, source))? {
@@ -244,7 +244,7 @@ fn read_base(
     }
     // A file of 0.2.0 can locate one damaged byte.
     let mut content = found.content;
-    let Some(correction) = Locator::correction(&content) else { return Ok(None) };
+    let Some(correction) = ErrorLocator::correction(&content) else { return Ok(None) };
     let mut toggle = |files: &mut Box<dyn Files>| {
         correction.apply(&mut content);
         let stored = correction.store(files, &name, &content);

@@ -168,6 +168,6 @@ impl TermBound {
         let promised = (self.term, Micros(self.promise_us));
         let mut files = handle(values)?;
         restore_term_file(&mut files, &restart.owner(), id, incarnation, promised)?;
-        Flag::Outdated.lower(&mut files).map_err(|source| failed(&files, "", source))
+        Flag::Outdated.clear(&mut files).map_err(|source| failed(&files, "", source))
     }
 }

@@ -11,7 +11,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use laconic_raft::Index;
-use laconic_wal::locator::Locator;
+use laconic_wal::locator::ErrorLocator;
 use laconic_wal::names::{STATE, UNFINISHED};
 use laconic_wal::trailer::{self, Trailer};
 use laconic_wal::{Files, ReadAt, Volume, is_damage};
@@ -263,7 +263,7 @@ pub fn classify_file(volume: &dyn Volume, index: Index) -> io::Result<StateFileM
     };
     // These are the two repairs that a start would try.
     if trailer::restore_body(&mut content, files.page_bytes()).is_none()
-        && let Some(correction) = Locator::correction(&content)
+        && let Some(correction) = ErrorLocator::correction(&content)
     {
         correction.apply(&mut content);
     }

@@ -82,7 +82,7 @@ pub struct Disk<F> {
     /// The size of the segment that was made in advance. The directory's size includes it already.
     prepared_bytes: usize,
     installs: InstallCounter,
-    /// Whether the directory has [`Flag::Doubt`].
+    /// Whether the directory has [`Flag::DroppedTornWrite`].
     pub(super) has_dropped_torn_write: bool,
 }
 
@@ -123,7 +123,7 @@ impl<F: Files> Disk<F> {
         values.current().set_older(first_segment, used.clone());
 
         let last_write = empty_write(stored);
-        let is_in_doubt = Flag::Doubt.is_raised(log.files());
+        let is_in_doubt = Flag::DroppedTornWrite.is_set(log.files());
         let is_in_doubt = is_in_doubt.map_err(|source| failed(log.files(), "", source))?;
         let mut disk = Disk {
             log,
@@ -190,7 +190,7 @@ impl<F: Files> Disk<F> {
         // The flag may go only when the entries with which the member has caught up are durable.
         if self.has_dropped_torn_write && job.has_caught_up {
             self.log.sync()?;
-            let lowered = Flag::Doubt.lower(self.log.files());
+            let lowered = Flag::DroppedTornWrite.clear(self.log.files());
             lowered.map_err(|source| failed(self.log.files(), "", source))?;
             self.has_dropped_torn_write = false;
         }
@@ -303,7 +303,7 @@ impl<F: Files> Disk<F> {
         self.last_write.commit = commit.min(self.last_write.after);
         self.log.write(&self.last_write)?;
         self.log.sync()?;
-        self.log.note_end()
+        self.log.record_log_end()
     }
 
     /// Gives up the files that the `saved` snapshot replaces. [`ValueFiles::remove_unused`] then

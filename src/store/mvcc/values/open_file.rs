@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::{fmt, io};
 
-use laconic_wal::{Files, ReadAt, Stamp, Volume};
+use laconic_wal::{FileStamp, Files, ReadAt, Volume};
 
 /// A copy is made in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
@@ -13,7 +13,7 @@ const PIECE_BYTES: usize = 256 << 10;
 pub struct OpenFile {
     pub reader: Arc<dyn ReadAt>,
     /// `None` on a simulated disk.
-    pub stamp: Option<Stamp>,
+    pub stamp: Option<FileStamp>,
 }
 
 impl OpenFile {

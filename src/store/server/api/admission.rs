@@ -18,8 +18,8 @@ use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
 use tokio::time::timeout;
 
-use crate::member::gate::{Gate, Ticket};
-use crate::member::handle::Handle;
+use crate::member::gate::{AdmissionTicket, Gate};
+use crate::member::handle::NodeHandle;
 use crate::member::subscribers::Subscribers;
 use crate::member::view::View;
 use crate::telemetry::account::{self, Account, Profiler};
@@ -53,18 +53,18 @@ fn flow_of(served: &ServedRequest) -> Flow {
 }
 
 /// The flow of the current call, and the memory of its request.
-pub fn sender() -> (Flow, u64) {
+pub fn current_flow() -> (Flow, u64) {
     let flow = account::current().map(|account| flow_of(&account.served()));
     (flow.unwrap_or(Flow { client: 0, subflow: 0 }), account::request_bytes())
 }
 
 /// Admits the calls of clients.
 pub struct Admission {
-    node: Arc<Handle>,
+    node: Arc<NodeHandle>,
     subscribers: Arc<Subscribers>,
     profiler: Arc<Profiler>,
     /// Counts the bytes of all large requests, wherever they are.
-    requests: Gate,
+    request_memory: Gate,
     writes: Gate,
     reads: Gate,
     lists: Gate,
@@ -75,7 +75,7 @@ pub struct Admission {
 
 impl Admission {
     pub fn new(
-        node: Arc<Handle>,
+        node: Arc<NodeHandle>,
         subscribers: Arc<Subscribers>,
         profiler: Arc<Profiler>,
     ) -> Admission {
@@ -84,7 +84,7 @@ impl Admission {
             node,
             subscribers,
             profiler,
-            requests: Gate::new(ConcurrencyLimit::fixed(MAX_WAITING_BYTES)),
+            request_memory: Gate::new(ConcurrencyLimit::fixed(MAX_WAITING_BYTES)),
             writes: Gate::new(ConcurrencyLimit::for_writes(cpus)),
             reads: Gate::new(ConcurrencyLimit::fixed(MAX_READS)),
             // The threads that encode the results have the other half of the CPUs.
@@ -96,7 +96,7 @@ impl Admission {
     }
 
     /// How many requests wait at each gate.
-    pub fn waiting(&self) -> [(&'static str, usize); 5] {
+    pub fn queue_lengths(&self) -> [(&'static str, usize); 5] {
         let Admission { writes, reads, lists, scans, sorts, .. } = self;
         let gates =
             [("write", writes), ("read", reads), ("list", lists), ("scan", scans), ("sort", sorts)];
@@ -104,13 +104,13 @@ impl Admission {
     }
 
     /// The ticket for the memory of a large request, whose call has this `account`.
-    pub fn request(&self, account: &Account, bytes: u64) -> Ticket {
-        self.requests.arrive(bytes, || (flow_of(&account.served()), bytes))
+    pub fn request(&self, account: &Account, bytes: u64) -> AdmissionTicket {
+        self.request_memory.admit_or_queue(bytes, || (flow_of(&account.served()), bytes))
     }
 
     /// Whether the large requests take more than half of their bound.
     pub fn is_memory_short(&self) -> bool {
-        self.requests.waiting() > 0
+        self.request_memory.waiting() > 0
     }
 
     /// Runs `write`, which has this many `bytes`, in its turn.
@@ -118,9 +118,10 @@ impl Admission {
         &self,
         bytes: u64,
         cost_to_apply: u64,
-        write: impl FnOnce(Ticket) -> F,
+        write: impl FnOnce(AdmissionTicket) -> F,
     ) -> Result<T, Error> {
-        self.run(self.writes.arrive(cost_of(bytes) + cost_to_apply, sender), write).await
+        self.run(self.writes.admit_or_queue(cost_of(bytes) + cost_to_apply, current_flow), write)
+            .await
     }
 
     /// A view that has every write that was answered before this call.
@@ -134,15 +135,15 @@ impl Admission {
     }
 
     /// A large request counts as several, because it stays in memory while the leader is asked.
-    fn read(&self) -> Ticket {
-        self.reads.arrive(cost_of(account::request_bytes()), sender)
+    fn read(&self) -> AdmissionTicket {
+        self.reads.admit_or_queue(cost_of(account::request_bytes()), current_flow)
     }
 
     /// Waits for the turn of a read that sorts many values. Such a read may hold the whole store in
     /// memory, although its response is small.
-    pub async fn sort(&self) -> Result<Ticket, Error> {
+    pub async fn sort(&self) -> Result<AdmissionTicket, Error> {
         let began = self.profiler.clock.now();
-        let mut ticket = self.sorts.arrive(1, sender);
+        let mut ticket = self.sorts.admit_or_queue(1, current_flow);
         ticket.wait().await?;
         self.count_wait(began);
         Ok(ticket)
@@ -152,7 +153,7 @@ impl Admission {
     /// CPUs from the writes.
     pub async fn list<T>(&self, read: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let began = self.profiler.clock.now();
-        let mut ticket = self.lists.arrive(1, sender);
+        let mut ticket = self.lists.admit_or_queue(1, current_flow);
         ticket.wait().await?;
         self.count_wait(began);
         let mut read = pin!(read);
@@ -167,14 +168,14 @@ impl Admission {
     }
 
     /// The current call's place among the long reads.
-    pub fn scan(&self) -> Ticket {
-        self.scans.arrive(1, sender)
+    pub fn scan(&self) -> AdmissionTicket {
+        self.scans.admit_or_queue(1, current_flow)
     }
 
     async fn run<T, F: Future<Output = Result<T, Error>>>(
         &self,
-        mut ticket: Ticket,
-        work: impl FnOnce(Ticket) -> F,
+        mut ticket: AdmissionTicket,
+        work: impl FnOnce(AdmissionTicket) -> F,
     ) -> Result<T, Error> {
         if !ticket.must_wait() {
             return work(ticket).await;
@@ -188,7 +189,7 @@ impl Admission {
     }
 
     /// Waits for the turn of `ticket`. A member that cannot serve sends its client away (rule R72).
-    async fn wait(&self, ticket: &mut Ticket) -> Result<(), Error> {
+    async fn wait(&self, ticket: &mut AdmissionTicket) -> Result<(), Error> {
         let began = self.profiler.clock.now();
         let mut changes = self.subscribers.subscribe_to_rare_changes();
         let result = loop {
@@ -207,7 +208,7 @@ impl Admission {
 
     fn count_wait(&self, began: Micros) {
         let waited = self.profiler.clock.now().since(began);
-        account::update(|served| served.spend(Stage::Queue, waited));
+        account::update(|served| served.add_stage_time(Stage::Queue, waited));
     }
 }
 

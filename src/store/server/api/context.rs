@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::admission::Admission;
 use super::answers::ResponseLedger;
 use crate::flags::Flags;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::member::identity::Identity;
 use crate::member::subscribers::Subscribers;
 use crate::security::auth::{Passwords, Tokens};
@@ -28,26 +28,26 @@ const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
 
 /// The state that all client calls share. The public fields are immutable or have their own locks.
 pub struct Api {
-    pub node: Arc<Handle>,
+    pub node: Arc<NodeHandle>,
     pub flags: Arc<Flags>,
     pub profiler: Arc<Profiler>,
     pub meters: Arc<Meters>,
     pub subscribers: Arc<Subscribers>,
     pub admission: Admission,
-    pub answers: Arc<ResponseLedger>,
+    pub response_ledger: Arc<ResponseLedger>,
     pub passwords: Passwords,
     pub tokens: Tokens,
     /// Cancelled when this member stops taking clients.
     pub stopping: CancellationToken,
     /// Each call that may have to withdraw its key from a lock's queue holds a receiver of this.
-    pub candidates: watch::Sender<()>,
+    pub lock_candidates: watch::Sender<()>,
     /// Permits for watchers.
-    watchers: Semaphore,
+    watcher_permits: Semaphore,
 }
 
 impl Api {
     pub fn new(
-        node: Arc<Handle>,
+        node: Arc<NodeHandle>,
         flags: Arc<Flags>,
         telemetry: &Telemetry,
         tokens: Tokens,
@@ -59,7 +59,7 @@ impl Api {
                 subscribers.clone(),
                 telemetry.profiler.clone(),
             ),
-            answers: ResponseLedger::new(),
+            response_ledger: ResponseLedger::new(),
             node,
             profiler: telemetry.profiler.clone(),
             meters: telemetry.meters.clone(),
@@ -67,8 +67,8 @@ impl Api {
             passwords: Passwords::new(flags.bcrypt_cost),
             tokens,
             stopping: CancellationToken::new(),
-            candidates: watch::Sender::new(()),
-            watchers: Semaphore::new(flags.max_watchers as usize),
+            lock_candidates: watch::Sender::new(()),
+            watcher_permits: Semaphore::new(flags.max_watchers as usize),
             flags,
         })
     }
@@ -86,11 +86,11 @@ impl Api {
 
     /// A place for one more watcher; `None` at `--max-watchers`.
     pub fn reserve_watcher(&self) -> Option<SemaphorePermit<'_>> {
-        self.watchers.try_acquire().ok()
+        self.watcher_permits.try_acquire().ok()
     }
 
     pub fn watcher_count(&self) -> usize {
-        self.flags.max_watchers as usize - self.watchers.available_permits()
+        self.flags.max_watchers as usize - self.watcher_permits.available_permits()
     }
 
     /// Runs a read that may take long on a thread of its own.
@@ -128,7 +128,7 @@ impl Api {
     }
 
     /// Completes a header that has only its revision.
-    pub fn complete(&self, header: &mut Option<ResponseHeader>) {
+    pub fn complete_header(&self, header: &mut Option<ResponseHeader>) {
         *header = self.header_at(header.take().unwrap_or_default().revision);
     }
 }

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::answers::{Answer, ConnectionBacklog, ResponseBody, Transport};
+use super::answers::{ConnectionBacklog, HttpResponse, ResponseBody, Transport};
 use super::context::Api;
 use super::gateway::{self, browsers};
 use super::grpc::access::{self, CREDENTIALS, Credentials};
@@ -57,7 +57,8 @@ const CONNECTION_WINDOW_BYTES: u32 = 256 << 20;
 /// can hold thousands of requests that the client has cancelled.
 const MAX_RESETS: usize = 100_000;
 /// A GOAWAY frame whose last stream is 0: no call was started. hyper cannot send it.
-const NOTHING_STARTED: &[u8] = b"\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\0this member is not ready";
+const GOAWAY_NOTHING_STARTED: &[u8] =
+    b"\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\0this member is not ready";
 
 /// How many connections there have been.
 static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
@@ -87,7 +88,7 @@ pub struct ClientService {
     kind: PortKind,
     idle: Arc<IdleConnections>,
     /// By this time a member that has just started should know a leader.
-    elected_by: Instant,
+    leader_expected_by: Instant,
 }
 
 /// What the requests of one connection share.
@@ -100,9 +101,9 @@ struct Session {
     is_admitted: OnceLock<bool>,
     has_backup: AtomicBool,
     /// Ends the connection after its running calls.
-    leave: CancellationToken,
-    /// Ends it at once with [`NOTHING_STARTED`].
-    refuse: CancellationToken,
+    graceful_close: CancellationToken,
+    /// Ends it at once with [`GOAWAY_NOTHING_STARTED`].
+    immediate_close: CancellationToken,
 }
 
 impl ClientService {
@@ -113,7 +114,7 @@ impl ClientService {
         idle: Arc<IdleConnections>,
         elected_by: Instant,
     ) -> Serve {
-        let service = ClientService { api, kind, idle, elected_by };
+        let service = ClientService { api, kind, idle, leader_expected_by: elected_by };
         Arc::new(move |connection, info| Box::pin(service.clone().serve(connection, info)))
     }
 
@@ -143,7 +144,7 @@ impl ClientService {
         let close = CancellationToken::new();
         let transport =
             if is_http2 { Transport::Http2 } else { Transport::Http1 { close: close.clone() } };
-        let backlog = ConnectionBacklog::new(self.api.answers.clone(), transport);
+        let backlog = ConnectionBacklog::new(self.api.response_ledger.clone(), transport);
         let session = Arc::new(Session {
             service: self,
             client: Client {
@@ -157,8 +158,8 @@ impl ClientService {
             backlog,
             is_admitted: OnceLock::new(),
             has_backup: AtomicBool::new(false),
-            leave,
-            refuse: CancellationToken::new(),
+            graceful_close: leave,
+            immediate_close: CancellationToken::new(),
         });
 
         let served = async {
@@ -211,7 +212,7 @@ impl ClientService {
             |view: &Arc<View>| view.is_ready && view.availability != Availability::CannotServe;
         tokio::select! {
             _ = views.wait_for(can_serve) => return,
-            () = sleep_until(until.max(self.elected_by)) => {}
+            () = sleep_until(until.max(self.leader_expected_by)) => {}
         }
         let _ = views.wait_for(|view| view.is_ready || view.leader.is_none()).await;
     }
@@ -231,7 +232,7 @@ impl Session {
             let answer = self.clone().answer(request);
             async move {
                 let Ok(mut answer) = answer.await;
-                answer.body_mut().keep(serving);
+                answer.body_mut().keep_active(serving);
                 Ok::<_, Infallible>(answer)
             }
         });
@@ -244,7 +245,7 @@ impl Session {
         let serve = async {
             let stream = TokioIo::new(keep_alive.observe(stream));
             let mut served = pin!(builder.serve_connection(stream, service));
-            if let Some(result) = self.leave.run_until_cancelled(&mut served).await {
+            if let Some(result) = self.graceful_close.run_until_cancelled(&mut served).await {
                 return result;
             }
             served.as_mut().graceful_shutdown();
@@ -253,7 +254,7 @@ impl Session {
         tokio::select! {
             biased;
             result = serve => result.map_err(io::Error::other),
-            () = keep_alive.until_overdue(&self.service.idle, &self.leave) => {
+            () = keep_alive.until_overdue(&self.service.idle, &self.graceful_close) => {
                 Err(io::Error::other("the headers of a request have not arrived in time"))
             }
         }
@@ -262,7 +263,7 @@ impl Session {
     async fn serve_http2(self: &Arc<Self>, stream: impl Stream) -> io::Result<()> {
         if self.service.has_grpc() {
             let delay = timeout(HANDSHAKE_TIMEOUT, self.service.delay_handshake());
-            if self.leave.run_until_cancelled(delay).await.is_none() {
+            if self.graceful_close.run_until_cancelled(delay).await.is_none() {
                 return Ok(());
             }
         }
@@ -282,7 +283,7 @@ impl Session {
             let mut served = pin!(builder.serve_connection(TokioIo::new(&corked), service));
             // The responses that are ready then leave in one write.
             let batched = tasks::with_low_priority(&mut served);
-            if let Some(result) = self.leave.run_until_cancelled(batched).await {
+            if let Some(result) = self.graceful_close.run_until_cancelled(batched).await {
                 return result.map_err(io::Error::other);
             }
             served.as_mut().graceful_shutdown();
@@ -290,19 +291,22 @@ impl Session {
             // The last response may still be on its way.
             timeout(LAST_RESPONSE_TIMEOUT, until_closed(&corked)).await?
         };
-        if let Some(result) = self.refuse.run_until_cancelled(corked.run(serve)).await {
+        if let Some(result) = self.immediate_close.run_until_cancelled(corked.run(serve)).await {
             return result;
         }
         let refuse = async {
             let mut stream = &corked;
-            stream.write_all(NOTHING_STARTED).await?;
+            stream.write_all(GOAWAY_NOTHING_STARTED).await?;
             stream.shutdown().await?;
             until_closed(stream).await
         };
         timeout(LEADERLESS_DELAY, refuse).await?
     }
 
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Answer, Infallible> {
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> Result<HttpResponse, Infallible> {
         let memory_account = &self.client.memory_account;
         let unauthenticated_call =
             memory_account.is_unauthenticated().then(|| memory_account.open_call());
@@ -317,7 +321,7 @@ impl Session {
         Ok(answer)
     }
 
-    async fn dispatch(&self, request: Request<Incoming>) -> Answer {
+    async fn dispatch(&self, request: Request<Incoming>) -> HttpResponse {
         let api = &self.service.api;
         let kind = request.headers().get(CONTENT_TYPE);
         let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
@@ -340,7 +344,7 @@ impl Session {
         answer
     }
 
-    async fn call(&self, request: Request<Incoming>) -> Answer {
+    async fn call(&self, request: Request<Incoming>) -> HttpResponse {
         let api = &self.service.api;
         let route = Route::of(request.uri().path());
         let method = &route.method;
@@ -354,7 +358,7 @@ impl Session {
         let call = Call::open(api.clone(), &self.client, method, request.headers()).await;
         let answer = route.answer(call, &self.backlog, request.map(Body::new)).await;
         if api.node.cannot_serve() && grpc::was_redirected(&answer) {
-            self.leave.cancel();
+            self.graceful_close.cancel();
         }
         answer
     }
@@ -380,7 +384,7 @@ impl Session {
     /// Counts a request for a version of the API that is not served.
     fn count_if_unserved(&self, path: &str) {
         let api = &self.service.api;
-        let is_served = api.flags.enable_grpc_gateway && gateway::owns(path);
+        let is_served = api.flags.enable_grpc_gateway && gateway::is_gateway_path(path);
         let version =
             path.split('/').nth(1).filter(|it| it.starts_with("v2") || it.starts_with("v3"));
         if let Some(version) = version.filter(|_| !is_served && self.service.has_grpc()) {
@@ -390,7 +394,7 @@ impl Session {
         }
     }
 
-    async fn answer_http(&self, request: Request<Incoming>) -> Answer {
+    async fn answer_http(&self, request: Request<Incoming>) -> HttpResponse {
         self.count_if_unserved(request.uri().path());
         let api = &self.service.api;
         let has_grpc = self.service.has_grpc();
@@ -399,13 +403,13 @@ impl Session {
         // cannot use HTTP/2 without TLS.
         let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && evidence::PATHS.contains(&path) {
-            return self.explain(&request).await.map(ResponseBody::from);
+            return self.serve_diagnostics(&request).await.map(ResponseBody::from);
         }
-        if may_read_keys && path == evidence::QUORUM {
+        if may_read_keys && path == evidence::QUORUM_PATH {
             return evidence::quorum(api).map(ResponseBody::from);
         }
         let has_gateway = has_grpc && api.flags.enable_grpc_gateway;
-        if !has_gateway || !gateway::owns(path) {
+        if !has_gateway || !gateway::is_gateway_path(path) {
             return pages::answer(api, request.uri(), request.headers())
                 .await
                 .map(ResponseBody::from);
@@ -420,10 +424,13 @@ impl Session {
     }
 
     /// Answers a request for the live budget, the history or the latest records.
-    async fn explain(&self, request: &Request<Incoming>) -> hyper::Response<Body> {
+    async fn serve_diagnostics(&self, request: &Request<Incoming>) -> hyper::Response<Body> {
         let api = &self.service.api;
         let credentials = self.client.credentials.with(request.headers());
-        match CREDENTIALS.scope(credentials, access::confirm(api, RequiredPermission::Root)).await {
+        match CREDENTIALS
+            .scope(credentials, access::require_with_current_users(api, RequiredPermission::Root))
+            .await
+        {
             Ok(()) => {
                 if api.node.is_auth_enabled() {
                     self.client.memory_account.on_authenticated();
@@ -438,13 +445,14 @@ impl Session {
     }
 
     /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC
-    /// libraries do so once after [`NOTHING_STARTED`], but that frame would cut off a backup.
+    /// libraries do so once after [`GOAWAY_NOTHING_STARTED`], but that frame would cut off a
+    /// backup.
     async fn redirect_client(
         &self,
         method: &Method,
         request: &Request<Incoming>,
         leaving: GoAwayState,
-    ) -> Answer {
+    ) -> HttpResponse {
         let error = RequestError::new(ErrorKind::Unavailable, "this member cannot serve now");
         self.service.api.profiler.count_error(&self.client.name, method.operation, &[], error);
         let is_http2 = request.version() == hyper::Version::HTTP_2;
@@ -452,11 +460,11 @@ impl Session {
         let prefers_status = grpc::is_go_client(request.headers());
         let has_backup = self.has_backup.load(Ordering::Relaxed);
         if leaving == GoAwayState::NothingStarted && is_http2 && !prefers_status && !has_backup {
-            self.refuse.cancel();
+            self.immediate_close.cancel();
             // hyper drops this future with the connection.
             std::future::pending::<()>().await;
         }
-        self.leave.cancel();
+        self.graceful_close.cancel();
         grpc::not_started().into_http()
     }
 }

@@ -22,14 +22,14 @@ use crate::telemetry::sensors::kernel::count_disk_writes;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
 /// The path of a member's counts, as JSON.
-pub const OBSERVATION: &str = "/laconic/observation";
+pub const OBSERVATION_PATH: &str = "/laconic/observation";
 /// The path of a member's latest records, as frames.
-pub const RECORDS: &str = "/laconic/records";
+pub const RECORDS_PATH: &str = "/laconic/records";
 /// The path of a member's history, as JSON.
-pub const HISTORY: &str = "/laconic/history";
-pub const PATHS: [&str; 3] = [OBSERVATION, RECORDS, HISTORY];
+pub const HISTORY_PATH: &str = "/laconic/history";
+pub const PATHS: [&str; 3] = [OBSERVATION_PATH, RECORDS_PATH, HISTORY_PATH];
 /// The path of what a member knows about its quorum, as JSON. It needs no user.
-pub const QUORUM: &str = "/laconic/quorum";
+pub const QUORUM_PATH: &str = "/laconic/quorum";
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A profiler gets about 300 round trips of each link, unless it ends its observation earlier.
 const LONGEST_PROBING: Micros = Micros::from_seconds(60);
@@ -80,13 +80,13 @@ async fn with_storage(api: &Api, observation: Observation) -> Result<Observation
 }
 
 async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
-    if uri.path() == RECORDS {
-        let records = api.node.ask(DriverEvent::Recent).await?;
+    if uri.path() == RECORDS_PATH {
+        let records = api.node.ask(DriverEvent::RecentRecords).await?;
         return Ok(records.iter().flat_map(frame::encode).collect());
     }
     let words = || uri.query().unwrap_or_default().split('&');
     let has = |word| words().any(|given| given == word);
-    if uri.path() == HISTORY {
+    if uri.path() == HISTORY_PATH {
         let age = words().find_map(|word| word.strip_prefix("age_us=")?.parse().ok());
         let mut history = history(api, age.map_or(Micros::NEVER, Micros)).await?;
         if has("storage") {
@@ -118,12 +118,13 @@ pub async fn answer(api: &Api, uri: &Uri) -> Response<Body> {
     response
 }
 
-/// Answers a request for [`QUORUM`]. The public `/status`, `/health` and `/metrics` show the same.
+/// Answers a request for [`QUORUM_PATH`]. The public `/status`, `/health` and `/metrics` show the
+/// same.
 pub fn quorum(api: &Api) -> Response<Body> {
     let view = api.node.view();
     let identity = &api.node.identity;
     // After a restart without a quorum, the identity may know more members than the state does.
-    let members = if view.is_ready { &*view.state.members } else { &identity.known };
+    let members = if view.is_ready { &*view.state.members } else { &identity.known_members };
     let peer = |member: &MemberInfo| Peer {
         id: member.id,
         name: member.name.clone(),

@@ -34,8 +34,8 @@ struct Probe {
 }
 
 /// A member that fails this is restarted, so it must not depend on the other members.
-const LIVE: Probe = Probe { name: "livez", checks: &[Check::SerializableRead] };
-const READY: Probe = Probe {
+const LIVENESS_PROBE: Probe = Probe { name: "livez", checks: &[Check::SerializableRead] };
+const READINESS_PROBE: Probe = Probe {
     name: "readyz",
     checks: &[
         Check::DataCorruption,
@@ -72,11 +72,11 @@ pub async fn answer(api: &Api, uri: &Uri, headers: &HeaderMap) -> Response<Body>
                 json!({"etcdserver": ETCD_VERSION, "etcdcluster": cluster, "storage": cluster});
             page(StatusCode::OK, JSON, versions.to_string())
         }
-        "/status" => match api.node.ask(DriverEvent::Observe).await {
+        "/status" => match api.node.ask(DriverEvent::ReportStatus).await {
             Ok(status) => page(StatusCode::OK, JSON, status.json),
             Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, error),
         },
-        "/metrics" => match api.node.ask(DriverEvent::Observe).await {
+        "/metrics" => match api.node.ask(DriverEvent::ReportStatus).await {
             Ok(status) => {
                 let format = wanted_format(headers);
                 let series = scrape::render(api, &status.metrics, format);
@@ -171,10 +171,10 @@ impl Probe {
     /// The probe at `path`, such as `/readyz`, or one of its checks, such as `/readyz/non_learner`.
     fn at(path: &str) -> Option<Probe> {
         let (probe, name) = match path.rsplit_once('/')? {
-            ("", "livez" | "healthz") => return Some(LIVE),
-            ("", "readyz") => return Some(READY),
-            ("/livez", name) => (LIVE, name),
-            ("/readyz", name) => (READY, name),
+            ("", "livez" | "healthz") => return Some(LIVENESS_PROBE),
+            ("", "readyz") => return Some(READINESS_PROBE),
+            ("/livez", name) => (LIVENESS_PROBE, name),
+            ("/readyz", name) => (READINESS_PROBE, name),
             _ => return None,
         };
         let check = probe.checks.iter().find(|check| check.name() == name)?;

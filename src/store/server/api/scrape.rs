@@ -21,7 +21,7 @@ pub fn render(api: &Api, recorded: &MetricsHandle, format: Format) -> String {
     set_members(api);
     set_alarms(api);
     for (gate, count) in
-        api.admission.waiting().into_iter().chain([("answer", api.answers.waiting())])
+        api.admission.queue_lengths().into_iter().chain([("answer", api.response_ledger.waiting())])
     {
         gauge!(WAITING.name, "gate" => gate).set(count as f64);
     }

@@ -28,12 +28,12 @@ const REPLACEMENT: &[u8] = b"\x01x";
 
 /// A client's bytes with each authority replaced. `input` must start with the [`PREFACE`].
 pub fn replace(input: impl AsyncRead + Unpin) -> impl AsyncRead + Unpin {
-    StreamReader::new(FramedRead::new(input, Frames { unchanged: PREFACE.len() }))
+    StreamReader::new(FramedRead::new(input, Frames { unchanged_bytes: PREFACE.len() }))
 }
 
 struct Frames {
     /// How many of the next bytes pass unchanged.
-    unchanged: usize,
+    unchanged_bytes: usize,
 }
 
 impl Decoder for Frames {
@@ -41,7 +41,7 @@ impl Decoder for Frames {
     type Error = io::Error;
 
     fn decode(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
-        if self.unchanged == 0 {
+        if self.unchanged_bytes == 0 {
             let Some(header) = input.first_chunk::<FRAME_HEADER_BYTES>() else { return Ok(None) };
             let [high, middle, low, kind, flags, ..] = *header;
             let size = FRAME_HEADER_BYTES + u32::from_be_bytes([0, high, middle, low]) as usize;
@@ -53,13 +53,13 @@ impl Decoder for Frames {
                 }
                 return Ok(Some(rewrite(input.split_to(size))));
             }
-            self.unchanged = size;
+            self.unchanged_bytes = size;
         }
-        let count = self.unchanged.min(input.len());
+        let count = self.unchanged_bytes.min(input.len());
         if count == 0 {
             return Ok(None);
         }
-        self.unchanged -= count;
+        self.unchanged_bytes -= count;
         Ok(Some(input.split_to(count)))
     }
 }

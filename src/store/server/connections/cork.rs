@@ -24,17 +24,17 @@ pub struct Corked<S>(Mutex<Inner<S>>);
 
 struct Inner<S> {
     stream: S,
-    held: Vec<u8>,
+    held_bytes: Vec<u8>,
 }
 
 impl<S: AsyncWrite + Unpin> Inner<S> {
     fn poll_release(&mut self, context: &mut Context) -> Poll<io::Result<()>> {
-        while !self.held.is_empty() {
-            let written = ready!(Pin::new(&mut self.stream).poll_write(context, &self.held))?;
+        while !self.held_bytes.is_empty() {
+            let written = ready!(Pin::new(&mut self.stream).poll_write(context, &self.held_bytes))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
-            self.held.drain(..written);
+            self.held_bytes.drain(..written);
         }
         Poll::Ready(Ok(()))
     }
@@ -42,14 +42,14 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
     fn poll_send(&mut self, context: &mut Context) -> Poll<io::Result<()>> {
         ready!(self.poll_release(context))?;
         // An idle connection must not keep this memory.
-        self.held = Vec::new();
+        self.held_bytes = Vec::new();
         Pin::new(&mut self.stream).poll_flush(context)
     }
 }
 
 impl<S: AsyncWrite + Unpin> Corked<S> {
     pub const fn new(stream: S) -> Corked<S> {
-        Corked(Mutex::new(Inner { stream, held: Vec::new() }))
+        Corked(Mutex::new(Inner { stream, held_bytes: Vec::new() }))
     }
 
     /// Runs `work`, and sends what that has written whenever it waits.
@@ -92,14 +92,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for &Corked<S> {
     ) -> Poll<io::Result<usize>> {
         let mut inner = locked(&self.0);
         let length: usize = parts.iter().map(|part| part.len()).sum();
-        if inner.held.len() + length > MAX_HELD_BYTES {
+        if inner.held_bytes.len() + length > MAX_HELD_BYTES {
             ready!(inner.poll_release(context))?;
         }
         if length > MAX_HELD_BYTES {
             return Pin::new(&mut inner.stream).poll_write_vectored(context, parts);
         }
         for part in parts {
-            inner.held.extend_from_slice(part);
+            inner.held_bytes.extend_from_slice(part);
         }
         Poll::Ready(Ok(length))
     }
@@ -140,7 +140,7 @@ mod tests {
                     stream.write_all(word.as_bytes()).await?;
                     stream.flush().await?;
                 }
-                assert_eq!(locked(&corked.0).held, b"one two");
+                assert_eq!(locked(&corked.0).held_bytes, b"one two");
                 stream.read_u8().await.map(drop)
             });
             let answer = async {
@@ -150,7 +150,7 @@ mod tests {
                 far.write_u8(1).await
             };
             tokio::try_join!(ask, answer).unwrap();
-            assert_eq!(locked(&corked.0).held.capacity(), 0);
+            assert_eq!(locked(&corked.0).held_bytes.capacity(), 0);
         });
     }
 
@@ -165,7 +165,7 @@ mod tests {
             let write = corked.run(async {
                 for bytes in &writes {
                     stream.write_all(bytes).await?;
-                    assert!(locked(&corked.0).held.len() <= MAX_HELD_BYTES);
+                    assert!(locked(&corked.0).held_bytes.len() <= MAX_HELD_BYTES);
                 }
                 stream.shutdown().await
             });

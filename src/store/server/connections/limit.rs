@@ -33,7 +33,7 @@ impl ConnectionLimit {
 
     /// A permit for a new connection. At the limit, this closes the connection that has been idle
     /// for the longest time; `None` if there is no such connection.
-    pub async fn enter(&self) -> Option<OwnedSemaphorePermit> {
+    pub async fn acquire(&self) -> Option<OwnedSemaphorePermit> {
         loop {
             if let Ok(place) = self.permits.clone().try_acquire_owned() {
                 return Some(place);

@@ -36,7 +36,7 @@ const TOO_MANY: &str = "too many connections";
 /// How many pairs of reason and address are logged at most.
 const MAX_LOGGED: usize = 1_000;
 /// How many of them the history gets per second.
-const MAX_REMEMBERED: usize = 16;
+const MAX_RECORDED_REJECTIONS: usize = 16;
 
 /// A connection, with or without TLS.
 pub type Connection = Box<dyn Stream>;
@@ -71,7 +71,7 @@ pub fn take_rejections() -> Vec<(IpAddr, RequestError, u64)> {
     std::mem::take(&mut locked(&REJECTED))
 }
 
-fn remember(reason: Rejection, from: IpAddr, detail: &impl Display) {
+fn record_rejection(reason: Rejection, from: IpAddr, detail: &impl Display) {
     let kind = match reason {
         Rejection::Tls | Rejection::Plaintext => laconic_history::ErrorKind::Tls,
         Rejection::Cluster => laconic_history::ErrorKind::Stranger,
@@ -81,7 +81,7 @@ fn remember(reason: Rejection, from: IpAddr, detail: &impl Display) {
     let error = RequestError::new(kind, detail.to_string());
     let mut rejected = locked(&REJECTED);
     // Beyond the limit, a connection counts for another address.
-    let is_full = rejected.len() >= MAX_REMEMBERED;
+    let is_full = rejected.len() >= MAX_RECORDED_REJECTIONS;
     let is_like = |(at, known, _): &&mut (IpAddr, RequestError, u64)| {
         let is_same = *at == from && laconic_history::is_same_error(&known.text, &error.text);
         known.kind == kind && (is_full || is_same)
@@ -97,7 +97,7 @@ fn remember(reason: Rejection, from: IpAddr, detail: &impl Display) {
 pub fn reject(reason: Rejection, from: IpAddr, detail: impl Display) {
     static LOGGED: Mutex<BTreeSet<(Rejection, IpAddr)>> = Mutex::new(BTreeSet::new());
     reason.counter().increment(1);
-    remember(reason, from, &detail);
+    record_rejection(reason, from, &detail);
     let mut logged = locked(&LOGGED);
     if logged.len() >= MAX_LOGGED {
         return;
@@ -232,7 +232,7 @@ impl Port {
         static SPARE: Semaphore = Semaphore::const_new(SPARE_CONNECTIONS);
         loop {
             let (stream, from) = self.next().await;
-            let Some(permit) = limit.enter().await else {
+            let Some(permit) = limit.acquire().await else {
                 match SPARE.try_acquire() {
                     Ok(spare) => drop(tasks::spawn(serve_over_limit(
                         stream,

@@ -9,7 +9,7 @@ use laconic_mvcc::command::Write;
 use laconic_raft::Micros;
 
 use crate::flags::{CompactionMode, Flags};
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -55,7 +55,7 @@ impl Retention {
     }
 
     /// Compacts regularly, for as long as the member runs.
-    pub async fn enforce(self, handle: Arc<Handle>) {
+    pub async fn enforce(self, handle: Arc<NodeHandle>) {
         let (interval, min_age, kept_revisions) = self.schedule();
         // Revisions have no time, so each member notes when it saw which. A follower does so too,
         // because it may lead later.
@@ -72,7 +72,7 @@ impl Retention {
     }
 }
 
-async fn compact(handle: &Handle, revision: i64) {
+async fn compact(handle: &NodeHandle, revision: i64) {
     // An empty store has revision 1.
     let frees_history = revision > handle.view().state.keys.compacted().max(1);
     if !handle.is_leader() || !frees_history {

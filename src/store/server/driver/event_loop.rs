@@ -20,15 +20,15 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::instruments::Instruments;
-use super::publisher::Publisher;
+use super::publisher::ViewPublisher;
 use super::tracer::Tracer;
 use super::waiting::WaitingClients;
 use super::workers::{self, DirectoryState, Workers};
 use super::{budget, placement};
 use crate::flags::Flags;
-use crate::member::contact::Contact;
+use crate::member::contact::LeaderContact;
 use crate::member::events::{DriverEvent, LinkState, Waiter};
-use crate::member::handle::{DriverChannels, Handle};
+use crate::member::handle::{DriverChannels, NodeHandle};
 use crate::member::subscribers::Subscribers;
 use crate::peers::Peers;
 use crate::telemetry::account::name_of;
@@ -37,23 +37,23 @@ use crate::telemetry::{Telemetry, damage, spans};
 use crate::{supervisor, tasks};
 
 /// The most events in one turn.
-const TURN_EVENTS: usize = 256;
+const MAX_EVENTS_PER_TURN: usize = 256;
 /// The driver wakes this often, so that it notices when the process has not run.
 const LONGEST_SLEEP: Micros = Micros::from_millis(250);
 /// A shorter delay is ordinary scheduling, and not a pause of the process.
 const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
 /// The history gets the node's figures this often.
-const READING_PAUSE: Micros = Micros::from_millis(100);
+const STATS_INTERVAL: Micros = Micros::from_millis(100);
 /// How many records stay in memory for `laconic trace`.
 const RECENT_RECORDS: usize = 1 << 15;
 /// A removed member may still have to answer the request that removed it.
-const LEAVE_AFTER: Micros = Micros::from_seconds(1);
+const EXIT_DELAY_AFTER_REMOVAL: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a stopping member tries a repair again, and looks whether its files are whole.
-const REPAIR_PAUSE: Duration = Duration::from_secs(1);
-const STALLED: &str = "the disk has stalled, so the last entries may not be synced";
-const UNREPAIRED: &str = "a repair has not ended in time, so the next start may lack data";
+const REPAIR_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const STALLED_MESSAGE: &str = "the disk has stalled, so the last entries may not be synced";
+const UNREPAIRED_MESSAGE: &str = "a repair has not ended in time, so the next start may lack data";
 
 /// Why a member has stopped without a failure.
 pub enum Exit {
@@ -63,12 +63,12 @@ pub enum Exit {
     Removed,
     /// The member must start again: its directory is outdated (rule R80), or was away and is back
     /// (rule R89).
-    StartAgain,
+    Restart,
 }
 
 /// The parts that a driver works with. It gives each of its own threads only some of them.
 pub struct Dependencies {
-    pub handle: Arc<Handle>,
+    pub handle: Arc<NodeHandle>,
     pub flags: Arc<Flags>,
     pub telemetry: Telemetry,
     pub subscribers: Arc<Subscribers>,
@@ -80,7 +80,7 @@ pub struct Dependencies {
 pub struct Driver {
     node: Node,
     clock: MonotonicClock,
-    handle: Arc<Handle>,
+    handle: Arc<NodeHandle>,
     flags: Arc<Flags>,
     telemetry: Telemetry,
     subscribers: Arc<Subscribers>,
@@ -89,21 +89,21 @@ pub struct Driver {
     workers: Workers,
     instruments: Instruments,
     tracer: Box<Tracer>,
-    publisher: Publisher,
+    publisher: ViewPublisher,
     waiting: WaitingClients,
     /// The latest records, for `laconic trace`.
-    recent: VecDeque<Record>,
+    recent_records: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
     own_results: Vec<DriverEvent>,
     /// The requested end. The driver first handles the events that arrived with that request.
     exit: Option<Exit>,
     /// The time of the exit, if this member was removed.
-    leave_at: Option<Micros>,
+    exit_at: Option<Micros>,
     /// When this thread last ran, or when it has asked to be woken.
     awake_at: Micros,
     /// When the history last got the node's figures.
-    read_at: Micros,
-    /// The longest delay of this thread since `read_at`.
+    stats_read_at: Micros,
+    /// The longest delay of this thread since `stats_read_at`.
     longest_turn: Micros,
 }
 
@@ -119,7 +119,7 @@ impl Driver {
         let profiler = telemetry.profiler.clone();
         let clock = profiler.clock;
         let instruments = Instruments::open(&handle, &flags, clock);
-        let contact = Contact::new(handle.identity.me(), clock.now(), flags.last_survivor);
+        let contact = LeaderContact::new(handle.identity.me(), clock.now(), flags.last_survivor);
 
         Ok(Driver {
             tracer: Box::new(Tracer::new(&flags, &node, clock)),
@@ -128,7 +128,7 @@ impl Driver {
             events: channels.events,
             workers: Workers::start(disk, flags.subdirectory(), &handle, &telemetry)?,
             instruments,
-            publisher: Publisher::new(
+            publisher: ViewPublisher::new(
                 channels.views,
                 subscribers.clone(),
                 profiler,
@@ -141,12 +141,12 @@ impl Driver {
             subscribers,
             peers,
             waiting,
-            recent: VecDeque::with_capacity(RECENT_RECORDS),
+            recent_records: VecDeque::with_capacity(RECENT_RECORDS),
             own_results: Vec::new(),
             exit: None,
-            leave_at: None,
+            exit_at: None,
             awake_at: clock.now(),
-            read_at: Micros(0),
+            stats_read_at: Micros(0),
             longest_turn: Micros(0),
         })
     }
@@ -169,7 +169,7 @@ impl Driver {
             if let Some(flag) = self.node.outdated_flag() {
                 return self.mark_directory_outdated(flag).await;
             }
-            if self.is_time_to_leave() {
+            if self.should_exit_after_removal() {
                 tracing::warn!("this member was removed from the cluster");
                 return Ok(Exit::Removed);
             }
@@ -193,13 +193,13 @@ impl Driver {
     /// Makes the directory remember that another member knows a later state of it.
     async fn mark_directory_outdated(&self, flag: Flag) -> Result<Exit, Failure> {
         let values = self.handle.value_files().expect("a member's state has files");
-        let raised = tasks::blocking(move || flag.raise(&mut values.volume().files()?)).await;
+        let raised = tasks::blocking(move || flag.set(&mut values.volume().files()?)).await;
         raised.transpose().map_err(|error| self.failure(error))?;
 
         if flag == Flag::Forked {
             return Err(self.failure(format!("{FORKED}: {REPLACE}")));
         }
-        Ok(Exit::StartAgain)
+        Ok(Exit::Restart)
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> Failure {
@@ -207,21 +207,21 @@ impl Driver {
     }
 
     /// Whether this member was removed, and has had the time to answer its last requests.
-    fn is_time_to_leave(&mut self) -> bool {
+    fn should_exit_after_removal(&mut self) -> bool {
         let raft = self.node.raft();
         let has_applied_all = self.node.state().index == raft.commit();
         if raft.is_dismissed() && has_applied_all {
             self.on_removed();
         }
 
-        self.leave_at.is_some_and(|at| self.clock.now() >= at)
+        self.exit_at.is_some_and(|at| self.clock.now() >= at)
     }
 
     fn on_removed(&mut self) {
-        if self.leave_at.is_some() {
+        if self.exit_at.is_some() {
             return;
         }
-        self.leave_at = Some(self.clock.now() + LEAVE_AFTER);
+        self.exit_at = Some(self.clock.now() + EXIT_DELAY_AFTER_REMOVAL);
 
         // This member may not have applied its own removal.
         let rank = self.handle.identity.me().0;
@@ -232,7 +232,7 @@ impl Driver {
     /// Fills `arrived` with the events of the next turn. It stays empty if a timer comes first.
     async fn receive(&mut self, arrived: &mut Vec<DriverEvent>) {
         let now = self.check_pause();
-        let deadline = self.node.deadline().min(self.leave_at.unwrap_or(Micros::NEVER));
+        let deadline = self.node.deadline().min(self.exit_at.unwrap_or(Micros::NEVER));
         self.awake_at = deadline.clamp(now, now + LONGEST_SLEEP);
         let wait = Duration::from_micros(self.awake_at.since(now).0);
 
@@ -247,7 +247,7 @@ impl Driver {
         }
 
         arrived.append(&mut self.own_results);
-        for _ in 0..TURN_EVENTS {
+        for _ in 0..MAX_EVENTS_PER_TURN {
             let Ok(event) = self.events.try_recv() else { break };
             arrived.push(event);
         }
@@ -262,7 +262,7 @@ impl Driver {
 
         if pause >= SHORTEST_PAUSE {
             self.node.on_pause(now, pause);
-            self.telemetry.profiler.note(NotableEvent::Paused(pause));
+            self.telemetry.profiler.record_notable_event(NotableEvent::Paused(pause));
             tracing::warn!(
                 pause_us = pause.0,
                 "this process did not run for {:.2} s",
@@ -291,14 +291,14 @@ impl Driver {
         self.instruments.flush();
         self.telemetry.meters.set_oldest_request(self.node.oldest_request_at());
 
-        if self.awake_at >= self.read_at + READING_PAUSE && !self.telemetry.profiler.is_off {
-            self.read_node(self.awake_at);
+        if self.awake_at >= self.stats_read_at + STATS_INTERVAL && !self.telemetry.profiler.is_off {
+            self.read_node_stats(self.awake_at);
         }
     }
 
     /// Gives the history the node's figures, and the node those of the kernel.
-    fn read_node(&mut self, now: Micros) -> NodeReading {
-        self.read_at = now;
+    fn read_node_stats(&mut self, now: Micros) -> NodeReading {
+        self.stats_read_at = now;
         if !self.node.goals().budget.is_empty() {
             self.node.on_disk_counted(kernel::disk_meter());
         }
@@ -318,12 +318,12 @@ impl Driver {
     /// seals its log.
     async fn flush(&mut self) -> Result<(), Failure> {
         let directory = timeout(FLUSH_TIMEOUT, self.workers.directory_state(&self.handle)).await;
-        let mut directory = directory.map_err(|_| self.failure(STALLED))?;
+        let mut directory = directory.map_err(|_| self.failure(STALLED_MESSAGE))?;
         if self.needs_repair(directory) {
             tracing::warn!("the stop waits for a repair; killing this member now can lose data");
             supervisor::ask_for_time_to_repair(&self.flags);
             let repaired = timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await;
-            directory = repaired.map_err(|_| self.failure(UNREPAIRED))??;
+            directory = repaired.map_err(|_| self.failure(UNREPAIRED_MESSAGE))??;
         }
 
         if matches!(directory, DirectoryState::Lost | DirectoryState::ReturnedWithoutFiles) {
@@ -331,10 +331,10 @@ impl Driver {
         }
 
         let synced = timeout(FLUSH_TIMEOUT, self.run_until_synced()).await;
-        synced.map_err(|_| self.failure(STALLED))??;
+        synced.map_err(|_| self.failure(STALLED_MESSAGE))??;
 
         let sealed = timeout(FLUSH_TIMEOUT, self.workers.seal(self.node.raft().commit())).await;
-        Ok(sealed.map_err(|_| self.failure(STALLED))??)
+        Ok(sealed.map_err(|_| self.failure(STALLED_MESSAGE))??)
     }
 
     /// Whether a stop must wait. If files are lacking, it also waits for room on a full disk.
@@ -352,7 +352,7 @@ impl Driver {
         let mut arrived = Vec::new();
         loop {
             self.node.expedite_repair();
-            let check_at = Instant::now() + REPAIR_PAUSE;
+            let check_at = Instant::now() + REPAIR_RETRY_INTERVAL;
             while Instant::now() < check_at || self.node.is_repairing() {
                 self.turn();
                 self.handle_next(&mut arrived).await?;
@@ -397,7 +397,7 @@ impl Driver {
                 let id = self.node.read(now);
                 self.add_read(id, waiter);
             }
-            DriverEvent::CatchUp(waiter) => {
+            DriverEvent::WatchRead(waiter) => {
                 let id = self.node.read_for_watch(now);
                 self.add_read(id, waiter);
             }
@@ -419,16 +419,18 @@ impl Driver {
                 self.publisher.set_ready();
                 self.telemetry.profiler.record(Event::Ready);
             }
-            DriverEvent::ReadNode(reply) => reply.send(Ok(self.read_node(now).observation)),
+            DriverEvent::ReadNode(reply) => reply.send(Ok(self.read_node_stats(now).observation)),
             DriverEvent::Removed => self.on_removed(),
-            DriverEvent::Observe(reply) => {
+            DriverEvent::ReportStatus(reply) => {
                 let status = self.instruments.publish(now, &self.node, self.waiting.write_count());
                 reply.send(Ok(status));
             }
-            DriverEvent::Recent(reply) => reply.send(Ok(self.recent.iter().copied().collect())),
+            DriverEvent::RecentRecords(reply) => {
+                reply.send(Ok(self.recent_records.iter().copied().collect()))
+            }
             DriverEvent::DirectoryReturned => {
                 tracing::warn!("the data directory is back, so this member starts again");
-                self.exit.get_or_insert(Exit::StartAgain);
+                self.exit.get_or_insert(Exit::Restart);
             }
             DriverEvent::Stop(Ok(())) => self.exit = Some(Exit::Stopped),
             DriverEvent::Stop(Err(failure)) => return Err(failure),
@@ -496,16 +498,16 @@ impl Driver {
             Action::LeaderChanged(change) => {
                 let name = |rank| name_of(&self.node.state().members, Member(rank));
                 tracing::info!(term = change.term, "{}", explain(change, name).words);
-                self.telemetry.profiler.note(NotableEvent::LeaderChanged(change));
+                self.telemetry.profiler.record_notable_event(NotableEvent::LeaderChanged(change));
             }
         }
     }
 
     fn record(&mut self, record: Record) {
-        if self.recent.len() == RECENT_RECORDS {
-            self.recent.pop_front();
+        if self.recent_records.len() == RECENT_RECORDS {
+            self.recent_records.pop_front();
         }
-        self.recent.push_back(record);
+        self.recent_records.push_back(record);
 
         self.tracer.on_record(&self.node, &record);
         self.instruments.record(&record, &self.node);
@@ -528,6 +530,6 @@ impl Driver {
             }
         }
 
-        self.telemetry.profiler.note(NotableEvent::Adjusted(adjustment));
+        self.telemetry.profiler.record_notable_event(NotableEvent::Adjusted(adjustment));
     }
 }

@@ -16,11 +16,11 @@ use laconic_util::private;
 use metrics::gauge;
 use tokio::sync::watch;
 
-use super::lag::Lags;
+use super::lag::FollowerLags;
 use super::{budget, placement};
 use crate::flags::Flags;
-use crate::member::events::Status;
-use crate::member::handle::Handle;
+use crate::member::events::NodeStatus;
+use crate::member::handle::NodeHandle;
 use crate::member::view::View;
 use crate::telemetry::account::name_of;
 use crate::telemetry::metrics::{DiskFigures, SERIES, calls_of, families, histogram, set_clock};
@@ -32,7 +32,7 @@ pub struct Instruments {
     sinks: Sinks<MetricsSink>,
     flags: Arc<Flags>,
     views: watch::Receiver<Arc<View>>,
-    lags: Lags,
+    lags: FollowerLags,
     cost: RecordingCost,
     /// When the member's clock showed 0, in seconds since 1970.
     started: f64,
@@ -111,7 +111,7 @@ fn keep_previous(directory: &Path, source: Member, extension: &str) {
 }
 
 impl Instruments {
-    pub fn open(handle: &Handle, flags: &Arc<Flags>, clock: MonotonicClock) -> Instruments {
+    pub fn open(handle: &NodeHandle, flags: &Arc<Flags>, clock: MonotonicClock) -> Instruments {
         set_clock(clock);
         let source = handle.identity.me();
         let out = flags.out.as_deref();
@@ -122,7 +122,7 @@ impl Instruments {
         if let Some(boxes) = boxes {
             keep_previous(boxes, source, "box");
         }
-        let ranks = Membership::of_ranks(source, handle.identity.known.slots.len());
+        let ranks = Membership::of_ranks(source, handle.identity.known_members.slots.len());
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
         let started = started - clock.now().as_seconds();
         let metrics = new_sink(&ranks, flags, started);
@@ -134,7 +134,7 @@ impl Instruments {
             sinks,
             flags: flags.clone(),
             views: handle.subscribe_to_views(),
-            lags: Lags::default(),
+            lags: FollowerLags::default(),
             cost: RecordingCost::default(),
             started,
         }
@@ -203,7 +203,7 @@ impl Instruments {
     }
 
     /// Refreshes the gauges that only the driver can read.
-    pub fn publish(&mut self, now: Micros, node: &Node, pending_writes: usize) -> Status {
+    pub fn publish(&mut self, now: Micros, node: &Node, pending_writes: usize) -> NodeStatus {
         let raft = node.raft();
         let state = node.state();
         self.add_member_series(raft.log().members().map_or(0, |members| members.ranks()), node);
@@ -227,7 +227,7 @@ impl Instruments {
         publish_for_etcd(node, pending_writes);
         budget::publish(node);
         placement::publish(node);
-        Status { json: self.status_json(now, node), metrics: self.sinks.metrics.handle() }
+        NodeStatus { json: self.status_json(now, node), metrics: self.sinks.metrics.handle() }
     }
 
     /// The text of `/status`.

@@ -7,16 +7,16 @@ use laconic_records::Fact;
 
 /// For each follower, the last entry that was sent to it while it seemed alive.
 #[derive(Default)]
-pub struct Lags {
-    sent: [Index; RANKS],
+pub struct FollowerLags {
+    last_sent: [Index; RANKS],
 }
 
-impl Lags {
+impl FollowerLags {
     pub fn record(&mut self, fact: &Fact, raft: &Raft, is_connected: impl Fn(Member) -> bool) {
         match *fact {
             // Until a follower says otherwise, it lacks only the entries of this term.
             Fact::State(Event::BecameLeader { opened, .. }) => {
-                self.sent.fill(opened.saturating_sub(1));
+                self.last_sent.fill(opened.saturating_sub(1));
             }
             Fact::Sent {
                 to: To::Member(to),
@@ -25,10 +25,10 @@ impl Lags {
                 entries: entries @ 1..,
                 ..
             } if is_connected(to) && raft.followers().any(|it| it.member == to && !it.suspect) => {
-                self.sent[to.rank()] = first + u64::from(entries) - 1;
+                self.last_sent[to.rank()] = first + u64::from(entries) - 1;
             }
             Fact::Received { from, kind: Kind::AppendReply, why: Why::Reject(_), .. } => {
-                self.sent[from.rank()] = 0;
+                self.last_sent[from.rank()] = 0;
             }
             _ => {}
         }
@@ -37,7 +37,7 @@ impl Lags {
     /// Each follower of this leader, and how many entries it lacks.
     pub fn of(&self, raft: &Raft) -> impl Iterator<Item = (Member, u64)> {
         raft.followers().map(|follower| {
-            let held = follower.matched.max(self.sent[follower.member.rank()]);
+            let held = follower.matched.max(self.last_sent[follower.member.rank()]);
             (follower.member, raft.log().last_index().saturating_sub(held))
         })
     }

@@ -12,7 +12,7 @@ use laconic_mvcc::state::{Members, State};
 use laconic_raft::Member;
 use tokio::sync::watch;
 
-use crate::member::contact::{Availability, Contact};
+use crate::member::contact::{Availability, LeaderContact};
 use crate::member::events::LinkState;
 use crate::member::subscribers::Subscribers;
 use crate::member::view::View;
@@ -24,24 +24,24 @@ use crate::telemetry::account::Profiler;
 const MANY_KEYS: usize = 1_000;
 
 /// The only writer of a member's view. The driver owns it.
-pub struct Publisher {
+pub struct ViewPublisher {
     views: watch::Sender<Arc<View>>,
     subscribers: Arc<Subscribers>,
     profiler: Arc<Profiler>,
     peers: Arc<Peers>,
-    contact: Contact,
+    contact: LeaderContact,
     /// Rings for the thread that runs [`wake_streams`].
     wakeup: SyncSender<()>,
 }
 
-impl Publisher {
+impl ViewPublisher {
     pub fn new(
         views: watch::Sender<Arc<View>>,
         subscribers: Arc<Subscribers>,
         profiler: Arc<Profiler>,
         peers: Arc<Peers>,
-        contact: Contact,
-    ) -> Publisher {
+        contact: LeaderContact,
+    ) -> ViewPublisher {
         let (wakeup, wakeups) = sync_channel(1);
         let own = subscribers.clone();
         let latest = views.subscribe();
@@ -49,7 +49,7 @@ impl Publisher {
         subscribers.watch_index.advance(&first.state.keys);
         subscribers.unauthenticated.set_auth_enabled(first.state.auth.is_enabled);
         tasks::in_background(move || wake_streams(&own, &latest, first, &wakeups));
-        Publisher { views, subscribers, profiler, peers, contact, wakeup }
+        ViewPublisher { views, subscribers, profiler, peers, contact, wakeup }
     }
 
     fn change(&self, change: impl FnOnce(&mut View)) {
@@ -78,7 +78,7 @@ impl Publisher {
             LinkState::Open { version } => {
                 view.connected.insert(member);
                 view.unreachable.remove(member);
-                view.versions[member.rank()] = version;
+                view.peer_versions[member.rank()] = version;
             }
             LinkState::Closed => view.connected.remove(member),
             LinkState::Refused | LinkState::Unreachable => view.unreachable.insert(member),
@@ -98,7 +98,7 @@ impl Publisher {
         let state = node.state();
         let now = self.profiler.clock.now();
         let availability =
-            self.contact.update(now, node, &*self.peers, old.connected, old.not_upgraded());
+            self.contact.update(now, node, &*self.peers, old.connected, old.members_on_version_1());
         let leader = self.contact.leader(node);
         let has_same_leader =
             (old.term, old.leader, old.availability) == (node.raft().term(), leader, availability);
@@ -106,7 +106,10 @@ impl Publisher {
         let has_same_state = old.state.index == state.index
             && old.state.keys.history_from() == state.keys.history_from()
             && old.state.keys.generation() == state.keys.generation();
-        if has_same_leader && has_same_state && old.announced == node.highest_early_commit_index() {
+        if has_same_leader
+            && has_same_state
+            && old.early_commit_index == node.highest_early_commit_index()
+        {
             return;
         }
         self.views.send_replace(Arc::new(View { leader, availability, ..old.updated(node) }));
@@ -118,8 +121,8 @@ impl Publisher {
             self.wake();
         }
         if !Arc::ptr_eq(&old.state.members, &state.members) {
-            self.peers.learn(&state.members);
-            self.profiler.learn(&state.members);
+            self.peers.update_members(&state.members);
+            self.profiler.update_members(&state.members);
             if old.is_ready {
                 self.record_removals(&old.state.members, &state.members);
             }

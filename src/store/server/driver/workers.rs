@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 
 use crate::member::directory::OwnDirectory;
 use crate::member::events::DriverEvent;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::tasks::{self, locked};
 use crate::telemetry::metrics::{DiskFigures, SERIES};
 use crate::telemetry::sensors::kernel;
@@ -33,12 +33,12 @@ use crate::telemetry::{Telemetry, damage};
 const SLOW_WRITE: Duration = Duration::from_secs(1);
 
 /// How often the needed files, and the files that an old view keeps, are looked at again.
-const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A save waits this long for the views that keep its unused files, and looks that often.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
-const SHORT_REMOVAL_PAUSE: Duration = Duration::from_millis(10);
+const REMOVAL_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// The free space is checked after this many bytes.
-const CHECKED_BYTES: usize = 256 << 10;
+const SPACE_CHECK_BYTES: usize = 256 << 10;
 /// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
 /// deleting, compacting and cleaning up.
 const RESERVED_BYTES: u64 = 128 << 20;
@@ -101,7 +101,7 @@ pub fn applied(applied: ApplyResult, began: Instant) -> DriverEvent {
 
 /// Raises the alarm if the disk is nearly full. That stops all puts, so a member does not raise it
 /// if other files have filled its disk and the cluster can do without it.
-fn check_free_space(directory: &Directory, handle: &Handle) {
+fn check_free_space(directory: &Directory, handle: &NodeHandle) {
     let Ok(room) = directory.room() else { return };
     let view = handle.view();
 
@@ -113,7 +113,7 @@ fn check_free_space(directory: &Directory, handle: &Handle) {
         return;
     }
 
-    let voters = view.configured.voters;
+    let voters = view.configuration.voters;
     let others =
         voters.iter().filter(|it| view.connected.contains(*it) && *it != handle.identity.me());
     let is_needed_for_quorum = 2 * others.count() <= voters.len();
@@ -157,7 +157,7 @@ fn write(disk: &mut Disk<Directory>, job: &WriteJob) -> Result<Written, StoreErr
 
 /// Whether the member's directory is lost. The first thread to see that tells the driver (rule
 /// R89).
-fn is_lost(directory: &OwnDirectory, handle: &Handle) -> bool {
+fn is_lost(directory: &OwnDirectory, handle: &NodeHandle) -> bool {
     directory.is_lost(|| {
         handle.inbox.blocking_send(DriverEvent::call(Node::on_directory_lost));
         DiskFigures::set_lacks_directory();
@@ -169,7 +169,7 @@ fn is_lost(directory: &OwnDirectory, handle: &Handle) -> bool {
 fn run_log_writer(
     mut disk: Disk<Directory>,
     jobs: Receiver<LogJob>,
-    handle: &Handle,
+    handle: &NodeHandle,
     telemetry: &Telemetry,
     directory: &OwnDirectory,
 ) -> Result<(), StoreError> {
@@ -205,7 +205,7 @@ fn run_log_writer(
             }
         }
 
-        if unchecked >= CHECKED_BYTES {
+        if unchecked >= SPACE_CHECK_BYTES {
             unchecked = 0;
             check_free_space(disk.files(), handle);
         }
@@ -214,7 +214,7 @@ fn run_log_writer(
 }
 
 /// Stops the member, because the disk's content is unknown after a failed write.
-fn on_log_failed(error: StoreError, directory: &OwnDirectory, handle: &Handle) {
+fn on_log_failed(error: StoreError, directory: &OwnDirectory, handle: &NodeHandle) {
     // Without its directory the member goes on: its open files may be the last copy of the store.
     if is_lost(directory, handle) {
         return;
@@ -258,7 +258,7 @@ fn remove_unused(values: &ValueFiles, timeout: Duration) -> Option<RemovalResult
     loop {
         match values.remove_unused() {
             Ok(RemovalResult::RetainedByView) if Instant::now() < until => {
-                thread::sleep(SHORT_REMOVAL_PAUSE)
+                thread::sleep(REMOVAL_RETRY_INTERVAL)
             }
             Ok(removal) => return Some(removal),
             Err(error) => {
@@ -270,7 +270,7 @@ fn remove_unused(values: &ValueFiles, timeout: Duration) -> Option<RemovalResult
 }
 
 /// Writes a deleted identity again. Returns whether the directory has its identity now.
-fn restore_identity(directory: &OwnDirectory, handle: &Handle) -> bool {
+fn restore_identity(directory: &OwnDirectory, handle: &NodeHandle) -> bool {
     match directory.restore_identity() {
         Ok(None) => {}
         Ok(Some(path)) => NeededFiles::report_restored(&handle.view().state.keys, &path),
@@ -283,7 +283,7 @@ fn restore_identity(directory: &OwnDirectory, handle: &Handle) -> bool {
 }
 
 /// Repairs the needed files that were deleted or changed. Returns false if a copy has failed.
-fn repair_files(directory: &OwnDirectory, handle: &Handle, log: LogState) -> bool {
+fn repair_files(directory: &OwnDirectory, handle: &NodeHandle, log: LogState) -> bool {
     if !restore_identity(directory, handle) {
         return false;
     }
@@ -295,7 +295,7 @@ fn repair_files(directory: &OwnDirectory, handle: &Handle, log: LogState) -> boo
     repaired.is_ok()
 }
 
-fn directory_state(directory: &OwnDirectory, handle: &Handle) -> DirectoryState {
+fn directory_state(directory: &OwnDirectory, handle: &NodeHandle) -> DirectoryState {
     let has_files = || directory.needed_files.are_intact(&handle.view().state.keys);
     if is_lost(directory, handle) {
         let needs_copies = directory.has_returned() && !(directory.has_identity() && has_files());
@@ -316,7 +316,7 @@ fn directory_state(directory: &OwnDirectory, handle: &Handle) -> DirectoryState 
 }
 
 /// Looks for a directory that was lost or has returned, and for faulty files (rule R89).
-fn check_directory(directory: &OwnDirectory, handle: &Handle) {
+fn check_directory(directory: &OwnDirectory, handle: &NodeHandle) {
     if !is_lost(directory, handle) {
         repair_files(directory, handle, LogState::Writing);
     } else if directory.has_returned() && repair_files(directory, handle, LogState::Stopped) {
@@ -326,7 +326,7 @@ fn check_directory(directory: &OwnDirectory, handle: &Handle) {
 
 /// Keeps the stored identity whole and up to date. Call this before each save, which may remove the
 /// segment that shows that the directory was not emptied.
-fn update_identity(directory: &OwnDirectory, handle: &Handle) {
+fn update_identity(directory: &OwnDirectory, handle: &NodeHandle) {
     if is_lost(directory, handle) || !restore_identity(directory, handle) {
         return;
     }
@@ -341,7 +341,7 @@ fn update_identity(directory: &OwnDirectory, handle: &Handle) {
 fn run_snapshot_writer(
     jobs: &Receiver<Box<SaveJob>>,
     log: &Sender<LogJob>,
-    handle: &Handle,
+    handle: &NodeHandle,
     directory: &OwnDirectory,
 ) {
     let values = handle.value_files().expect("a member's state has files");
@@ -350,13 +350,13 @@ fn run_snapshot_writer(
         // A check can cause a save, so a check after each save could keep the disk busy for ever.
         if Instant::now() >= check_at {
             check_directory(directory, handle);
-            check_at = Instant::now() + REMOVAL_PAUSE;
+            check_at = Instant::now() + FILE_CHECK_INTERVAL;
         }
 
         let lost_values = handle.view().state.keys.lost_versions().len() as u64;
         DiskFigures::set_measured(values.space().disk_capacity().ok(), lost_values);
 
-        let next = jobs.recv_timeout(REMOVAL_PAUSE);
+        let next = jobs.recv_timeout(FILE_CHECK_INTERVAL);
         update_identity(directory, handle);
         let job = match next {
             // A save would leave new files in a directory that was emptied.
@@ -383,12 +383,12 @@ fn run_snapshot_writer(
     }
 }
 
-fn report_save(handle: &Handle, result: SaveResult, removal: RemovalResult) {
+fn report_save(handle: &NodeHandle, result: SaveResult, removal: RemovalResult) {
     let event = DriverEvent::call(move |node, now| node.on_saved(now, result, removal));
     handle.inbox.blocking_send(event);
 }
 
-fn run_repairer(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
+fn run_repairer(jobs: Receiver<Box<RepairJob>>, handle: &NodeHandle) {
     for job in jobs {
         let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", %task));
         let result = job.run();
@@ -399,7 +399,7 @@ fn run_repairer(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
     }
 }
 
-fn run_applier(jobs: Receiver<Box<ApplyJob>>, handle: &Handle, telemetry: &Telemetry) {
+fn run_applier(jobs: Receiver<Box<ApplyJob>>, handle: &NodeHandle, telemetry: &Telemetry) {
     for job in jobs {
         let began = Instant::now();
         let result = timed(telemetry.profiler.clock, &telemetry.meters.applying, || job.run());
@@ -418,7 +418,7 @@ impl Workers {
     pub fn start(
         disk: Disk<Directory>,
         directory: PathBuf,
-        handle: &Arc<Handle>,
+        handle: &Arc<NodeHandle>,
         telemetry: &Telemetry,
     ) -> Result<Workers, Failure> {
         let values = handle.value_files().expect("a member's state has files");
@@ -452,14 +452,14 @@ impl Workers {
     }
 
     /// What the next start would find.
-    pub async fn directory_state(&self, handle: &Arc<Handle>) -> DirectoryState {
+    pub async fn directory_state(&self, handle: &Arc<NodeHandle>) -> DirectoryState {
         let (directory, handle) = (self.directory.clone(), handle.clone());
         let look = move || directory_state(&directory, &handle);
         tasks::blocking(look).await.unwrap_or(DirectoryState::Intact)
     }
 
     /// Copies the deleted files back into a directory that was away. Returns false if that fails.
-    pub async fn copy_files_back(&self, handle: &Arc<Handle>) -> bool {
+    pub async fn copy_files_back(&self, handle: &Arc<NodeHandle>) -> bool {
         let (directory, handle) = (self.directory.clone(), handle.clone());
         let copy = move || repair_files(&directory, &handle, LogState::Stopped);
         tasks::blocking(copy).await.unwrap_or(false)

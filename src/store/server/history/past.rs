@@ -6,7 +6,7 @@ use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 
 use crate::flags::Flags;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::telemetry::Telemetry;
 use crate::telemetry::sensors::kernel::memory_kills;
 
@@ -29,7 +29,7 @@ pub(super) struct Start {
 impl LoadedHistory {
     /// Reads the file, records this start, and makes it the lifecycle notice for the other members.
     pub fn load(
-        handle: &Handle,
+        handle: &NodeHandle,
         flags: &Flags,
         telemetry: &Telemetry,
         node: &Node,
@@ -50,8 +50,8 @@ impl LoadedHistory {
         // A move or a restore opens the directory before this start. That is no earlier run.
         let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);
         let incarnation = node.incarnation();
-        let is_new = was_only_restored || incarnation <= handle.identity.since.max(1);
-        let after = if is_new { ExitKind::Never } else { history.ending() };
+        let is_new = was_only_restored || incarnation <= handle.identity.first_incarnation.max(1);
+        let after = if is_new { ExitKind::Never } else { history.last_exit() };
         let is_abrupt = matches!(after, ExitKind::Crash | ExitKind::Unknown);
         let memory_kills = memory_kills(earlier_kills).filter(|_| is_abrupt);
         let started = Event::Started { after, number: incarnation, memory_kills };

@@ -21,21 +21,21 @@ use super::past::{LoadedHistory, Start};
 use super::writer::{FinishedJob, HistoryWriter, Job};
 use crate::connections::listen::take_rejections;
 use crate::flags::Flags;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::peers::Peers;
 use crate::reply::Reply;
 use crate::security::tls::Tls;
 use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::{DiskFigures, families};
 use crate::telemetry::sensors::client_links;
-use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, machine_kills};
+use crate::telemetry::sensors::kernel::{ProcessStatsReader, count_disk_writes, machine_kills};
 use crate::telemetry::sensors::lease_ages::LeaseAges;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
 const SECOND: u64 = 1_000_000;
 /// The thread measures pauses to within the time that it sleeps. Waking costs CPU time, so that
 /// is shortest only after a pause or a slow request.
-const ALERT_TICK: Micros = Micros::from_millis(20);
+const SHORTEST_TICK: Micros = Micros::from_millis(20);
 const BUSY_TICK: Micros = Micros::from_millis(50);
 const IDLE_TICK: Micros = Micros::from_millis(200);
 /// A thread that wakes less late than this was not paused.
@@ -47,7 +47,7 @@ const SAVE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// What the sampler reads.
 pub struct Sources {
-    pub handle: Arc<Handle>,
+    pub handle: Arc<NodeHandle>,
     pub flags: Arc<Flags>,
     pub telemetry: Telemetry,
     pub peers: Arc<Peers>,
@@ -55,8 +55,8 @@ pub struct Sources {
     /// The most connections of clients.
     pub max_connections: u64,
     /// Within how long the member compacts by itself, if it does.
-    pub compacts_within: Option<Micros>,
-    pub past: LoadedHistory,
+    pub max_compaction_delay: Option<Micros>,
+    pub loaded_history: LoadedHistory,
 }
 
 /// A request for the slices that are at most this old.
@@ -68,17 +68,17 @@ struct SliceRequest {
 struct Sampler {
     flags: Arc<Flags>,
     telemetry: Telemetry,
-    handle: Arc<Handle>,
+    handle: Arc<NodeHandle>,
     peers: Arc<Peers>,
     max_connections: u64,
-    compacts_within: Option<Micros>,
+    max_compaction_delay: Option<Micros>,
     history: History,
     schedule: SaveSchedule,
     writer: HistoryWriter,
-    kernel: Kernel,
+    kernel: ProcessStatsReader,
     lease_ages: LeaseAges,
     /// The Unix time at which the member's clock showed 0.
-    started: Micros,
+    started_at: Micros,
     /// When the last slice ended, on the member's clock.
     sampled_at: Micros,
     /// The node's figures at the end of the last slice.
@@ -92,7 +92,7 @@ struct Sampler {
     /// How long the thread sleeps.
     tick: Micros,
     /// These wait for the current slice, because it has what happened just before they asked.
-    readers: Vec<SliceRequest>,
+    waiting_requests: Vec<SliceRequest>,
 }
 
 /// Starts the threads, and saves this start. They run until the member asks for its last save.
@@ -103,7 +103,7 @@ pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result
 
     let (saving, saved) = channel::<()>();
     std::thread::Builder::new().name("history".into()).spawn(move || {
-        let start = sources.past.start.clone();
+        let start = sources.loaded_history.start.clone();
         let mut sampler = Sampler::new(sources, writer);
         sampler.save_start(start);
         drop(saving);
@@ -118,25 +118,25 @@ pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result
 impl Sampler {
     fn new(sources: Sources, writer: HistoryWriter) -> Sampler {
         let started = unix_now().since(sources.telemetry.profiler.clock.now());
-        let LoadedHistory { history, file_bytes, .. } = sources.past;
+        let LoadedHistory { history, file_bytes, .. } = sources.loaded_history;
         Sampler {
             // The time of day can go back, but a history cannot.
-            started: started.max(history.end().unwrap_or_default() + Micros(1)),
+            started_at: started.max(history.end().unwrap_or_default() + Micros(1)),
             schedule: SaveSchedule::new(file_bytes),
             history,
             writer,
-            kernel: Kernel::new(),
+            kernel: ProcessStatsReader::new(),
             lease_ages: LeaseAges::default(),
             peers: sources.peers,
             max_connections: sources.max_connections,
-            compacts_within: sources.compacts_within,
+            max_compaction_delay: sources.max_compaction_delay,
             sampled_at: Micros(0),
             reading: NodeReading::default(),
             pauses: Processor::default(),
             has_adopted_locks: false,
             known_backup: sources.telemetry.meters.last_backup(),
             tick: BUSY_TICK,
-            readers: Vec::new(),
+            waiting_requests: Vec::new(),
             handle: sources.handle,
             flags: sources.flags,
             telemetry: sources.telemetry,
@@ -150,21 +150,21 @@ impl Sampler {
     /// When the current slice ends.
     fn next_slice_at(&self) -> Micros {
         let earliest = self.sampled_at + SHORTEST_SLICE;
-        if !self.readers.is_empty() {
+        if !self.waiting_requests.is_empty() {
             return earliest;
         }
 
         // All members end their slices at about the same time.
-        Micros((self.started + earliest).0.next_multiple_of(SECOND)).since(self.started)
+        Micros((self.started_at + earliest).0.next_multiple_of(SECOND)).since(self.started_at)
     }
 
     fn run(mut self, requests: &Receiver<HistoryRequest>) {
         loop {
             let request = self.sleep(requests);
             let (meters, now) = (&self.telemetry.meters, self.now());
-            let is_overdue = meters.longest_wait(now) >= self.suspicious_wait();
+            let is_overdue = meters.longest_wait(now) >= self.probe_threshold();
             if is_overdue {
-                self.tick = ALERT_TICK;
+                self.tick = SHORTEST_TICK;
             }
             if is_overdue || meters.is_profiled(now) {
                 self.peers.probe_all();
@@ -172,7 +172,7 @@ impl Sampler {
 
             match request {
                 Ok(HistoryRequest::Read { age, reply }) => {
-                    self.readers.push(SliceRequest { age, reply })
+                    self.waiting_requests.push(SliceRequest { age, reply })
                 }
                 Ok(HistoryRequest::Stop { event, done }) => {
                     self.stop(event);
@@ -189,7 +189,7 @@ impl Sampler {
     }
 
     /// A request that waits this long is a reason to probe the links.
-    fn suspicious_wait(&self) -> Micros {
+    fn probe_threshold(&self) -> Micros {
         // A budget can hold a write for half of the goal.
         let quarters = if self.flags.budget().is_empty() { 2 } else { 3 };
         Micros(self.flags.latency_goal().0 * quarters / 4)
@@ -209,7 +209,7 @@ impl Sampler {
             let pause =
                 Processor { paused_us: late.0, longest_pause_us: late.0, ..Processor::default() };
             self.pauses.merge(&pause);
-            self.tick = ALERT_TICK;
+            self.tick = SHORTEST_TICK;
         }
         request
     }
@@ -230,12 +230,12 @@ impl Sampler {
 
         self.collect_save(Duration::ZERO);
         if !self.writer.is_busy()
-            && let Some(save) = self.schedule.due()
+            && let Some(save) = self.schedule.take_due_save()
         {
             self.save(save);
         }
 
-        for SliceRequest { age, reply } in std::mem::take(&mut self.readers) {
+        for SliceRequest { age, reply } in std::mem::take(&mut self.waiting_requests) {
             reply.send(Ok(self.excerpt(age)));
         }
     }
@@ -246,9 +246,9 @@ impl Sampler {
         if is_idle {
             IDLE_TICK
         } else if was_held_back || slice.total.slow > 0 {
-            ALERT_TICK
+            SHORTEST_TICK
         } else {
-            self.suspicious_wait().clamp(ALERT_TICK, BUSY_TICK)
+            self.probe_threshold().clamp(SHORTEST_TICK, BUSY_TICK)
         }
     }
 
@@ -256,7 +256,7 @@ impl Sampler {
         let Telemetry { profiler, meters } = &self.telemetry;
         let flags = &self.flags;
         let now = self.now();
-        let period = Period::new(self.started + self.sampled_at, self.started + now);
+        let period = Period::new(self.started_at + self.sampled_at, self.started_at + now);
         self.sampled_at = now;
 
         let rejections = take_rejections();
@@ -264,7 +264,7 @@ impl Sampler {
             for (from, error, count) in rejections {
                 usage.add_error(&from.to_string(), Operation::Connect, &[], &error, count);
             }
-            usage.take_slice(period, self.started)
+            usage.take_slice(period, self.started_at)
         });
         measure_client_links(flags.latency_goal(), &mut slice);
         slice.trim();
@@ -296,7 +296,7 @@ impl Sampler {
     fn adopt_locks(&mut self) {
         let view = self.handle.view();
         if view.is_ready && !self.has_adopted_locks {
-            self.telemetry.meters.locks.adopt(&view.state);
+            self.telemetry.meters.locks.add_existing_candidates(&view.state);
             self.has_adopted_locks = true;
         }
     }
@@ -308,7 +308,7 @@ impl Sampler {
         let revision = self.handle.view().state.keys.revision();
         let snapshot = meters.client_resources.snapshot(now, revision, flags.latency_goal());
         gauge!(families::SLOW_WATCHERS.name).set(snapshot.late_watchers as f64);
-        slice.late = snapshot.late;
+        slice.late = snapshot.late_streams;
         slice.locks = meters.locks.snapshot(now, || self.handle.view().state.keys.clone());
         slice.levels.extend(snapshot.levels);
 
@@ -335,7 +335,7 @@ impl Sampler {
 
     /// What the member is, without its slices.
     fn state(&self) -> MemberHistory {
-        let now = self.started + self.now();
+        let now = self.started_at + self.now();
         let mut state = self.reading.observation.without_counts();
         state.cluster = format!("{:x}", self.handle.identity.cluster_id);
         state.limits = self.flags.profile().limits();
@@ -355,7 +355,7 @@ impl Sampler {
             flags: limits.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             latency_goal: self.flags.latency_goal(),
-            compacts_within: self.compacts_within,
+            compacts_within: self.max_compaction_delay,
             is_only_local: is_only_local(&self.flags),
             open_files: getrlimit(Resource::Nofile).current.filter(|_| is_short_of_files),
             last_backup: self.telemetry.meters.last_backup(),
@@ -386,8 +386,8 @@ impl Sampler {
     /// Notes in the file that this process runs. Otherwise the next process could not tell an early
     /// crash from an orderly stop, or from an upgrade of a version that kept no history.
     fn save_start(&mut self, start: Start) {
-        let marker = CompressedSlice::of(&Slice::start_marker(self.started, start.event));
-        let job = match self.schedule.first(marker.clone()) {
+        let marker = CompressedSlice::of(&Slice::start_marker(self.started_at, start.event));
+        let job = match self.schedule.save_at_start(marker.clone()) {
             // The log is not applied yet, so the state in the file is the newer one.
             Save::Append(slices) => Job::Append(file::encode_slices(&slices)),
             Save::Rewrite => {
@@ -413,7 +413,7 @@ impl Sampler {
         self.collect_save(SAVE_TIMEOUT);
 
         if !self.writer.is_busy() {
-            let save = self.schedule.last();
+            let save = self.schedule.save_at_stop();
             self.save(save);
             self.collect_save(SAVE_TIMEOUT);
         }
@@ -451,7 +451,7 @@ fn measure_client_links(latency_goal: Micros, slice: &mut Slice) {
         slice.add_client_link(address.to_string(), link, latency_goal);
     }
 
-    for (address, silence) in observed.cuts {
+    for (address, silence) in observed.abrupt_closes {
         let (who, silent_us) = (address.to_string(), silence.as_micros() as u64);
         slice.events.push((slice.period.from, Event::StreamsCut { who, silent_us }));
     }

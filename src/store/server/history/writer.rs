@@ -15,7 +15,7 @@ use crate::telemetry::sensors::kernel::HISTORY_SYNCS;
 use crate::telemetry::sensors::meters::Meters;
 
 /// How often the certificates' files are looked at.
-const CERTIFICATE_PAUSE: Duration = Duration::from_secs(5);
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Records for the file.
 pub enum Job {
@@ -46,7 +46,7 @@ fn replace(directory: &Path, records: &[u8]) -> io::Result<u64> {
     file::replace(directory, records)
 }
 
-fn keep(
+fn run_writer(
     directory: &Path,
     meters: &Meters,
     tls: &[Arc<Tls>],
@@ -57,7 +57,7 @@ fn keep(
     loop {
         meters
             .set_certificates(tls.iter().flat_map(|tls| tls.current().validity_periods).collect());
-        let (written, records) = match jobs.recv_timeout(CERTIFICATE_PAUSE) {
+        let (written, records) = match jobs.recv_timeout(CERTIFICATE_CHECK_INTERVAL) {
             Ok(Job::Append(records)) => (file::append(directory, &records), records),
             Ok(Job::Replace(records)) => {
                 HISTORY_SYNCS.fetch_add(1, Ordering::Relaxed);
@@ -86,7 +86,7 @@ impl HistoryWriter {
         let (jobs, queued) = channel();
         let (done, results) = channel();
         let thread = std::thread::Builder::new().name("history-file".into());
-        thread.spawn(move || keep(&directory, &meters, &tls, &queued, &done))?;
+        thread.spawn(move || run_writer(&directory, &meters, &tls, &queued, &done))?;
         Ok(HistoryWriter { jobs, results, is_busy: false })
     }
 

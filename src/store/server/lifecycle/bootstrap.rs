@@ -16,7 +16,7 @@ use laconic_wal::{Directory, Files};
 
 use super::data_directory::{self, DataDirectory};
 use super::etcd_data::{self, write_etcd_blocker};
-use super::founding::{founder, new_identity};
+use super::founding::{founder_identity, new_identity};
 use super::{marker, rebuild, restore};
 use crate::flags::Flags;
 use crate::member::identity::{Identity, Origin, random};
@@ -24,7 +24,7 @@ use crate::security::tls::Tls;
 
 const SEGMENT_BYTES: usize = 1 << 20;
 /// `--force-new-cluster` skips this many terms, which clients may have seen at the lost members.
-const UNSEEN_TERMS: u64 = 1_000;
+const FORCED_TERM_INCREASE: u64 = 1_000;
 
 /// A member's files, after its start has opened them.
 pub struct OpenedMember {
@@ -81,7 +81,8 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<OpenedMember, Fail
 /// original look outdated.
 fn check_owner(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
     let urls = sorted(&flags.initial_advertise_peer_urls);
-    let mut others = identity.known.current().filter(|(_, one)| one.id != identity.member_id);
+    let mut others =
+        identity.known_members.current().filter(|(_, one)| one.id != identity.member_id);
     let is_other = others.any(|(_, one)| one.name == flags.name && one.peer_urls == urls);
     if !is_other || flags.force_new_cluster {
         return Ok(());
@@ -103,7 +104,7 @@ fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failu
         Failure::Input(format!("{cause}; {advice}"))
     };
     let state = restore::first_state(flags, None).map_err(|failure| refused(&failure))?;
-    if origin_of(state.as_ref()).state != identity.origin.state {
+    if origin_of(state.as_ref()).initial_state_hash != identity.origin.initial_state_hash {
         let cause = "this cluster was not founded from it, or with another --bump-revision";
         return Err(refused(&format!("{}: {cause}", file.display())));
     }
@@ -123,7 +124,7 @@ pub fn restore_only(flags: &Flags) -> Result<State, Failure> {
     let directory = lock.open_subdirectory()?;
     let values = ValueFiles::open(directory.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let backup = restore::first_state(flags, Some(&values))?;
-    let identity = founder(flags, origin_of(backup.as_ref()))?;
+    let identity = founder_identity(flags, origin_of(backup.as_ref()))?;
     Ok(store_initial_state(flags, lock, directory, &values, identity, backup)?.recovered.state)
 }
 
@@ -140,7 +141,7 @@ pub fn stopped_state(path: &Path) -> Result<State, Failure> {
         identity.ok_or_else(|| Failure::input(path.display(), "is no data directory"))?;
     let values = ValueFiles::open(directory, SEGMENT_BYTES);
     let values = values.map_err(|error| Failure::environment(files.display(), error))?;
-    Ok(disk::read_whole_log(&values, identity.me(), &identity.initial)?)
+    Ok(disk::read_whole_log(&values, identity.me(), &identity.initial_members)?)
 }
 
 /// Stores a new member's first state and its identity. A directory with a used log is refused,
@@ -158,9 +159,9 @@ fn store_initial_state(
     let has_log = !SEGMENT.numbers(&directory.names().map_err(failed)?).is_empty();
     write_etcd_blocker(&mut lock.outer, &path).map_err(failed)?;
     if let Some(state) = backup.filter(|_| !has_log) {
-        disk::save(&recovery::snapshot_from_backup(state, &identity.initial))?;
+        disk::save(&recovery::snapshot_from_backup(state, &identity.initial_members))?;
     }
-    let Identity { since, ref initial, .. } = identity;
+    let Identity { first_incarnation: since, initial_members: ref initial, .. } = identity;
     let (mut disk, recovered) =
         Disk::open(directory, values, identity.me(), since, initial, random())?;
     if !is_first_start(flags, &identity, &recovered) {
@@ -184,7 +185,10 @@ fn is_first_start(flags: &Flags, identity: &Identity, recovered: &RecoveredState
 
 fn origin_of(restored: Option<&State>) -> Origin {
     let empty = State::new(Members::default());
-    Origin { state: recovery::initial_state_hash(restored.unwrap_or(&empty)), forced: 0 }
+    Origin {
+        initial_state_hash: recovery::initial_state_hash(restored.unwrap_or(&empty)),
+        forced_cluster_nonce: 0,
+    }
 }
 
 /// Makes this member the only one, with everything in its log (rule R57).
@@ -209,7 +213,7 @@ async fn force_new_cluster(
     let alone = recovery::single_member_snapshot(
         whole,
         identity.member_id,
-        recovered.stored.term + UNSEEN_TERMS,
+        recovered.stored.term + FORCED_TERM_INCREASE,
     )
     .ok_or_else(|| refused("this member has not received the log: use another member"))?;
     let index = alone.state.index;
@@ -230,7 +234,7 @@ async fn force_new_cluster(
     if let Some(intact) = intact {
         tracing::warn!("--force-new-cluster {}", rebuild::describe(intact));
     }
-    identity.origin.forced = random().max(1);
+    identity.origin.forced_cluster_nonce = random().max(1);
     let written = identity.write(disk.files());
     written.map_err(|error| Failure::environment(disk.files().name(), error))?;
     if let Some(directory) = recovery::start_from(alone, disk, recovered)? {

@@ -11,14 +11,14 @@ use laconic_mvcc::state::{MAX_MEMBERS, Members};
 
 use crate::flags::{ClusterState, Flags};
 use crate::member::identity::{Identity, Origin, id_of};
-use crate::peers::{Dialled, Hello, HelloResponse, dial};
+use crate::peers::{DialledConnection, Hello, HelloResponse, dial};
 use crate::security::tls::Tls;
 
 /// How long a joining member tries to find itself in the cluster.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The members in `--initial-cluster`.
-pub fn listed(flags: &Flags) -> Result<Members, Failure> {
+pub fn listed_members(flags: &Flags) -> Result<Members, Failure> {
     let wrong = |cause: String| Err(Failure::input("--initial-cluster", cause));
     let own = sorted(&flags.initial_advertise_peer_urls);
     let mut urls = BTreeMap::<&str, Vec<_>>::new();
@@ -62,7 +62,7 @@ pub async fn new_identity(
 ) -> Result<Identity, Failure> {
     let new = NewMember::of(flags, tls, origin)?;
     match flags.initial_cluster_state {
-        ClusterState::New => new.found().await,
+        ClusterState::New => new.found_cluster().await,
         ClusterState::Existing if flags.restore.is_some() => Err(Failure::input(
             "--restore",
             "founds a new cluster: use --initial-cluster-state new",
@@ -72,7 +72,7 @@ pub async fn new_identity(
 }
 
 /// The identity of a founder that knows that the others have not started yet.
-pub fn founder(flags: &Flags, origin: Origin) -> Result<Identity, Failure> {
+pub fn founder_identity(flags: &Flags, origin: Origin) -> Result<Identity, Failure> {
     NewMember::of(flags, None, origin)?.first_identity()
 }
 
@@ -81,7 +81,7 @@ fn ids_of(members: &Members) -> BTreeSet<u64> {
 }
 
 struct NewMember<'a> {
-    listed: Members,
+    listed_members: Members,
     own_urls: Vec<String>,
     origin: Origin,
     is_restored: bool,
@@ -92,36 +92,36 @@ impl<'a> NewMember<'a> {
     fn of(flags: &Flags, tls: Option<&'a Tls>, origin: Origin) -> Result<NewMember<'a>, Failure> {
         let own_urls = sorted(&flags.initial_advertise_peer_urls);
         let is_restored = flags.restore.is_some();
-        Ok(NewMember { listed: listed(flags)?, own_urls, origin, is_restored, tls })
+        Ok(NewMember { listed_members: listed_members(flags)?, own_urls, origin, is_restored, tls })
     }
 
     /// A restored cluster counts its terms from 1 again. Clients such as Patroni reject a lower
     /// term under a known ID, so its ID also depends on its snapshot (rule R57).
     fn cluster_id(&self) -> u64 {
-        let snapshot = self.is_restored.then_some(self.origin.state);
-        let numbers = ids_of(&self.listed).into_iter().chain(snapshot);
+        let snapshot = self.is_restored.then_some(self.origin.initial_state_hash);
+        let numbers = ids_of(&self.listed_members).into_iter().chain(snapshot);
         id_of(&Vec::from_iter(numbers.flat_map(u64::to_be_bytes)))
     }
 
     fn others(&self) -> impl Iterator<Item = &MemberInfo> {
-        let all = self.listed.current().map(|(_, member)| member);
+        let all = self.listed_members.current().map(|(_, member)| member);
         all.filter(|member| member.peer_urls != self.own_urls)
     }
 
     async fn ask(&self, other: &MemberInfo) -> std::io::Result<HelloResponse> {
-        let Dialled { hello_response, .. } =
+        let DialledConnection { hello_response, .. } =
             dial(&other.peer_urls, self.tls, &Hello::default()).await?;
         Ok(hello_response)
     }
 
     /// Founds the listed cluster. The other founders are asked first: they may know that this
     /// member has run before and lost its directory, and it must not vote again then.
-    async fn found(&self) -> Result<Identity, Failure> {
+    async fn found_cluster(&self) -> Result<Identity, Failure> {
         let mut refusal = None;
         for other in self.others() {
             // The others may not have started yet.
             let Ok(cluster) = self.ask(other).await else { continue };
-            if ids_of(&cluster.initial) == ids_of(&self.listed) {
+            if ids_of(&cluster.initial) == ids_of(&self.listed_members) {
                 match self.identity_in(cluster) {
                     Ok(identity) => return Ok(identity),
                     Err(cause) => refusal = Some(cause),
@@ -138,8 +138,8 @@ impl<'a> NewMember<'a> {
     fn first_identity(&self) -> Result<Identity, Failure> {
         let founded = HelloResponse {
             cluster_id: self.cluster_id(),
-            initial: self.listed.clone(),
-            members: self.listed.clone(),
+            initial: self.listed_members.clone(),
+            members: self.listed_members.clone(),
             origin: self.origin,
             ..HelloResponse::default()
         };
@@ -194,9 +194,9 @@ impl<'a> NewMember<'a> {
             cluster_id,
             member_id: member.id,
             rank: rank.0.into(),
-            since,
-            initial,
-            known: members,
+            first_incarnation: since,
+            initial_members: initial,
+            known_members: members,
             origin: if is_founder { self.origin } else { origin },
         })
     }

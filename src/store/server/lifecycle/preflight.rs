@@ -24,11 +24,11 @@ pub fn problems(flags: &Flags) -> Vec<String> {
     found.extend(Tokens::of(flags).err());
     found.extend(restore::check_flags(flags).err());
     match Tls::for_clients(flags) {
-        Ok(tls) => found.extend(of_clients(flags, tls)),
+        Ok(tls) => found.extend(client_problems(flags, tls)),
         Err(failure) => found.push(failure),
     }
     match Tls::for_peers(flags) {
-        Ok(tls) => found.extend(of_peers(flags, tls)),
+        Ok(tls) => found.extend(peer_problems(flags, tls)),
         Err(failure) => found.push(failure),
     }
     let mut lines = Vec::from_iter(found.iter().map(Failure::to_string));
@@ -39,7 +39,7 @@ pub fn problems(flags: &Flags) -> Vec<String> {
 }
 
 /// What would stop a member with the user and the files of this process.
-pub fn of_files(flags: &Flags) -> Vec<Failure> {
+pub fn file_problems(flags: &Flags) -> Vec<Failure> {
     let mut found = Vec::from_iter(restore::check_file(flags).err());
     for file in logging::files(flags) {
         let place = if file.exists() { file.to_owned() } else { file.with_file_name(".") };
@@ -59,7 +59,7 @@ pub fn of_files(flags: &Flags) -> Vec<Failure> {
     if !data_directory::has_store(&directory) {
         found.extend(etcd_data::check_first_start(flags).err());
         found.extend(marker::check_first_start(flags).err());
-        found.extend(founding::listed(flags).err());
+        found.extend(founding::listed_members(flags).err());
     }
     found
 }
@@ -69,8 +69,8 @@ fn unwritable(flag: &str, path: &Path) -> Option<Failure> {
     Some(Failure::input(flag, format!("cannot write to {}: {error}", path.display())))
 }
 
-fn of_clients(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
-    let mut found = Vec::from_iter(tls.iter().flat_map(|tls| expired(tls)));
+fn client_problems(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
+    let mut found = Vec::from_iter(tls.iter().flat_map(|tls| expired_certificates(tls)));
     for (flag, urls) in [
         ("--listen-client-urls", &flags.listen_client_urls),
         ("--listen-client-http-urls", &flags.listen_client_http_urls),
@@ -82,12 +82,12 @@ fn of_clients(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
     found
 }
 
-fn of_peers(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
+fn peer_problems(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
     let flag = "--listen-peer-urls";
     let refused = |url| listen::allowed_address(flag, url, tls.is_some(), flags).err();
     let mut found = Vec::from_iter(flags.listen_peer_urls.iter().filter_map(refused));
     let Some(tls) = tls else { return found };
-    found.extend(expired(&tls));
+    found.extend(expired_certificates(&tls));
     // The others have the same authorities, so they refuse what this member would refuse.
     let own = tls.current();
     for url in flags.initial_advertise_peer_urls.iter().filter(|url| url.is_tls) {
@@ -99,7 +99,7 @@ fn of_peers(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
     found
 }
 
-fn expired(tls: &Tls) -> Vec<Failure> {
+fn expired_certificates(tls: &Tls) -> Vec<Failure> {
     let ends =
         tls.current().validity_periods.into_iter().map(|(file, validity)| (file, validity.until));
     let ends = ends.map(|(file, until)| (file, Micros::from_seconds(until)));

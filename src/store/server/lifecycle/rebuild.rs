@@ -18,9 +18,9 @@ use metrics::counter;
 
 use super::terms;
 use crate::flags::Flags;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::member::identity::{Identity, random};
-use crate::peers::{Dialled, Hello, dial};
+use crate::peers::{DialledConnection, Hello, dial};
 use crate::security::tls::Tls;
 use crate::telemetry::metrics::{DiskFigures, families};
 
@@ -52,9 +52,10 @@ pub async fn open(
 ) -> Result<ReopenedFiles, Failure> {
     let restart = Restart {
         me: identity.me(),
-        first_incarnation: identity.since,
-        initial_members: &identity.initial,
-        is_last_member: identity.known.slots.len() > 1 && identity.known.current().count() == 1,
+        first_incarnation: identity.first_incarnation,
+        initial_members: &identity.initial_members,
+        is_last_member: identity.known_members.slots.len() > 1
+            && identity.known_members.current().count() == 1,
         accepts_loss: flags.force_new_cluster,
     };
     let handle = || directory.beside();
@@ -67,7 +68,7 @@ pub async fn open(
         RecoveryStep::Exit => None,
         RecoveryStep::ContinueAlone => {
             // The assumed term must never reach the disk of a member that stays in its cluster.
-            let slots = identity.known.slots.iter();
+            let slots = identity.known_members.slots.iter();
             let is_other =
                 |slot: &&MemberSlot| !slot.is_removed() && slot.member.id != identity.member_id;
             check_majority_is_down(identity, &Vec::from_iter(slots.filter(is_other)), false, tls)
@@ -76,7 +77,8 @@ pub async fn open(
         }
         RecoveryStep::AskOthers => {
             log_term_recovery(&cause, &directory.name());
-            terms::ask_all(flags, tls, identity, readable_end(values, restart)?.into()).await
+            terms::ask_all_for_terms(flags, tls, identity, readable_end(values, restart)?.into())
+                .await
         }
     };
     let Some(all) = all else { return Err(explain(cause, &directory.name())) };
@@ -113,7 +115,7 @@ pub async fn check_majority_is_down(
     for other in others.iter().filter(|slot| !slot.member.is_learner) {
         voters += 1;
         let answer = dial(&other.member.peer_urls, tls, &Hello::default()).await;
-        let Ok(Dialled { hello_response, .. }) = answer else { continue };
+        let Ok(DialledConnection { hello_response, .. }) = answer else { continue };
         if hello_response.cluster_id == identity.cluster_id
             && hello_response.origin == identity.origin
         {
@@ -170,7 +172,7 @@ pub fn report_repairs(repairs: &[Repair]) {
 }
 
 /// Logs how the recovery goes of the entries that the log has lost after the index `readable`.
-pub async fn report_recovery(handle: Arc<Handle>, readable: Index) {
+pub async fn report_recovery(handle: Arc<NodeHandle>, readable: Index) {
     tracing::warn!(
         "the log has lost entries after index {readable}. Until the other members have sent them, \
          this member does not lead, and votes for no member that may lack them"

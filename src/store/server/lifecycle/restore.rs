@@ -43,7 +43,8 @@ pub fn first_state(
     let Some(path) = &flags.restore else { return Ok(None) };
     let directory = flags.directory();
     let file = unpacking::unpack(path, &directory)?;
-    let reader = Reader { bump: flags.bump_revision, skips_hash: flags.skip_hash_check, values };
+    let reader =
+        Reader { revision_bump: flags.bump_revision, skips_hash: flags.skip_hash_check, values };
     let state = reader.read(file).map_err(|error| match error.kind() {
         // Only a write meets these, so they are not the snapshot's fault.
         ErrorKind::StorageFull
@@ -79,7 +80,7 @@ pub fn contents(path: &Path, file: File) -> Result<State, Failure> {
 }
 
 fn without_values(path: &Path, file: File, skips_hash: bool) -> Result<State, Failure> {
-    let reader = Reader { bump: 0, skips_hash, values: None };
+    let reader = Reader { revision_bump: 0, skips_hash, values: None };
     reader.read(file).map_err(|error| Failure::input(path.display(), error))
 }
 
@@ -100,7 +101,7 @@ pub fn describe(state: &State) -> String {
 
 struct Reader<'a> {
     /// By how much the revision is raised.
-    bump: u64,
+    revision_bump: u64,
     skips_hash: bool,
     values: Option<&'a Arc<ValueFiles>>,
 }
@@ -110,7 +111,7 @@ impl Reader<'_> {
         let start = unpacking::start_of(&mut file)?;
         if start.starts_with(b"laconic") {
             let mut state = Snapshot::decode(BufReader::new(file), self.values)?.state;
-            if self.bump > 0 {
+            if self.revision_bump > 0 {
                 let compacted = self.bumped(state.keys.revision())?;
                 state.keys = self.keys_of(compacted, state.keys.versions())?;
             }
@@ -130,7 +131,7 @@ impl Reader<'_> {
         let mut database = Database::open(file)?;
         let DatabaseMetadata { mut compacted, leases, auth, limits, is_closed } =
             database.metadata()?;
-        if self.bump > 0 {
+        if self.revision_bump > 0 {
             let last = database.versions()?.try_fold(1, |_, it| it.map(|it| it.mod_revision))?;
             compacted = self.bumped(compacted.max(last))?;
         }
@@ -146,7 +147,7 @@ impl Reader<'_> {
     }
 
     fn bumped(&self, revision: Revision) -> io::Result<Revision> {
-        let sum = revision.checked_add_unsigned(self.bump).filter(|it| *it < MAX_REVISION);
+        let sum = revision.checked_add_unsigned(self.revision_bump).filter(|it| *it < MAX_REVISION);
         sum.ok_or_else(|| io::Error::other("--bump-revision is too large"))
     }
 

@@ -36,7 +36,7 @@ use crate::driver::{Dependencies, Driver, Exit};
 use crate::flags::{self, Flags, Invocation};
 use crate::history::{self, LoadedHistory, Sources};
 use crate::member::events::DriverEvent;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::member::identity::{Identity, random};
 use crate::member::view::View;
 use crate::peers::{Peers, UnappliedLog, report_failed_start};
@@ -51,13 +51,13 @@ use crate::{supervisor, tasks};
 /// If the member cannot start, or its disk fails.
 pub fn serve(arguments: &[String]) -> Result<(), Failure> {
     let exit = match start(arguments) {
-        Ok(Exit::StartAgain) => Err(start_again()),
+        Ok(Exit::Restart) => Err(start_again()),
         exit => exit,
     };
     // The supervisor must also learn of flags that cannot be read, so this does not ask `Flags`.
     if arguments.iter().any(|argument| argument == "--supervised") {
         match &exit {
-            Ok(Exit::Stopped | Exit::StartAgain) => {}
+            Ok(Exit::Stopped | Exit::Restart) => {}
             Ok(Exit::Removed) | Err(Failure::Removed(_)) => Notice::Removed.send(),
             Err(failure) => Notice::Failed(failure.to_string()).send(),
         }
@@ -111,7 +111,7 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
 /// Carries out `--check`.
 fn check(flags: &Flags, warnings: &[String]) -> Result<(), Failure> {
     let mut problems = preflight::problems(flags);
-    problems.extend(preflight::of_files(flags).iter().map(Failure::to_string));
+    problems.extend(preflight::file_problems(flags).iter().map(Failure::to_string));
     // The reader may have closed the pipe.
     let print = |line: &str| drop(writeln!(io::stdout(), "{line}"));
     warnings.iter().for_each(|warning| print(warning));
@@ -146,7 +146,7 @@ struct StartupResources {
     tokens: Tokens,
     client_ports: ClientPorts,
     peer_ports: Vec<Port>,
-    stored: OpenedMember,
+    opened_member: OpenedMember,
 }
 
 async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<StartupResources, Failure> {
@@ -166,7 +166,15 @@ async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<StartupResou
     marker::set(flags);
     let peer_ports = open_peer_ports()?;
     let tls = [client_tls, peer_tls];
-    Ok(StartupResources { settings, retention, tls, tokens, client_ports, peer_ports, stored })
+    Ok(StartupResources {
+        settings,
+        retention,
+        tls,
+        tokens,
+        client_ports,
+        peer_ports,
+        opened_member: stored,
+    })
 }
 
 /// Starts the parts of a member, and runs it until it stops.
@@ -175,8 +183,15 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     if let Err(failure) = &prepared {
         report_failed_start(&flags, failure).await;
     }
-    let StartupResources { settings, retention, tls, tokens, client_ports, peer_ports, stored } =
-        prepared?;
+    let StartupResources {
+        settings,
+        retention,
+        tls,
+        tokens,
+        client_ports,
+        peer_ports,
+        opened_member: stored,
+    } = prepared?;
     let OpenedMember { lock: _lock, identity, disk, recovered } = stored;
     let [client_tls, peer_tls] = tls;
 
@@ -192,7 +207,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let loss_after = recovered.loss.is_some().then(|| recovered.stored.log.last_index());
     let repairs = Vec::from_iter(recovered.repairs.iter().map(ToString::to_string));
     let node = Node::new(me, settings, random(), clock.now(), recovered);
-    let (handle, channels) = Handle::new(identity, &node, request_timeout);
+    let (handle, channels) = NodeHandle::new(identity, &node, request_timeout);
     let (telemetry, history_requests) = Telemetry::new(&flags, &node, clock);
     let api = Api::new(handle.clone(), flags.clone(), &telemetry, tokens);
     let logged = UnappliedLog::of(&node).members();
@@ -222,8 +237,8 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         peers: peers.clone(),
         tls,
         max_connections: max_connections as u64,
-        compacts_within: retention.map(Retention::longest_delay),
-        past,
+        max_compaction_delay: retention.map(Retention::longest_delay),
+        loaded_history: past,
     };
     if flags.no_instruments {
         drop(history_requests);
@@ -247,7 +262,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     if let Some(readable) = loss_after {
         tasks::spawn(rebuild::report_recovery(handle.clone(), readable));
     }
-    tasks::spawn(announce(handle, flags));
+    tasks::spawn(publish_member(handle, flags));
     tasks::spawn(stop::on_signal(api.clone(), drained));
     tasks::spawn(stop::on_removal(api.clone()));
     let exit = driver.run().await;
@@ -283,7 +298,7 @@ fn warn_of_refusals(state: &State, flags: &Flags) {
 /// The other members call the stored URLs, so a change of the flags alone cuts this one off.
 fn check_peer_urls(identity: &Identity, flags: &Flags, logged: &Members) {
     let id = identity.member_id;
-    let found = logged.find(id).or_else(|_| identity.known.find(id));
+    let found = logged.find(id).or_else(|_| identity.known_members.find(id));
     let Ok((_, MemberInfo { peer_urls: stored, .. })) = found else { return };
     if let Some(given) = flags.moved_peer_urls(stored) {
         tracing::warn!(
@@ -347,7 +362,7 @@ impl ClientPorts {
 }
 
 /// Publishes this member's name and URLs. Once that is applied, it has caught up and may serve.
-async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
+async fn publish_member(handle: Arc<NodeHandle>, flags: Arc<Flags>) {
     let Flags { name, advertise_client_urls: advertised, listen_client_urls, .. } = &*flags;
     let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
     let member = MemberInfo {
@@ -369,9 +384,9 @@ async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
     }
     // The operator may stop another member next, so a new one must already count for the quorum.
     let has_joined = |view: &View| {
-        view.configured.voters.contains(handle.identity.me()) || view.is_learner(member.id)
+        view.configuration.voters.contains(handle.identity.me()) || view.is_learner(member.id)
     };
-    while handle.until(has_joined).await == Err(Error::Timeout) {
+    while handle.wait_for_view(has_joined).await == Err(Error::Timeout) {
         tracing::info!("waiting to become a voter");
     }
     handle.inbox.send(DriverEvent::Ready).await;

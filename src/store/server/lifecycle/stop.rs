@@ -60,7 +60,7 @@ async fn finish_calls(api: &Api, drained: impl Future) {
     if timeout_at(deadline, drained).await.is_err() {
         tracing::warn!("closing the client connections that are still open");
     }
-    if timeout_at(deadline, api.candidates.closed()).await.is_err() {
+    if timeout_at(deadline, api.lock_candidates.closed()).await.is_err() {
         tracing::warn!("the keys of some waiting locks may stay until their leases end");
     }
 }
@@ -90,7 +90,7 @@ async fn transfer_leadership(api: &Api) {
         return;
     }
     api.node.tell_node(move |node, now| node.hand_over(now, connected)).await;
-    let replaced = api.node.until(|view| {
+    let replaced = api.node.wait_for_view(|view| {
         let is_alone = view.connected.len() == 1;
         is_alone || view.leader.is_some_and(|leader| leader != api.node.identity.me())
     });

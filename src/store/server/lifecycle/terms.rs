@@ -10,7 +10,7 @@ use laconic_mvcc::state::{MemberSlot, Members};
 use crate::flags::Flags;
 use crate::member::identity::Identity;
 use crate::peers::stalemate::{self, LogEnd, MemberLog, PeerStatus};
-use crate::peers::{Dialled, Hello, dial, failed_start_notice};
+use crate::peers::{DialledConnection, Hello, dial, failed_start_notice};
 use crate::security::tls::Tls;
 
 const POLL: Duration = Duration::from_millis(200);
@@ -24,12 +24,12 @@ struct TermReplies<'a> {
     slots: BTreeMap<u32, MemberSlot>,
     /// The last answer of each member ID. A member up to version 0.3 gives no outlook.
     peer_statuses: BTreeMap<u64, Option<PeerStatus>>,
-    all: Option<TermBound>,
+    term_bound: Option<TermBound>,
 }
 
 impl TermReplies<'_> {
     /// Takes what is new in `members`. They may be older or newer than those before.
-    fn learn(&mut self, members: &Members) {
+    fn merge_members(&mut self, members: &Members) {
         for (rank, slot) in members.slots_by_rank() {
             let known = self.slots.entry(rank.0.into()).or_default();
             if (slot.first_incarnation, slot.is_removed())
@@ -50,7 +50,7 @@ impl TermReplies<'_> {
     }
 
     /// The names of the members that have never answered.
-    fn missing(&self) -> Vec<String> {
+    fn missing_members(&self) -> Vec<String> {
         let members = self.others().into_iter().map(|(_, slot)| slot.member);
         members.filter(|it| !self.peer_statuses.contains_key(&it.id)).map(|it| it.name).collect()
     }
@@ -59,7 +59,8 @@ impl TermReplies<'_> {
     /// member that is missing.
     async fn ask(&mut self, hello: &Hello, tls: Option<&Tls>) {
         for (_, MemberSlot { member, .. }) in self.others() {
-            let Ok(Dialled { hello_response, .. }) = dial(&member.peer_urls, tls, hello).await
+            let Ok(DialledConnection { hello_response, .. }) =
+                dial(&member.peer_urls, tls, hello).await
             else {
                 continue;
             };
@@ -67,9 +68,9 @@ impl TermReplies<'_> {
                 && hello_response.member_id == member.id
                 && self.identity.origin.conflict(hello_response.origin).is_none();
             if let Some(term_bound) = hello_response.term_bound.filter(|_| is_expected) {
-                self.all = Some(term_bound.merge(self.all.unwrap_or_default()));
+                self.term_bound = Some(term_bound.merge(self.term_bound.unwrap_or_default()));
                 self.peer_statuses.insert(member.id, hello_response.peer_status);
-                self.learn(&hello_response.members);
+                self.merge_members(&hello_response.members);
             }
         }
     }
@@ -99,15 +100,19 @@ impl TermReplies<'_> {
 /// What all other members know. It waits for each, because any of them may be the only one that
 /// knows of this member's last vote. `None` if there is no other member. The readable part of this
 /// member's log ends at `end`.
-pub async fn ask_all(
+pub async fn ask_all_for_terms(
     flags: &Flags,
     tls: Option<&Tls>,
     identity: &Identity,
     end: LogEnd,
 ) -> Option<TermBound> {
-    let mut answers =
-        TermReplies { identity, slots: BTreeMap::new(), peer_statuses: BTreeMap::new(), all: None };
-    answers.learn(&identity.known);
+    let mut answers = TermReplies {
+        identity,
+        slots: BTreeMap::new(),
+        peer_statuses: BTreeMap::new(),
+        term_bound: None,
+    };
+    answers.merge_members(&identity.known_members);
     let name = flags.name.clone();
     let mut hello = Hello { rank: identity.rank, name, waits_at: Some(end), ..Hello::default() };
     let mut logged = None;
@@ -115,9 +120,9 @@ pub async fn ask_all(
     loop {
         answers.ask(&hello, tls).await;
         hello.lifecycle_notice.clear();
-        let missing = answers.missing();
+        let missing = answers.missing_members();
         if missing.is_empty() {
-            return answers.all;
+            return answers.term_bound;
         }
         let advice = answers.advice(&flags.name, end);
         let is_news = advice.is_some() && advice != logged;

@@ -14,7 +14,7 @@ const RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
 const RECEIPT_GAP: Micros = Micros::from_seconds(1);
 /// The driver looks at the contact at least this often. A longer gap is a pause of the process.
 const CHECK_INTERVAL: Micros = Micros::from_millis(250);
-const PAUSE: Micros = Micros::from_millis(450);
+const PAUSE_THRESHOLD: Micros = Micros::from_millis(450);
 
 /// Whether a member can serve, judged by its contact with the rest of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,14 +32,14 @@ pub enum Availability {
 #[derive(Default)]
 pub struct PeerLiveness {
     /// When bytes last arrived from it.
-    heard_at: AtomicU64,
+    last_received_at: AtomicU64,
     /// When the peer last confirmed that it gets this member's bytes.
     receipt_at: AtomicU64,
 }
 
 impl PeerLiveness {
     pub fn on_heard(&self, now: Micros) {
-        self.heard_at.store(now.0, Ordering::Relaxed);
+        self.last_received_at.store(now.0, Ordering::Relaxed);
     }
 
     pub fn on_receipt(&self, now: Micros) {
@@ -56,44 +56,44 @@ pub trait Links {
 }
 
 /// Follows one member's contact with its leader.
-pub struct Contact {
+pub struct LeaderContact {
     me: Member,
     /// The last time at which messages passed in both directions, as far as is known.
-    good_at: Micros,
+    last_contact_at: Micros,
     checked_at: Micros,
     /// When a majority has last begun to refuse its calls.
     refused_at: Micros,
     /// The term of the last leader that it has had.
-    led_in: Term,
+    last_leader_term: Term,
     /// Whether the operator has said that the others are lost. A leader disproves that.
     is_declared_survivor: bool,
     /// Whether the member has had no leader that answers for too long.
-    is_overdue: bool,
+    is_leader_overdue: bool,
 }
 
 /// How long a member may lack a leader that answers. A dead one is replaced in this time.
-fn limit(node: &Node) -> Micros {
+fn leaderless_limit(node: &Node) -> Micros {
     let tuning = node.raft().tuning();
     let goal = node.goals().failover.unwrap_or(Micros(tuning.election_timeout_min_us * 3 / 2));
     goal.since(CHECK_INTERVAL).max(Micros(tuning.election_timeout_max_us))
 }
 
-impl Contact {
-    pub const fn new(me: Member, now: Micros, is_declared_survivor: bool) -> Contact {
-        Contact {
+impl LeaderContact {
+    pub const fn new(me: Member, now: Micros, is_declared_survivor: bool) -> LeaderContact {
+        LeaderContact {
             me,
-            good_at: now,
+            last_contact_at: now,
             checked_at: now,
             refused_at: Micros(0),
-            led_in: 0,
+            last_leader_term: 0,
             is_declared_survivor,
-            is_overdue: false,
+            is_leader_overdue: false,
         }
     }
 
     /// A write of this member has just been applied.
     pub const fn on_written(&mut self) {
-        self.good_at = self.checked_at;
+        self.last_contact_at = self.checked_at;
     }
 
     /// The member's availability now. It has open connections to the members in `connected`, and
@@ -108,26 +108,27 @@ impl Contact {
     ) -> Availability {
         // A process that did not run could hear nothing.
         let gap = now.since(self.checked_at);
-        if gap > PAUSE {
-            self.good_at = (self.good_at + gap).min(now);
+        if gap > PAUSE_THRESHOLD {
+            self.last_contact_at = (self.last_contact_at + gap).min(now);
         }
         self.checked_at = now;
 
         let leader = node.raft().trusted_leader();
-        let is_new_leader = leader.is_some() && self.led_in != node.raft().term();
+        let is_new_leader = leader.is_some() && self.last_leader_term != node.raft().term();
         let leads = leader == Some(self.me);
         if is_new_leader {
-            self.led_in = node.raft().term();
-            self.good_at = now;
+            self.last_leader_term = node.raft().term();
+            self.last_contact_at = now;
         } else if leads {
             // A leader that is cut off steps down by itself. The time until then counts too.
-            self.good_at = self.good_at.max(majority_heard_at(now, node, links));
+            self.last_contact_at = self.last_contact_at.max(majority_heard_at(now, node, links));
         } else if let Some(leader) = leader.filter(|leader| connected.contains(*leader)) {
-            let mut good_at = Micros(links.liveness(leader).heard_at.load(Ordering::Relaxed));
+            let mut good_at =
+                Micros(links.liveness(leader).last_received_at.load(Ordering::Relaxed));
             if !without_receipts.contains(leader) {
                 good_at = good_at.min(self.reached_at(now, node, links, leader));
             }
-            self.good_at = self.good_at.max(good_at);
+            self.last_contact_at = self.last_contact_at.max(good_at);
         }
         if leader.is_some() {
             self.is_declared_survivor = false;
@@ -136,14 +137,14 @@ impl Contact {
         let is_survivor = self.is_declared_survivor || is_alone_of_two(node, connected);
         if is_survivor && leader.is_none() {
             // When the others return, they get the full time for an election.
-            self.good_at = now;
-            self.is_overdue = false;
+            self.last_contact_at = now;
+            self.is_leader_overdue = false;
             return Availability::LastSurvivor;
         }
 
-        let is_late = !leads && now.since(self.good_at) >= limit(node);
-        self.is_overdue = !self.awaits_restart(now, node) && is_late;
-        if self.is_overdue || node.is_left_behind() {
+        let is_late = !leads && now.since(self.last_contact_at) >= leaderless_limit(node);
+        self.is_leader_overdue = !self.awaits_restart(now, node) && is_late;
+        if self.is_leader_overdue || node.is_left_behind() {
             Availability::CannotServe
         } else {
             Availability::Available
@@ -153,27 +154,30 @@ impl Contact {
     /// Whether a majority has recently begun to refuse this member's calls. Those members are
     /// probably restarting, and no other member could serve the clients either.
     fn awaits_restart(&mut self, now: Micros, node: &Node) -> bool {
-        let is_new_outage = self.refused_at <= self.good_at && !self.is_overdue;
+        let is_new_outage = self.refused_at <= self.last_contact_at && !self.is_leader_overdue;
         if is_new_outage && node.is_refused_by_majority() {
             self.refused_at = now;
         }
-        self.refused_at > self.good_at && now.since(self.refused_at) < node.request_timeout()
+        self.refused_at > self.last_contact_at
+            && now.since(self.refused_at) < node.request_timeout()
     }
 
     /// The leader of `node`, unless the last update has found that it does not answer.
     pub fn leader(&self, node: &Node) -> Option<Member> {
-        node.raft().trusted_leader().filter(|_| !self.is_overdue)
+        node.raft().trusted_leader().filter(|_| !self.is_leader_overdue)
     }
 
     /// Until when this member's messages have reached `leader`, as far as is known. Heartbeats do
     /// not show that, because a link can fail in one direction.
     fn reached_at(&self, now: Micros, node: &Node, links: &impl Links, leader: Member) -> Micros {
         let doubted_since = match node.oldest_request_at() {
-            _ if self.is_overdue => self.good_at,
+            _ if self.is_leader_overdue => self.last_contact_at,
             Some(since) => since,
             None => return now,
         };
-        if now.since(doubted_since) >= limit(node).since(RECEIPT_WAIT).max(MIN_WAIT_BEFORE_CHECK) {
+        if now.since(doubted_since)
+            >= leaderless_limit(node).since(RECEIPT_WAIT).max(MIN_WAIT_BEFORE_CHECK)
+        {
             links.check(leader);
         }
         let receipt_at = Micros(links.liveness(leader).receipt_at.load(Ordering::Relaxed));
@@ -186,7 +190,11 @@ fn majority_heard_at(now: Micros, node: &Node, links: &impl Links) -> Micros {
     let voters = node.raft().configuration().voters;
     let heard_at = |member| {
         let is_own = member == node.raft().member();
-        if is_own { now } else { Micros(links.liveness(member).heard_at.load(Ordering::Relaxed)) }
+        if is_own {
+            now
+        } else {
+            Micros(links.liveness(member).last_received_at.load(Ordering::Relaxed))
+        }
     };
     let is_of_majority = |time: &Micros| {
         2 * voters.iter().filter(|member| heard_at(*member) >= *time).count() > voters.len()

@@ -31,7 +31,7 @@ const IDENTITY_ROOM_BYTES: u64 = 64 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DirectoryLoss {
     /// The directory's path leads to another directory, or to none.
-    Elsewhere,
+    MovedOrReplaced,
     /// The directory is in its place, but has neither its identity nor its recent files.
     Emptied,
 }
@@ -104,7 +104,7 @@ impl OwnDirectory {
             Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         };
         if is_elsewhere {
-            Some(DirectoryLoss::Elsewhere)
+            Some(DirectoryLoss::MovedOrReplaced)
         } else {
             is_emptied.then_some(DirectoryLoss::Emptied)
         }
@@ -123,7 +123,7 @@ impl OwnDirectory {
 
     /// Whether the directory was only moved, and is back in its place.
     pub fn has_returned(&self) -> bool {
-        self.loss.get() == Some(&DirectoryLoss::Elsewhere) && self.current_loss().is_none()
+        self.loss.get() == Some(&DirectoryLoss::MovedOrReplaced) && self.current_loss().is_none()
     }
 
     /// Whether the next start would find the identity.
@@ -142,7 +142,7 @@ impl OwnDirectory {
         let deleted = [IDENTITY, IDENTITY_COPY].into_iter().find(|it| is_missing(&self.path, it));
         let Some(deleted) = deleted else {
             for (file, stamp) in locked(&self.recent_files).iter_mut().zip(stamps) {
-                *file = file.clone().followed_by(stamp);
+                *file = file.clone().next_state(stamp);
             }
             return Ok(None);
         };
@@ -182,7 +182,7 @@ impl OwnDirectory {
         if stored.knows(members) || lacks_identity(&self.path) {
             return;
         }
-        let current = Identity { known: members.clone(), ..stored.clone() };
+        let current = Identity { known_members: members.clone(), ..stored.clone() };
         // A full disk is reported elsewhere, and the next call tries again.
         let written = self.values.volume().files().and_then(|mut files| current.write(&mut files));
         if written.is_ok() {

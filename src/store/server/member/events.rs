@@ -14,7 +14,7 @@ use laconic_mvcc::state::Outcome;
 use laconic_raft::{Member, Micros};
 use laconic_records::Record;
 
-use super::gate::Ticket;
+use super::gate::AdmissionTicket;
 use crate::reply::Reply;
 use crate::telemetry::account::Account;
 
@@ -56,7 +56,7 @@ pub struct Waiter<T> {
     pub(super) reply: Reply<T>,
     pub(super) billed_to: BilledTo,
     /// The request counts at its gate until the node answers, also if the client leaves (rule R87).
-    pub(super) ticket: Option<Ticket>,
+    pub(super) ticket: Option<AdmissionTicket>,
 }
 
 impl<T> Waiter<T> {
@@ -101,7 +101,7 @@ impl<T> Waiter<T> {
 }
 
 /// What the driver reports about its node.
-pub struct Status {
+pub struct NodeStatus {
     /// The text of `/status`.
     pub json: String,
     /// The member's series, with fresh gauges of its node.
@@ -116,7 +116,7 @@ pub enum DriverEvent {
     /// Wait until the view has every write that was answered before.
     Read(Waiter<ReadResult>),
     /// Wait until the view has every write that was answered before a watch request.
-    CatchUp(Waiter<ReadResult>),
+    WatchRead(Waiter<ReadResult>),
     /// Wait until the view has every change of users or roles that was answered before.
     ReadUsers(Waiter<ReadResult>),
     /// Ask the leader about a lease or a member.
@@ -132,11 +132,11 @@ pub enum DriverEvent {
     /// The member's directory was moved away, and is back.
     DirectoryReturned,
     /// Refresh the gauges, and report.
-    Observe(Reply<Status>),
+    ReportStatus(Reply<NodeStatus>),
     /// The reply is the node's state and costs. The history gets them too.
     ReadNode(Reply<Observation>),
     /// The reply is the latest records.
-    Recent(Reply<Vec<Record>>),
+    RecentRecords(Reply<Vec<Record>>),
     Stop(Result<(), Failure>),
 }
 

@@ -27,7 +27,7 @@ fn wake(request: oneshot::Sender<()>) {
 
 /// A request at a gate. It waits or is in progress until this is dropped. Whoever does the work
 /// keeps the ticket, so a client that leaves makes no room for further work.
-pub struct Ticket {
+pub struct AdmissionTicket {
     gate: Gate,
     cost: u64,
     stage: TicketState,
@@ -50,7 +50,11 @@ impl Gate {
     }
 
     /// A request of this `cost` arrives. If it must wait, `sender` gives its flow and its size.
-    pub fn arrive(&self, cost: u64, sender: impl FnOnce() -> (Flow, u64)) -> Ticket {
+    pub fn admit_or_queue(
+        &self,
+        cost: u64,
+        sender: impl FnOnce() -> (Flow, u64),
+    ) -> AdmissionTicket {
         let mut state = locked(&self.0);
         let stage = if state.try_admit(cost) {
             TicketState::Admitted { at: Instant::now() }
@@ -59,39 +63,39 @@ impl Gate {
             let (sender, receiver) = oneshot::channel();
             TicketState::Waiting(state.enqueue(flow, cost, bytes, sender), receiver)
         };
-        Ticket { gate: self.clone(), cost, stage }
+        AdmissionTicket { gate: self.clone(), cost, stage }
     }
 
     /// The ticket for a request of this `cost`, unless that request would have to wait.
-    pub fn try_pass(&self, cost: u64) -> Option<Ticket> {
+    pub fn try_admit(&self, cost: u64) -> Option<AdmissionTicket> {
         let is_admitted = locked(&self.0).try_admit(cost);
         is_admitted.then(|| self.admitted(cost))
     }
 
     /// Counts this `cost` at once, also if the window is full.
-    pub fn pass(&self, cost: u64) -> Ticket {
+    pub fn force_admit(&self, cost: u64) -> AdmissionTicket {
         locked(&self.0).charge(cost);
         self.admitted(cost)
     }
 
-    fn admitted(&self, cost: u64) -> Ticket {
+    fn admitted(&self, cost: u64) -> AdmissionTicket {
         let stage = TicketState::Admitted { at: Instant::now() };
-        Ticket { gate: self.clone(), cost, stage }
+        AdmissionTicket { gate: self.clone(), cost, stage }
     }
 }
 
-impl Ticket {
+impl AdmissionTicket {
     pub const fn must_wait(&self) -> bool {
         matches!(self.stage, TicketState::Waiting(..))
     }
 
     /// Waits for its turn.
     pub async fn wait(&mut self) -> Result<(), Error> {
-        poll_fn(|context| self.poll_turn(context)).await
+        poll_fn(|context| self.poll_admission(context)).await
     }
 
     /// Whether the request's turn has come, or a full queue has refused it.
-    pub fn poll_turn(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
+    pub fn poll_admission(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
         if let TicketState::Waiting(_, receiver) = &mut self.stage {
             self.stage = match ready!(Pin::new(receiver).poll(context)) {
                 Ok(()) => TicketState::Admitted { at: Instant::now() },
@@ -132,7 +136,7 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for AdmissionTicket {
     fn drop(&mut self) {
         match &mut self.stage {
             TicketState::Ended => {}
@@ -153,8 +157,8 @@ impl Drop for Ticket {
 mod tests {
     use super::*;
 
-    fn arrive(gate: &Gate, client: u64) -> Ticket {
-        gate.arrive(1, || (Flow { client, subflow: 0 }, 0))
+    fn arrive(gate: &Gate, client: u64) -> AdmissionTicket {
+        gate.admit_or_queue(1, || (Flow { client, subflow: 0 }, 0))
     }
 
     #[tokio::test]
@@ -169,6 +173,6 @@ mod tests {
         // Clients leave before and after their turn.
         drop((flood.split_off(5_000), flood, quiet));
         let tickets = [1, 2, 3].map(|client| arrive(&gate, client));
-        assert_eq!(tickets.each_ref().map(Ticket::must_wait), [false, false, true]);
+        assert_eq!(tickets.each_ref().map(AdmissionTicket::must_wait), [false, false, true]);
     }
 }

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::contact::Availability;
 use super::events::{BilledTo, DriverEvent, Waiter};
-use super::gate::Ticket;
+use super::gate::AdmissionTicket;
 use super::identity::Identity;
 use super::inbox::Inbox;
 use super::view::View;
@@ -25,30 +25,30 @@ use crate::telemetry::account;
 /// A watch request waits this long for a silent leader.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The driver's ends of a [`Handle`]'s channels.
+/// The driver's ends of a [`NodeHandle`]'s channels.
 pub struct DriverChannels {
     pub events: mpsc::Receiver<DriverEvent>,
     pub views: watch::Sender<Arc<View>>,
 }
 
 /// Sends requests to a member's node, and shows its latest view.
-pub struct Handle {
+pub struct NodeHandle {
     pub identity: Identity,
     pub inbox: Inbox<DriverEvent>,
     views: watch::Receiver<Arc<View>>,
     request_timeout: Duration,
 }
 
-impl Handle {
+impl NodeHandle {
     /// The handle of a member whose `node` has not run yet, and the other ends of its channels.
     pub fn new(
         identity: Identity,
         node: &Node,
         request_timeout: Duration,
-    ) -> (Arc<Handle>, DriverChannels) {
+    ) -> (Arc<NodeHandle>, DriverChannels) {
         let (inbox, events) = Inbox::new();
         let views = watch::Sender::new(Arc::new(View::first(node, identity.me())));
-        let handle = Handle { identity, inbox, views: views.subscribe(), request_timeout };
+        let handle = NodeHandle { identity, inbox, views: views.subscribe(), request_timeout };
         (Arc::new(handle), DriverChannels { events, views })
     }
 
@@ -98,7 +98,8 @@ impl Handle {
 
     /// Waits for the members that are not connected, and returns [`View::all_peers_support`].
     pub async fn all_peers_support(&self, version: u32) -> bool {
-        self.until(View::are_all_connected).await.is_ok() && self.view().all_peers_support(version)
+        self.wait_for_view(View::are_all_connected).await.is_ok()
+            && self.view().all_peers_support(version)
     }
 
     /// Sends the driver an `event` that has a reply, and waits for the reply.
@@ -112,7 +113,7 @@ impl Handle {
     /// result.
     async fn request<T>(
         &self,
-        ticket: Option<Ticket>,
+        ticket: Option<AdmissionTicket>,
         event: impl FnOnce(Waiter<T>) -> DriverEvent,
     ) -> Result<T, Error> {
         let (reply, answer) = reply::channel();
@@ -163,7 +164,7 @@ impl Handle {
         &self,
         write: Write,
         caller: Option<Caller>,
-        ticket: Option<Ticket>,
+        ticket: Option<AdmissionTicket>,
     ) -> Result<Outcome, Error> {
         account::update(|served| {
             served.tally.bytes_written += write.encoded_len() as u64;
@@ -175,7 +176,11 @@ impl Handle {
         self.request(ticket, |waiter| DriverEvent::Write(write, caller, waiter)).await
     }
 
-    pub async fn query(&self, query: Query, ticket: Option<Ticket>) -> Result<ReadResult, Error> {
+    pub async fn query(
+        &self,
+        query: Query,
+        ticket: Option<AdmissionTicket>,
+    ) -> Result<ReadResult, Error> {
         self.request(ticket, |waiter| DriverEvent::Query(query, waiter)).await
     }
 
@@ -185,7 +190,7 @@ impl Handle {
     }
 
     /// A view that contains every write that was answered before this call.
-    pub async fn linearizable(&self, ticket: Option<Ticket>) -> Result<Arc<View>, Error> {
+    pub async fn linearizable(&self, ticket: Option<AdmissionTicket>) -> Result<Arc<View>, Error> {
         self.request(ticket, DriverEvent::Read).await?;
         Ok(self.view())
     }
@@ -193,7 +198,7 @@ impl Handle {
     /// Whether another member may have served writes that the view lacks (rules R75 and R93).
     pub fn may_lack_commits(&self) -> bool {
         let view = self.view();
-        view.announced > view.state.index || self.gets_late_notices()
+        view.early_commit_index > view.state.index || self.gets_late_notices()
     }
 
     /// Whether this member has a leader that may hold back commits.
@@ -222,12 +227,12 @@ impl Handle {
     /// behind: a follower may apply a commit and answer its client first.
     async fn apply_known_commits(&self) -> Result<(), Error> {
         let newest = self.with_node(|node, _| node.highest_served_index()).await?;
-        self.until(|view| view.state.index >= newest).await
+        self.wait_for_view(|view| view.state.index >= newest).await
     }
 
     async fn catch_up_for(&self, billed_to: BilledTo) {
         let read =
-            self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, billed_to, ticket: None }));
+            self.ask(|reply| DriverEvent::WatchRead(Waiter { reply, billed_to, ticket: None }));
         let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, read).await;
     }
 
@@ -253,7 +258,7 @@ impl Handle {
     }
 
     /// Waits for a view that satisfies `test`, at most for the request timeout.
-    pub async fn until(&self, test: impl Fn(&View) -> bool) -> Result<(), Error> {
+    pub async fn wait_for_view(&self, test: impl Fn(&View) -> bool) -> Result<(), Error> {
         let mut views = self.views.clone();
         let waited =
             tokio::time::timeout(self.request_timeout, views.wait_for(|view| test(view))).await;

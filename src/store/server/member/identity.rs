@@ -26,22 +26,22 @@ pub fn id_of(bytes: &[u8]) -> u64 {
 pub struct Origin {
     /// Identifies the founders' first state. 0: they were of a version that did not store it.
     #[prost(fixed64, tag = "1")]
-    pub state: u64,
+    pub initial_state_hash: u64,
     /// A random number from the latest `--force-new-cluster`; 0: there was none.
     #[prost(fixed64, tag = "2")]
-    pub forced: u64,
+    pub forced_cluster_nonce: u64,
 }
 
 impl Origin {
     /// Why members with these origins must refuse each other, if they must.
     pub const fn conflict(self, other: Origin) -> Option<&'static str> {
-        let are_both_known = self.state != 0 && other.state != 0;
-        if self.forced != other.forced {
+        let are_both_known = self.initial_state_hash != 0 && other.initial_state_hash != 0;
+        if self.forced_cluster_nonce != other.forced_cluster_nonce {
             Some(
                 "--force-new-cluster has separated these members: to rejoin, use `etcdctl member \
                  add` and an empty directory",
             )
-        } else if are_both_known && self.state != other.state {
+        } else if are_both_known && self.initial_state_hash != other.initial_state_hash {
             Some(
                 "the founders started from different states: start all of them with empty \
                  directories and the same --restore file, or all without one",
@@ -63,14 +63,14 @@ pub struct Identity {
     pub rank: u32,
     /// The member's first incarnation.
     #[prost(uint32, tag = "4")]
-    pub since: u32,
+    pub first_incarnation: u32,
     /// The members that founded the cluster.
     #[prost(message, required, tag = "5")]
-    pub initial: Members,
+    pub initial_members: Members,
     /// The latest members that it knew before this start. It needs their URLs before it has any
     /// log, and after it has lost its state.
     #[prost(message, required, tag = "6")]
-    pub known: Members,
+    pub known_members: Members,
     #[prost(message, required, tag = "7")]
     pub origin: Origin,
 }
@@ -112,9 +112,9 @@ impl Identity {
                 IdentityFile::Damaged(content) => {
                     // A readable file may be the only source, so it stays until it is replaced.
                     let kept = if content.is_empty() {
-                        aside::keep(directory, name)
+                        aside::quarantine(directory, name)
                     } else {
-                        aside::keep_copy(directory, name, &content)
+                        aside::quarantine_copy(directory, name, &content)
                     };
                     kept.map_err(failed)?;
                     Some("damaged")
@@ -136,12 +136,12 @@ impl Identity {
         Ok(found.iter().find_map(IdentityFile::identity))
     }
 
-    /// Whether [`Identity::known`] says how to reach all these `members`, and no others.
+    /// Whether [`Identity::known_members`] says how to reach all these `members`, and no others.
     pub fn knows(&self, members: &Members) -> bool {
         fn contact(slot: &MemberSlot) -> (u64, &[String], bool, bool) {
             (slot.member.id, &slot.member.peer_urls, slot.member.has_started(), slot.is_removed())
         }
-        self.known.slots.iter().map(contact).eq(members.slots.iter().map(contact))
+        self.known_members.slots.iter().map(contact).eq(members.slots.iter().map(contact))
     }
 
     pub fn write(&self, directory: &mut dyn Files) -> io::Result<()> {

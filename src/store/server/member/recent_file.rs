@@ -40,7 +40,7 @@ impl RecentFile {
     }
 
     /// The file to follow from now on. It is the `current` file, unless a reset may be in progress.
-    pub fn followed_by(self, current: Option<Stamp>) -> RecentFile {
+    pub fn next_state(self, current: Option<Stamp>) -> RecentFile {
         match self {
             RecentFile::Seen(_) if !self.has_survived() => {
                 RecentFile::Gone { since: Instant::now() }

@@ -9,7 +9,7 @@ use laconic_mvcc::state::{DraftResponse, Keys, Version};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::events::DriverEvent;
-use super::handle::Handle;
+use super::handle::NodeHandle;
 use crate::tasks;
 
 /// The pause before a read is repeated. It doubles each time, up to the longest.
@@ -25,15 +25,15 @@ static DEPENDENCIES: Semaphore = Semaphore::const_new(MAX_DEPENDENCIES);
 
 /// How long one request still waits for repairs.
 pub struct RepairWait<'a> {
-    handle: &'a Handle,
+    handle: &'a NodeHandle,
     /// Set at the first failure.
-    until: Option<Instant>,
+    deadline: Option<Instant>,
     pause: Duration,
 }
 
 impl RepairWait<'_> {
-    pub const fn new(handle: &Handle) -> RepairWait<'_> {
-        RepairWait { handle, until: None, pause: FIRST_PAUSE }
+    pub const fn new(handle: &NodeHandle) -> RepairWait<'_> {
+        RepairWait { handle, deadline: None, pause: FIRST_PAUSE }
     }
 
     /// The pause before the attempt with this `error` is repeated; `None` if it is not.
@@ -42,7 +42,7 @@ impl RepairWait<'_> {
             return None;
         }
         let now = Instant::now();
-        let until = *self.until.get_or_insert(now + self.handle.request_timeout());
+        let until = *self.deadline.get_or_insert(now + self.handle.request_timeout());
         // The node finds the damage in its next turn.
         self.handle.inbox.try_send(DriverEvent::call(|_, _| {}));
         let pause = self.pause;
@@ -52,7 +52,7 @@ impl RepairWait<'_> {
 
     /// Waits a little if an attempt has met a value that is being repaired. Returns whether to
     /// repeat it.
-    pub async fn waits_after(&mut self, error: Option<Error>) -> bool {
+    pub async fn wait_for_retry(&mut self, error: Option<Error>) -> bool {
         let Some(pause) = self.pause_after(error) else { return false };
         tokio::time::sleep(pause).await;
         true
@@ -72,7 +72,7 @@ impl RepairWait<'_> {
 
 /// Runs `read` on a thread of its own, until it no longer meets values that are being repaired.
 async fn with_retries<T: Send + 'static>(
-    handle: &Handle,
+    handle: &NodeHandle,
     mut work: T,
     read: fn(&mut T) -> Result<(), Error>,
 ) -> Result<T, Error> {
@@ -86,14 +86,14 @@ async fn with_retries<T: Send + 'static>(
         });
         let (result, rest) = attempt.await.ok_or(Error::Stopped)?;
         work = rest;
-        if !repair_wait.waits_after(result.err()).await {
+        if !repair_wait.wait_for_retry(result.err()).await {
             return result.map(|()| work);
         }
     }
 }
 
 /// The response with all its values.
-pub async fn complete(handle: &Handle, mut draft: DraftResponse) -> Result<Response, Error> {
+pub async fn complete(handle: &NodeHandle, mut draft: DraftResponse) -> Result<Response, Error> {
     draft.read_cached();
     if !draft.is_complete() {
         draft = Box::pin(with_retries(handle, draft, DraftResponse::read)).await?;
@@ -102,7 +102,7 @@ pub async fn complete(handle: &Handle, mut draft: DraftResponse) -> Result<Respo
 }
 
 /// One version with its value.
-pub async fn load(handle: &Handle, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
+pub async fn load(handle: &NodeHandle, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
     if let Some(whole) = keys.load_if_quick(version) {
         return Ok(whole);
     }
@@ -117,7 +117,7 @@ pub async fn load(handle: &Handle, keys: &Keys, version: &Version) -> Result<Key
 /// Makes sure that the values which decide the write `request` can be read, so that no member is
 /// blocked by a lost one (rule R61). Hold the result until the write has ended.
 pub async fn check_dependencies(
-    handle: &Handle,
+    handle: &NodeHandle,
     request: &Request,
 ) -> Result<Option<SemaphorePermit<'static>>, Error> {
     match read_dependencies(handle, request).await {
@@ -129,7 +129,7 @@ pub async fn check_dependencies(
 }
 
 async fn read_dependencies(
-    handle: &Handle,
+    handle: &NodeHandle,
     request: &Request,
 ) -> Result<Option<SemaphorePermit<'static>>, Error> {
     let view = handle.view();

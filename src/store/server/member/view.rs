@@ -14,19 +14,19 @@ pub struct View {
     pub term: Term,
     pub commit: Index,
     /// The highest index that this leader has announced. A follower may have served it (rule R93).
-    pub announced: Index,
+    pub early_commit_index: Index,
     /// `None` also while its leader does not answer this member. A member that sends its clients
     /// away because of its disk still names its leader.
     pub leader: Option<Member>,
     pub availability: Availability,
     /// The core's committed configuration.
-    pub configured: Configuration,
+    pub configuration: Configuration,
     /// This member, and those that it has a connection to.
     pub connected: MemberSet,
     /// The members that it has tried and failed to connect to.
     pub unreachable: MemberSet,
     /// By rank, the version of the peer protocol that each member spoke when it was last connected.
-    pub versions: [u32; RANKS],
+    pub peer_versions: [u32; RANKS],
     /// Whether this member has caught up since its start.
     pub is_ready: bool,
 }
@@ -39,19 +39,19 @@ impl View {
             state: node.state().clone(),
             term: raft.term(),
             commit: raft.commit(),
-            announced: node.highest_early_commit_index(),
+            early_commit_index: node.highest_early_commit_index(),
             leader: raft.trusted_leader(),
             availability: Availability::Available,
-            configured: raft.configuration(),
+            configuration: raft.configuration(),
             connected: MemberSet::only(me),
             unreachable: MemberSet::EMPTY,
-            versions: [VERSION; RANKS],
+            peer_versions: [VERSION; RANKS],
             is_ready: false,
         }
     }
 
     /// Why a member with this `version` of the peer protocol must be refused, if it must.
-    pub fn refusal_of(&self, version: u32) -> Option<&'static str> {
+    pub fn reason_to_refuse(&self, version: u32) -> Option<&'static str> {
         if version < USERS_SINCE && self.state.auth.is_used() {
             Some("the cluster has users or roles, so every member needs a newer Laconic")
         } else if version < LIMITS_SINCE && self.state.limits.is_used() {
@@ -64,8 +64,8 @@ impl View {
     }
 
     /// The members that spoke version 1 of the peer protocol when they were last connected.
-    pub fn not_upgraded(&self) -> MemberSet {
-        let older = (0..).zip(self.versions).filter(|(_, version)| *version < USERS_SINCE);
+    pub fn members_on_version_1(&self) -> MemberSet {
+        let older = (0..).zip(self.peer_versions).filter(|(_, version)| *version < USERS_SINCE);
         older.map(|(rank, _)| Member(rank)).collect()
     }
 
@@ -79,7 +79,8 @@ impl View {
     /// Whether all those members are known to have this `version` of the peer protocol.
     pub fn all_peers_support(&self, version: u32) -> bool {
         let mut members = self.state.members.current();
-        self.are_all_connected() && members.all(|(rank, _)| self.versions[rank.rank()] >= version)
+        self.are_all_connected()
+            && members.all(|(rank, _)| self.peer_versions[rank.rank()] >= version)
     }
 
     /// This view with the current state of `node`.
@@ -89,9 +90,9 @@ impl View {
             state: node.state().clone(),
             term: raft.term(),
             commit: raft.commit(),
-            announced: node.highest_early_commit_index(),
+            early_commit_index: node.highest_early_commit_index(),
             leader: raft.trusted_leader(),
-            configured: raft.configuration(),
+            configuration: raft.configuration(),
             ..*self
         }
     }
@@ -103,6 +104,6 @@ impl View {
 
     /// Whether the member with this rank and first incarnation is removed, and no quorum needs it.
     pub fn is_removed(&self, rank: Member, since: u32) -> bool {
-        since < self.configured.since(rank) || self.configured.has_let_go(rank, since)
+        since < self.configuration.since(rank) || self.configuration.has_let_go(rank, since)
     }
 }

@@ -12,19 +12,19 @@ use crate::connections::listen::Connection;
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Blocks until the runtime has done each read or write.
-pub struct Blocking(pub BufStream<Connection>);
+pub struct BlockingConnection(pub BufStream<Connection>);
 
 fn wait<T>(operation: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     Handle::current().block_on(async { tokio::time::timeout(SILENCE_TIMEOUT, operation).await? })
 }
 
-impl Read for Blocking {
+impl Read for BlockingConnection {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         wait(self.0.read(buffer))
     }
 }
 
-impl Write for Blocking {
+impl Write for BlockingConnection {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         wait(self.0.write(bytes))
     }

@@ -10,31 +10,31 @@ use std::sync::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Duration, sleep};
 
-use super::handshake::{Outgoing, Traffic};
+use super::handshake::{OutgoingConnection, TrafficKind};
 use crate::tasks::locked;
 
 /// This member's own calls have this much time before it asks, and between two requests. That is
 /// enough for a second call after a refusal.
-const HEAD_START: Duration = Duration::from_millis(600);
+const CALLBACK_DELAY: Duration = Duration::from_millis(600);
 
-/// The callbacks between this member and one other. The arrays are indexed by [`Traffic`].
+/// The callbacks between this member and one other. The arrays are indexed by [`TrafficKind`].
 #[derive(Default)]
 pub struct Callbacks {
     /// Takes requests to the latest connection on which the other member has offered callbacks.
-    requests: watch::Sender<Option<mpsc::Sender<Traffic>>>,
+    requests: watch::Sender<Option<mpsc::Sender<TrafficKind>>>,
     /// The tasks that wait for a callback.
-    waiting: Mutex<[Option<oneshot::Sender<Outgoing>>; 2]>,
+    waiting: Mutex<[Option<oneshot::Sender<OutgoingConnection>>; 2]>,
     /// Signalled when the other member has asked. Repeated requests start only one call.
     requested: [Notify; 2],
 }
 
-fn is_open(requests: &Option<mpsc::Sender<Traffic>>) -> bool {
+fn is_open(requests: &Option<mpsc::Sender<TrafficKind>>) -> bool {
     requests.as_ref().is_some_and(|requests| !requests.is_closed())
 }
 
 impl Callbacks {
     /// An admitted caller has offered callbacks. Returns the requests to write to its connection.
-    pub fn on_offer(&self) -> mpsc::Receiver<Traffic> {
+    pub fn on_offer(&self) -> mpsc::Receiver<TrafficKind> {
         let (requests, to_write) = mpsc::channel(2);
         self.requests.send_replace(Some(requests));
         to_write
@@ -45,7 +45,7 @@ impl Callbacks {
     }
 
     /// Asks for a callback until one comes. Run this beside a call of this member's own.
-    pub async fn ask(&self, traffic: Traffic) -> Outgoing {
+    pub async fn ask(&self, traffic: TrafficKind) -> OutgoingConnection {
         loop {
             let (waiter, callback) = oneshot::channel();
             locked(&self.waiting)[traffic as usize] = Some(waiter);
@@ -53,18 +53,18 @@ impl Callbacks {
                 callback = callback => match callback {
                     Ok(outgoing) => return outgoing,
                     // The handshake has failed at its end, or another task waits now.
-                    Err(_) => sleep(HEAD_START).await,
+                    Err(_) => sleep(CALLBACK_DELAY).await,
                 },
                 never = self.repeat_request(traffic) => match never {},
             }
         }
     }
 
-    async fn repeat_request(&self, traffic: Traffic) -> Infallible {
+    async fn repeat_request(&self, traffic: TrafficKind) -> Infallible {
         let mut offers = self.requests.subscribe();
         loop {
             let _ = offers.wait_for(is_open).await;
-            sleep(HEAD_START).await;
+            sleep(CALLBACK_DELAY).await;
             if let Some(requests) = &*offers.borrow() {
                 // If the queue is full, the next request will do.
                 let _ = requests.try_send(traffic);
@@ -73,17 +73,17 @@ impl Callbacks {
     }
 
     /// The task that waits for the callback which has just come, if it still does.
-    pub fn take_waiter(&self, traffic: Traffic) -> Option<oneshot::Sender<Outgoing>> {
+    pub fn take_waiter(&self, traffic: TrafficKind) -> Option<oneshot::Sender<OutgoingConnection>> {
         locked(&self.waiting)[traffic as usize].take().filter(|waiter| !waiter.is_closed())
     }
 
     /// The other member has asked for a callback.
-    pub fn on_request(&self, traffic: Traffic) {
+    pub fn on_request(&self, traffic: TrafficKind) {
         // A request during a call is dropped, and comes again if that call fails.
         self.requested[traffic as usize].notify_waiters();
     }
 
-    pub async fn until_requested(&self, traffic: Traffic) {
+    pub async fn until_requested(&self, traffic: TrafficKind) {
         self.requested[traffic as usize].notified().await;
     }
 }

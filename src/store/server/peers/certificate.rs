@@ -13,11 +13,11 @@ use laconic_mvcc::state::{MemberSlot, Members};
 use laconic_raft::Member;
 use tokio::task::JoinSet;
 
-use super::handshake::{Dialled, Hello, dial};
+use super::handshake::{DialledConnection, Hello, dial};
 use super::logged::UnappliedLog;
 use crate::connections::listen::ConnectionInfo;
 use crate::flags::Flags;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::security::tls::Tls;
 use crate::tasks;
 
@@ -26,7 +26,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether `caller` may act as the member in `claimed`. Without TLS, anyone may.
 pub async fn may_act_as(
-    handle: &Handle,
+    handle: &NodeHandle,
     flags: &Flags,
     tls: Option<&Arc<Tls>>,
     caller: &ConnectionInfo,
@@ -49,7 +49,7 @@ pub async fn may_act_as(
         return true;
     }
     // A new member's state is older than the list that it got when it joined.
-    if !view.is_ready && is_listed(&handle.identity.known) {
+    if !view.is_ready && is_listed(&handle.identity.known_members) {
         return true;
     }
     // The caller may have joined or moved recently.
@@ -67,13 +67,13 @@ pub async fn may_act_as(
 
 /// Asks all members that this one has heard of for their lists. Returns whether one `is_listed`.
 async fn is_listed_elsewhere(
-    handle: &Handle,
+    handle: &NodeHandle,
     flags: &Flags,
     tls: &Arc<Tls>,
     logged: &Members,
     is_listed: impl Fn(&Members) -> bool,
 ) -> bool {
-    let slots = logged.slots.iter().chain(&handle.identity.known.slots);
+    let slots = logged.slots.iter().chain(&handle.identity.known_members.slots);
     let mut urls: BTreeSet<String> = slots
         .filter(|slot| !slot.is_removed() && slot.member.id != handle.identity.member_id)
         .flat_map(|slot| slot.member.peer_urls.clone())
@@ -87,7 +87,7 @@ async fn is_listed_elsewhere(
     }
     let confirmed = async {
         while let Some(answer) = answers.join_next().await {
-            if let Ok(Ok(Dialled { hello_response, .. })) = answer
+            if let Ok(Ok(DialledConnection { hello_response, .. })) = answer
                 && hello_response.cluster_id == handle.identity.cluster_id
                 && is_listed(&hello_response.members)
             {
@@ -99,7 +99,7 @@ async fn is_listed_elsewhere(
     tokio::time::timeout(ASK_TIMEOUT, confirmed).await.unwrap_or(false)
 }
 
-async fn logged_members(handle: &Handle) -> Option<Arc<Members>> {
+async fn logged_members(handle: &NodeHandle) -> Option<Arc<Members>> {
     let unapplied = handle.with_node(|node, _| UnappliedLog::of(node)).await.ok()?;
     tasks::blocking(move || unapplied.members()).await
 }

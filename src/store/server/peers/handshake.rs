@@ -10,7 +10,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::time::{Duration, Instant};
 
 use laconic_common::Url;
-use laconic_common::net::{Connected, Failed, Race};
+use laconic_common::net::{Connected, FailedAttempt, Race};
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{MemberSlot, Members};
 use prost::Message;
@@ -26,14 +26,14 @@ use crate::telemetry::metrics::{self, families};
 pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
 const MAX_HELLO_BYTES: u32 = 1 << 20;
 /// The kind of error for a call that a process has taken, and has not answered.
-pub const UNANSWERED: ErrorKind = ErrorKind::ResourceBusy;
+pub const HANDSHAKE_UNANSWERED: ErrorKind = ErrorKind::ResourceBusy;
 /// How long one address may take to accept a call, and then to answer it. Looking up its name does
 /// not count.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Traffic {
+pub enum TrafficKind {
     Frames,
     /// Only a lifecycle notice, or a snapshot, which heartbeats must not wait behind.
     SideChannel,
@@ -80,8 +80,8 @@ pub struct Hello {
 }
 
 impl Hello {
-    pub const fn traffic(&self) -> Traffic {
-        if self.is_for_snapshot { Traffic::SideChannel } else { Traffic::Frames }
+    pub const fn traffic(&self) -> TrafficKind {
+        if self.is_for_snapshot { TrafficKind::SideChannel } else { TrafficKind::Frames }
     }
 }
 
@@ -136,7 +136,7 @@ pub async fn read_message(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Ve
 }
 
 /// A connection that another member has accepted.
-pub struct Dialled {
+pub struct DialledConnection {
     pub stream: BufStream<Connection>,
     pub hello_response: HelloResponse,
     /// The stream's socket, to ask the kernel about it. It stays open until this is dropped too.
@@ -145,26 +145,26 @@ pub struct Dialled {
 }
 
 /// A connection on which this member may send.
-pub struct Outgoing {
+pub struct OutgoingConnection {
     pub to: MemberSlot,
     pub stream: BufStream<Connection>,
     pub version: u32,
     pub dial_kind: DialKind,
 }
 
-/// How an [`Outgoing`] connection was opened.
+/// How an [`OutgoingConnection`] connection was opened.
 pub enum DialKind {
     /// The kernel can be asked about this socket.
     Dialled(OwnedFd),
     Callback,
 }
 
-impl Outgoing {
+impl OutgoingConnection {
     pub fn dialled(
         to: &MemberSlot,
-        Dialled { stream, hello_response, socket, .. }: Dialled,
-    ) -> Outgoing {
-        Outgoing {
+        DialledConnection { stream, hello_response, socket, .. }: DialledConnection,
+    ) -> OutgoingConnection {
+        OutgoingConnection {
             to: to.clone(),
             stream,
             version: hello_response.version,
@@ -174,7 +174,11 @@ impl Outgoing {
 }
 
 /// Connects to the first address of `urls` that accepts `hello`.
-pub async fn dial(urls: &[String], tls: Option<&Tls>, hello: &Hello) -> io::Result<Dialled> {
+pub async fn dial(
+    urls: &[String],
+    tls: Option<&Tls>,
+    hello: &Hello,
+) -> io::Result<DialledConnection> {
     dial_again(urls, tls, hello, None).await
 }
 
@@ -184,7 +188,7 @@ pub async fn dial_again(
     tls: Option<&Tls>,
     hello: &Hello,
     last_used: Option<SocketAddr>,
-) -> io::Result<Dialled> {
+) -> io::Result<DialledConnection> {
     let urls: Vec<Url> = urls.iter().flat_map(|url| url.parse()).collect();
     if urls.is_empty() {
         return Err(io::Error::other("no peer URL"));
@@ -194,7 +198,7 @@ pub async fn dial_again(
     let mut race = Race::new(hosts, last_used, DIAL_TIMEOUT);
     let mut rejection = None;
     // One address is greeted at a time, because a member keeps only a caller's last connection.
-    let Failed { host, error } = loop {
+    let FailedAttempt { host, error } = loop {
         let connected = match race.next_connection().await {
             Ok(connected) => connected,
             // The answer of a process says more than an address without one.
@@ -202,24 +206,26 @@ pub async fn dial_again(
         };
 
         let host = connected.host;
-        let error = match timeout(DIAL_TIMEOUT, greet(connected, &urls[host], tls, hello)).await {
+        let error = match timeout(DIAL_TIMEOUT, handshake(connected, &urls[host], tls, hello)).await
+        {
             Ok(Ok(dialled)) => return Ok(dialled),
             Ok(Err(error)) => error,
-            Err(_) => {
-                io::Error::new(UNANSWERED, "it takes the call, but does not answer as a member")
-            }
+            Err(_) => io::Error::new(
+                HANDSHAKE_UNANSWERED,
+                "it takes the call, but does not answer as a member",
+            ),
         };
-        rejection = Some(Failed { host, error });
+        rejection = Some(FailedAttempt { host, error });
     };
     Err(io::Error::new(error.kind(), format!("{}: {error}", urls[host])))
 }
 
-async fn greet(
+async fn handshake(
     Connected { stream, address, .. }: Connected,
     url: &Url,
     tls: Option<&Tls>,
     hello: &Hello,
-) -> io::Result<Dialled> {
+) -> io::Result<DialledConnection> {
     set_socket_options(&stream)?;
     // After a partition, a new connection works sooner than TCP's next retransmission.
     #[cfg(target_os = "linux")]
@@ -245,5 +251,5 @@ async fn greet(
         let id = format!("{:x}", hello.to);
         metrics::histogram(&families::ROUND_TRIP_SECONDS, &[&id]).observe(sent_at.elapsed());
     }
-    Ok(Dialled { stream, hello_response, socket, address })
+    Ok(DialledConnection { stream, hello_response, socket, address })
 }

@@ -16,10 +16,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::blocking::Blocking;
+use super::blocking::BlockingConnection;
 use super::certificate::may_act_as;
 use super::handshake::{
-    DialKind, Dialled, Hello, HelloResponse, MAGIC, Outgoing, Traffic, read_message, write_message,
+    DialKind, DialledConnection, Hello, HelloResponse, MAGIC, OutgoingConnection, TrafficKind,
+    read_message, write_message,
 };
 use super::incoming::{Opener, ReplacementTokens};
 use super::outbound::Peers;
@@ -31,7 +32,7 @@ use crate::member::contact::Links;
 use crate::member::events::DriverEvent;
 use crate::tasks;
 use crate::telemetry::account::name_of;
-use crate::telemetry::damage::NO_ROOM_FOR_SNAPSHOT;
+use crate::telemetry::damage::NO_SPACE_FOR_SNAPSHOT;
 use crate::telemetry::metrics::{DiskFigures, Rejection, families};
 use crate::telemetry::spans::{Parent, span_below};
 
@@ -53,7 +54,7 @@ enum HandshakeOutcome {
     /// The caller will send.
     Receive(Box<Hello>, MemberSlot),
     /// The call is a callback, for which a task of this member waits.
-    Send { waiter: oneshot::Sender<Outgoing>, to: MemberSlot, version: u32 },
+    Send { waiter: oneshot::Sender<OutgoingConnection>, to: MemberSlot, version: u32 },
 }
 
 impl Peers {
@@ -84,8 +85,12 @@ impl Peers {
             HandshakeOutcome::Done => Ok(()),
             HandshakeOutcome::Send { waiter, to, version } => {
                 // If that task has just got a connection of its own, this one closes.
-                let _ =
-                    waiter.send(Outgoing { to, stream, version, dial_kind: DialKind::Callback });
+                let _ = waiter.send(OutgoingConnection {
+                    to,
+                    stream,
+                    version,
+                    dial_kind: DialKind::Callback,
+                });
                 Ok(())
             }
             HandshakeOutcome::Receive(hello, slot) => {
@@ -99,7 +104,7 @@ impl Peers {
     }
 
     /// Calls the member with this `rank` back whenever it asks for that.
-    pub(super) async fn keep_calling_back(self: Arc<Peers>, rank: Member, traffic: Traffic) {
+    pub(super) async fn keep_calling_back(self: Arc<Peers>, rank: Member, traffic: TrafficKind) {
         loop {
             self.link(rank).callbacks.until_requested(traffic).await;
             let Some(slot) = self.slot(rank) else { continue };
@@ -114,14 +119,14 @@ impl Peers {
     }
 
     /// `None` if the call fails, or the other member no longer waits for it.
-    async fn call_back(&self, mut slot: MemberSlot, traffic: Traffic) -> Option<Receiver> {
+    async fn call_back(&self, mut slot: MemberSlot, traffic: TrafficKind) -> Option<Receiver> {
         // A member that takes frames only with TLS must not take them from a plaintext URL.
         if self.flags.listen_peer_urls.iter().all(|url| url.is_tls) {
             slot.member.peer_urls.retain(|url| url.parse().is_ok_and(|url: Url| url.is_tls));
         }
 
         let hello = Hello { is_callback: true, ..self.hello(&slot, traffic) };
-        let Dialled { stream, hello_response, .. } =
+        let DialledConnection { stream, hello_response, .. } =
             self.connect(&slot, &hello, None).await.ok()?;
         hello_response.takes_callback.then(|| Receiver::new(stream, hello_response.version, None))
     }
@@ -132,12 +137,12 @@ impl Peers {
         input: Receiver,
         from: Member,
         slot: &MemberSlot,
-        traffic: Traffic,
+        traffic: TrafficKind,
         opener: Opener,
     ) -> io::Result<()> {
         let incoming = &self.link(from).incoming;
         let version = input.version();
-        let has_frames = traffic == Traffic::Frames;
+        let has_frames = traffic == TrafficKind::Frames;
         // This comes before the last connection is closed, so the node sees no gap between them.
         if has_frames {
             incoming.on_opened(&self.handle, from).await;
@@ -198,7 +203,7 @@ impl Peers {
             }
         } else {
             self.on_notice_without_slot(&hello, caller).await;
-            hello_response.initial = identity.initial.clone();
+            hello_response.initial = identity.initial_members.clone();
             hello_response.members = Members::clone(&self.handle.view().state.members);
             let rank = Member(hello.rank as u8);
             let known = self.handle.with_node(move |node, _| TermBound::of(node.raft(), rank));
@@ -241,7 +246,7 @@ impl Peers {
     async fn peer_status(&self) -> Option<PeerStatus> {
         let end = self.handle.with_node(|node, _| node.raft().log().last()).await.ok()?;
         let has_leader = self.handle.view().leader.is_some();
-        Some(PeerStatus { end: end.into(), has_leader, waiting: self.waiting_members.ends() })
+        Some(PeerStatus { end: end.into(), has_leader, waiting: self.waiting_members.log_ends() })
     }
 
     /// Decides on a caller that claims to be the member in `slot`.
@@ -272,7 +277,7 @@ impl Peers {
         if self.handle.view().is_removed(rank, slot.first_incarnation) {
             return Admission::Removed;
         }
-        if let Some(reason) = self.handle.view().refusal_of(hello.version) {
+        if let Some(reason) = self.handle.view().reason_to_refuse(hello.version) {
             return Admission::Refused(reason.to_owned());
         }
         if !may_act_as(&self.handle, &self.flags, self.tls.as_ref(), caller, rank, slot).await {
@@ -334,7 +339,7 @@ impl Peers {
         let values = self.handle.value_files();
         let (activity, watched) = watch::channel(Activity::Storing);
         let decoding = tasks::blocking(move || {
-            let mut input = SnapshotInput { connection: Blocking(stream), activity };
+            let mut input = SnapshotInput { connection: BlockingConnection(stream), activity };
             let snapshot = Snapshot::decode(&mut input, values.as_ref())?;
             io::Result::Ok((snapshot, input.connection.0))
         });
@@ -345,7 +350,7 @@ impl Peers {
 
         let lacks_room = decoded.as_ref().is_err_and(|it| it.kind() == ErrorKind::StorageFull);
         if DiskFigures::set_lacks_room_for_snapshot(lacks_room) && lacks_room {
-            tracing::error!("{NO_ROOM_FOR_SNAPSHOT}");
+            tracing::error!("{NO_SPACE_FOR_SNAPSHOT}");
         }
 
         // A damaged snapshot is not a stranger's connection, so the error gets another kind.

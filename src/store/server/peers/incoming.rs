@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use laconic_raft::Member;
 use tokio_util::sync::CancellationToken;
 
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::tasks::locked;
 
 /// Which member has opened a connection on which this one receives.
@@ -28,14 +28,14 @@ pub struct ReplacementTokens {
 }
 
 #[derive(Default)]
-pub struct Incoming {
+pub struct IncomingConnections {
     /// By [`Opener`], the token that closes the latest connection.
     latest: Mutex<[CancellationToken; 2]>,
     /// How many are open. It stays locked while the node is told, which keeps the reports in order.
-    open: tokio::sync::Mutex<usize>,
+    open_count: tokio::sync::Mutex<usize>,
 }
 
-impl Incoming {
+impl IncomingConnections {
     /// Closes the last connection of `opener`, because that has opened a new one.
     pub fn replace(&self, opener: Opener) -> ReplacementTokens {
         let [accepted, callback] = &mut *locked(&self.latest);
@@ -48,8 +48,8 @@ impl Incoming {
     }
 
     /// Counts a connection from `member`. The node learns of the first one (rule R91).
-    pub async fn on_opened(&self, handle: &Handle, member: Member) {
-        let mut open = self.open.lock().await;
+    pub async fn on_opened(&self, handle: &NodeHandle, member: Member) {
+        let mut open = self.open_count.lock().await;
         *open += 1;
         if *open == 1 {
             handle.tell_node(move |node, now| node.on_incoming_connection(now, member, true)).await;
@@ -57,8 +57,8 @@ impl Incoming {
     }
 
     /// A counted connection has ended. The node learns of the last one.
-    pub async fn on_ended(&self, handle: &Handle, member: Member) {
-        let mut open = self.open.lock().await;
+    pub async fn on_ended(&self, handle: &NodeHandle, member: Member) {
+        let mut open = self.open_count.lock().await;
         *open -= 1;
         if *open == 0 {
             handle

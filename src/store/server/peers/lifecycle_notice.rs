@@ -15,7 +15,7 @@ use rustix::fs::statvfs;
 use tokio::task::JoinSet;
 
 use super::certificate::may_act_as;
-use super::handshake::{Hello, Traffic, dial};
+use super::handshake::{Hello, TrafficKind, dial};
 use super::outbound::Peers;
 use crate::connections::listen::ConnectionInfo;
 use crate::flags::Flags;
@@ -115,6 +115,6 @@ impl Peers {
 
     async fn send_hello(self: Arc<Peers>, slot: MemberSlot) {
         // Only the `Hello` matters.
-        let _ = self.connect(&slot, &self.hello(&slot, Traffic::SideChannel), None).await;
+        let _ = self.connect(&slot, &self.hello(&slot, TrafficKind::SideChannel), None).await;
     }
 }

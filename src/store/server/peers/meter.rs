@@ -12,7 +12,7 @@ use laconic_history::counts::Histogram;
 use laconic_history::{Link, ProbeMeter};
 use laconic_raft::Micros;
 
-use super::handshake::UNANSWERED;
+use super::handshake::HANDSHAKE_UNANSWERED;
 use crate::tasks::locked;
 use crate::telemetry::sensors::tcp::TcpMeter;
 
@@ -52,7 +52,7 @@ impl LinkMeter {
         let is_refused =
             matches!(error.kind(), ConnectionRefused | ConnectionReset | UnexpectedEof);
         let is_silent = matches!(error.kind(), TimedOut | HostUnreachable | NetworkUnreachable);
-        let is_unanswered = error.kind() == UNANSWERED;
+        let is_unanswered = error.kind() == HANDSHAKE_UNANSWERED;
         let text = error.to_string();
         locked(&self.outbound).probes.add(&Link {
             error: text.chars().filter(|letter| !letter.is_control()).take(200).collect(),

@@ -15,7 +15,7 @@ mod snapshot_input;
 pub mod stalemate;
 mod wire;
 
-pub use handshake::{Dialled, Hello, HelloResponse, dial};
+pub use handshake::{DialledConnection, Hello, HelloResponse, dial};
 pub use lifecycle_notice::{exit_reason, failed_start_notice, report_failed_start};
 pub use logged::UnappliedLog;
 pub use outbound::Peers;

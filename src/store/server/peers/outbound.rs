@@ -19,19 +19,20 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;
 use tracing::Span;
 
-use super::blocking::{Blocking, SILENCE_TIMEOUT};
+use super::blocking::{BlockingConnection, SILENCE_TIMEOUT};
 use super::callback::Callbacks;
 use super::handshake::{
-    DIAL_TIMEOUT, Dialled, Hello, Outgoing, Traffic, dial_again, write_message,
+    DIAL_TIMEOUT, DialledConnection, Hello, OutgoingConnection, TrafficKind, dial_again,
+    write_message,
 };
-use super::incoming::Incoming;
+use super::incoming::IncomingConnections;
 use super::meter::LinkMeter;
 use super::stalemate::WaitingMembers;
 use super::wire::{MAX_FRAME_BYTES, translate};
 use crate::flags::Flags;
 use crate::member::contact::{Links, PeerLiveness};
 use crate::member::events::DriverEvent;
-use crate::member::handle::Handle;
+use crate::member::handle::NodeHandle;
 use crate::member::values::RepairWait;
 use crate::security::tls::Tls;
 use crate::tasks;
@@ -62,7 +63,7 @@ pub(super) struct PeerLink {
     pub is_up: Notify,
     /// Signalled when an answer is missing, so the connection may be dead.
     pub check_requested: Notify,
-    pub incoming: Incoming,
+    pub incoming: IncomingConnections,
     pub callbacks: Callbacks,
     pub liveness: PeerLiveness,
     pub meter: LinkMeter,
@@ -78,7 +79,7 @@ impl PeerLink {
             queue_permits: Arc::new(Semaphore::new(QUEUE_BYTES as usize)),
             is_up: Notify::new(),
             check_requested: Notify::new(),
-            incoming: Incoming::default(),
+            incoming: IncomingConnections::default(),
             callbacks: Callbacks::default(),
             liveness: PeerLiveness::default(),
             meter: LinkMeter::default(),
@@ -89,7 +90,7 @@ impl PeerLink {
 
 /// The links to all ranks.
 pub struct Peers {
-    pub(super) handle: Arc<Handle>,
+    pub(super) handle: Arc<NodeHandle>,
     pub(super) flags: Arc<Flags>,
     pub(super) telemetry: Telemetry,
     pub(super) tls: Option<Arc<Tls>>,
@@ -110,7 +111,7 @@ impl Links for Peers {
 impl Peers {
     /// Starts to connect. `logged` are the members after the whole log, committed or not.
     pub fn start(
-        handle: Arc<Handle>,
+        handle: Arc<NodeHandle>,
         flags: Arc<Flags>,
         telemetry: Telemetry,
         tls: Option<Arc<Tls>>,
@@ -119,23 +120,23 @@ impl Peers {
         let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(|_| PeerLink::new()).unzip();
         let waiting_members = WaitingMembers::default();
         let peers = Arc::new(Peers { handle, flags, telemetry, tls, waiting_members, links });
-        peers.learn(&peers.handle.identity.known);
-        peers.learn(&peers.handle.view().state.members);
+        peers.update_members(&peers.handle.identity.known_members);
+        peers.update_members(&peers.handle.view().state.members);
         for (rank, slot) in logged.slots_by_rank() {
             peers.add_urls(rank, slot);
         }
         for (rank, queued) in (0..).map(Member).zip(queues) {
             if rank != peers.handle.identity.me() {
                 tasks::spawn(peers.clone().keep_connected(rank, queued));
-                tasks::spawn(peers.clone().keep_calling_back(rank, Traffic::Frames));
-                tasks::spawn(peers.clone().keep_calling_back(rank, Traffic::SideChannel));
+                tasks::spawn(peers.clone().keep_calling_back(rank, TrafficKind::Frames));
+                tasks::spawn(peers.clone().keep_calling_back(rank, TrafficKind::SideChannel));
             }
         }
         peers
     }
 
     /// Updates the members' addresses.
-    pub fn learn(&self, members: &Members) {
+    pub fn update_members(&self, members: &Members) {
         for (rank, slot) in members.slots_by_rank() {
             self.set_slot(rank, slot);
         }
@@ -247,11 +248,13 @@ impl Peers {
     }
 
     /// This member's first message in a call to the member in `to`.
-    pub(super) fn hello(&self, to: &MemberSlot, traffic: Traffic) -> Hello {
+    pub(super) fn hello(&self, to: &MemberSlot, traffic: TrafficKind) -> Hello {
         let identity = &self.handle.identity;
         // A new member's state does not list it yet.
-        let own = self.slot(identity.me()).filter(|slot| slot.first_incarnation == identity.since);
-        let slot = own.or_else(|| identity.known.slots.get(identity.me().rank()).cloned());
+        let own = self
+            .slot(identity.me())
+            .filter(|slot| slot.first_incarnation == identity.first_incarnation);
+        let slot = own.or_else(|| identity.known_members.slots.get(identity.me().rank()).cloned());
         Hello {
             cluster_id: identity.cluster_id,
             to: to.member.id,
@@ -259,7 +262,7 @@ impl Peers {
             slot,
             version: VERSION,
             origin: identity.origin,
-            is_for_snapshot: traffic == Traffic::SideChannel,
+            is_for_snapshot: traffic == TrafficKind::SideChannel,
             lifecycle_notice: self.telemetry.meters.lifecycle_notice(),
             ..Hello::default()
         }
@@ -272,7 +275,7 @@ impl Peers {
         to: &MemberSlot,
         hello: &Hello,
         last_used: Option<SocketAddr>,
-    ) -> io::Result<Dialled> {
+    ) -> io::Result<DialledConnection> {
         let identity = &self.handle.identity;
         let tls = self.tls.as_deref();
         let mut dialled = dial_again(&to.member.peer_urls, tls, hello, last_used).await?;
@@ -285,7 +288,7 @@ impl Peers {
         if let Some(conflict) = identity.origin.conflict(hello_response.origin) {
             return Err(io::Error::other(conflict));
         }
-        if let Some(reason) = self.handle.view().refusal_of(hello_response.version) {
+        if let Some(reason) = self.handle.view().reason_to_refuse(hello_response.version) {
             return Err(io::Error::other(reason));
         }
         hello_response.version = hello_response.version.max(1);
@@ -296,7 +299,7 @@ impl Peers {
     pub(super) fn is_needed(&self, rank: Member, slot: &MemberSlot) -> bool {
         let view = self.handle.view();
         // A member that is being removed counts until the core's configuration has dropped it.
-        let still_counts = !slot.is_removed() || view.configured.has(rank);
+        let still_counts = !slot.is_removed() || view.configuration.has(rank);
         still_counts && !view.is_removed(rank, slot.first_incarnation)
     }
 
@@ -307,20 +310,24 @@ impl Peers {
             return std::future::pending().await;
         }
         let mut views = self.handle.subscribe_to_views();
-        let _ = views.wait_for(|view| view.refusal_of(version).is_some()).await;
+        let _ = views.wait_for(|view| view.reason_to_refuse(version).is_some()).await;
     }
 
     /// Opens a connection for a snapshot to the member in `slot`, or lets that member open it.
-    async fn connect_for_snapshot(&self, rank: Member, slot: &MemberSlot) -> io::Result<Outgoing> {
+    async fn connect_for_snapshot(
+        &self,
+        rank: Member,
+        slot: &MemberSlot,
+    ) -> io::Result<OutgoingConnection> {
         let callbacks = &self.link(rank).callbacks;
         let callback = async {
             if !callbacks.are_offered() {
                 return None;
             }
-            timeout(2 * DIAL_TIMEOUT, callbacks.ask(Traffic::SideChannel)).await.ok()
+            timeout(2 * DIAL_TIMEOUT, callbacks.ask(TrafficKind::SideChannel)).await.ok()
         };
 
-        let hello = self.hello(slot, Traffic::SideChannel);
+        let hello = self.hello(slot, TrafficKind::SideChannel);
         let mut failure = None;
         let dialled = async {
             let dialled = self.connect(slot, &hello, None).await;
@@ -328,7 +335,7 @@ impl Peers {
         };
         tokio::select! {
             biased;
-            Ok(dialled) = dialled => Ok(Outgoing::dialled(slot, dialled)),
+            Ok(dialled) = dialled => Ok(OutgoingConnection::dialled(slot, dialled)),
             Some(callback) = callback => Ok(callback),
             else => Err(failure.expect("the call has failed")),
         }
@@ -350,9 +357,10 @@ impl Peers {
         let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.clone());
         let _span = span_below!(Parent::Root, "send_snapshot", peer = %name, index = index as i64);
         let transfer = async {
-            let Outgoing { mut stream, version, .. } = self.connect_for_snapshot(to, &slot).await?;
+            let OutgoingConnection { mut stream, version, .. } =
+                self.connect_for_snapshot(to, &slot).await?;
             write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
-            let mut out = Blocking(stream);
+            let mut out = BlockingConnection(stream);
             let encode = move || {
                 // All values share one timeout, or the receiver would stop waiting.
                 let mut repair_wait = RepairWait::new(&handle);

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
-use super::handshake::{DialKind, Hello, Outgoing, Traffic, write_message};
+use super::handshake::{DialKind, Hello, OutgoingConnection, TrafficKind, write_message};
 use super::meter::LinkMeter;
 use super::outbound::{PeerLink, Peers, QueuedFrame};
 use super::wire::{RECEIPT_TIMEOUT, translate, watch_receipts};
@@ -36,7 +36,7 @@ enum CloseReason {
     Closed,
     Silent,
     /// The connection was a callback, and this member has reached the other one itself.
-    Succeeded(Box<Outgoing>),
+    ReplacedByDial(Box<OutgoingConnection>),
 }
 
 fn name_of(slot: &MemberSlot) -> String {
@@ -50,7 +50,7 @@ struct Dialler<'a> {
     /// A member that stays down is reported once.
     last_error: Option<String>,
     /// Where that member has last answered, unless it has been refused there since.
-    last_used: Option<SocketAddr>,
+    last_address: Option<SocketAddr>,
 }
 
 impl Dialler<'_> {
@@ -67,23 +67,23 @@ impl Dialler<'_> {
     }
 
     /// Makes one call, and counts its failure.
-    async fn dial(&mut self, slot: &MemberSlot) -> io::Result<Outgoing> {
+    async fn dial(&mut self, slot: &MemberSlot) -> io::Result<OutgoingConnection> {
         let meter = self.peers.meter(self.rank);
         let failures =
             counter!(families::PEER_FAILURES.name, "To" => format!("{:x}", slot.member.id));
         meter.on_dialling(self.peers.telemetry.profiler.clock.now());
 
-        let hello = Hello { offers_callbacks: true, ..self.peers.hello(slot, Traffic::Frames) };
-        match self.peers.connect(slot, &hello, self.last_used).await {
+        let hello = Hello { offers_callbacks: true, ..self.peers.hello(slot, TrafficKind::Frames) };
+        match self.peers.connect(slot, &hello, self.last_address).await {
             Ok(dialled) => {
-                self.last_used = Some(dialled.address);
-                Ok(Outgoing::dialled(slot, dialled))
+                self.last_address = Some(dialled.address);
+                Ok(OutgoingConnection::dialled(slot, dialled))
             }
             Err(error) => {
                 failures.increment(1);
                 meter.on_failed(&error);
                 if error.kind() == ErrorKind::ConnectionRefused {
-                    self.last_used = None;
+                    self.last_address = None;
                 }
                 Err(error)
             }
@@ -103,7 +103,7 @@ impl Dialler<'_> {
     }
 
     /// Calls until the member answers, and tells the driver of the failures.
-    async fn until_connected(&mut self) -> Outgoing {
+    async fn until_connected(&mut self) -> OutgoingConnection {
         let is_up = &self.peers.link(self.rank).is_up;
         self.last_error = None;
         loop {
@@ -131,7 +131,7 @@ impl Dialler<'_> {
     }
 
     /// Calls until the member answers. A callback works meanwhile, so the driver is not told.
-    async fn until_connected_beside_callback(&mut self) -> Outgoing {
+    async fn until_connected_beside_callback(&mut self) -> OutgoingConnection {
         loop {
             let slot = self.needed_slot().await;
             match self.dial(&slot).await {
@@ -152,7 +152,7 @@ impl Peers {
     ) {
         let link = self.link(rank);
         let mut slots = link.slot.subscribe();
-        let mut dialler = Dialler { peers: &self, rank, last_error: None, last_used: None };
+        let mut dialler = Dialler { peers: &self, rank, last_error: None, last_address: None };
         let mut successor = None;
         loop {
             let outgoing = match successor.take() {
@@ -160,7 +160,7 @@ impl Peers {
                 None => tokio::select! {
                     biased;
                     dialled = dialler.until_connected() => dialled,
-                    callback = link.callbacks.ask(Traffic::Frames) => callback,
+                    callback = link.callbacks.ask(TrafficKind::Frames) => callback,
                 },
             };
 
@@ -174,7 +174,7 @@ impl Peers {
                 _ = slots.wait_for(is_replaced) => CloseReason::Closed,
             };
             match ended {
-                CloseReason::Succeeded(outgoing) => {
+                CloseReason::ReplacedByDial(outgoing) => {
                     successor = Some(*outgoing);
                     continue;
                 }
@@ -193,7 +193,7 @@ impl Peers {
     /// Sends on `outgoing` until it ends. A callback is used only until the `dialler` gets through.
     async fn use_connection(
         &self,
-        outgoing: Outgoing,
+        outgoing: OutgoingConnection,
         dialler: &mut Dialler<'_>,
         queued: &mut mpsc::Receiver<QueuedFrame>,
     ) -> CloseReason {
@@ -216,13 +216,13 @@ impl Peers {
         // write, which would never be sent again (rule R49).
         finish.cancel();
         let _ = timeout(RECEIPT_TIMEOUT, sending).await;
-        CloseReason::Succeeded(Box::new(dialled))
+        CloseReason::ReplacedByDial(Box::new(dialled))
     }
 
     /// Sends the `queued` frames until `finish` is cancelled, and returns when the connection ends.
     async fn send_on(
         &self,
-        Outgoing { to, stream, version, dial_kind: way }: Outgoing,
+        OutgoingConnection { to, stream, version, dial_kind: way }: OutgoingConnection,
         rank: Member,
         queued: &mut mpsc::Receiver<QueuedFrame>,
         finish: &CancellationToken,

@@ -8,8 +8,8 @@ use std::time::Duration;
 use laconic_raft::Micros;
 use tokio::sync::watch;
 
-use super::blocking::Blocking;
-use crate::member::handle::Handle;
+use super::blocking::BlockingConnection;
+use crate::member::handle::NodeHandle;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -22,7 +22,7 @@ pub enum Activity {
 
 /// The connection from which a snapshot is decoded.
 pub struct SnapshotInput {
-    pub connection: Blocking,
+    pub connection: BlockingConnection,
     pub activity: watch::Sender<Activity>,
 }
 
@@ -36,7 +36,10 @@ impl Read for SnapshotInput {
 }
 
 /// Keeps telling the node for how long the decoding thread has been storing the same bytes.
-pub async fn report_stalls(mut activity: watch::Receiver<Activity>, handle: &Handle) -> Infallible {
+pub async fn report_stalls(
+    mut activity: watch::Receiver<Activity>,
+    handle: &NodeHandle,
+) -> Infallible {
     // This counts checks instead of reading a clock, so that a pause of the process is no stall.
     let mut stalled = Duration::ZERO;
     loop {

@@ -15,7 +15,7 @@ use prost::Message;
 use crate::tasks::locked;
 
 /// A waiting member calls several times a second, unless calls to others take their full time.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+const WAITING_MEMBER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where the readable part of a member's log ends. A later end has all that is committed of an
 /// earlier one, so the fields compare in the right order.
@@ -77,9 +77,9 @@ impl WaitingMembers {
     }
 
     /// Where the logs of those end that still call.
-    pub fn ends(&self) -> BTreeMap<u32, LogEnd> {
+    pub fn log_ends(&self) -> BTreeMap<u32, LogEnd> {
         let mut calls = locked(&self.0);
-        calls.retain(|_, call| call.at.elapsed() < FORGOTTEN_AFTER);
+        calls.retain(|_, call| call.at.elapsed() < WAITING_MEMBER_TIMEOUT);
         calls.iter().map(|(rank, call)| (*rank, call.end)).collect()
     }
 }

@@ -16,7 +16,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufStre
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::handshake::Traffic;
+use super::handshake::TrafficKind;
 use crate::connections::listen::Connection;
 
 /// The largest frame. It holds all requests that may wait at one member.
@@ -56,7 +56,7 @@ pub async fn watch_receipts(
     doubt: &Notify,
     ask: impl Fn(),
     on_receipt: impl Fn(),
-    on_request: impl Fn(Traffic),
+    on_request: impl Fn(TrafficKind),
 ) -> io::Result<()> {
     loop {
         let doubted = async {
@@ -78,12 +78,12 @@ pub async fn watch_receipts(
 
 async fn read_receipt(
     mut input: impl AsyncRead + Unpin,
-    on_request: impl Fn(Traffic),
+    on_request: impl Fn(TrafficKind),
 ) -> io::Result<()> {
     loop {
         match input.read_u8().await? {
-            CALL_BACK_FOR_FRAMES => on_request(Traffic::Frames),
-            CALL_BACK_FOR_SNAPSHOT => on_request(Traffic::SideChannel),
+            CALL_BACK_FOR_FRAMES => on_request(TrafficKind::Frames),
+            CALL_BACK_FOR_SNAPSHOT => on_request(TrafficKind::SideChannel),
             _ => return Ok(()),
         }
     }
@@ -94,20 +94,26 @@ pub struct Receiver {
     stream: BufStream<Connection>,
     version: u32,
     /// The bytes since the last receipt.
-    unconfirmed: usize,
+    unconfirmed_bytes: usize,
     /// When the next unrequested receipt may be sent.
-    receipt_at: Instant,
+    next_receipt_at: Instant,
     /// The callbacks to ask for; `None` if the sender has offered none.
-    requests: Option<mpsc::Receiver<Traffic>>,
+    requests: Option<mpsc::Receiver<TrafficKind>>,
 }
 
 impl Receiver {
     pub fn new(
         stream: BufStream<Connection>,
         version: u32,
-        requests: Option<mpsc::Receiver<Traffic>>,
+        requests: Option<mpsc::Receiver<TrafficKind>>,
     ) -> Receiver {
-        Receiver { stream, version, unconfirmed: 0, receipt_at: Instant::now(), requests }
+        Receiver {
+            stream,
+            version,
+            unconfirmed_bytes: 0,
+            next_receipt_at: Instant::now(),
+            requests,
+        }
     }
 
     pub const fn version(&self) -> u32 {
@@ -139,9 +145,9 @@ impl Receiver {
             if count == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            self.unconfirmed += count;
+            self.unconfirmed_bytes += count;
             let now = Instant::now();
-            if self.unconfirmed >= RECEIPT_BYTES && now >= self.receipt_at {
+            if self.unconfirmed_bytes >= RECEIPT_BYTES && now >= self.next_receipt_at {
                 self.send_receipt().await?;
             }
             if bytes.len() < length && now >= notice_at {
@@ -163,8 +169,8 @@ impl Receiver {
             let request = tokio::select! {
                 biased;
                 Some(traffic) = requests.recv() => match traffic {
-                    Traffic::Frames => CALL_BACK_FOR_FRAMES,
-                    Traffic::SideChannel => CALL_BACK_FOR_SNAPSHOT,
+                    TrafficKind::Frames => CALL_BACK_FOR_FRAMES,
+                    TrafficKind::SideChannel => CALL_BACK_FOR_SNAPSHOT,
                 },
                 filled = self.stream.fill_buf() => return filled.map(drop),
             };
@@ -174,8 +180,8 @@ impl Receiver {
     }
 
     async fn send_receipt(&mut self) -> io::Result<()> {
-        self.unconfirmed = 0;
-        self.receipt_at = Instant::now() + RECEIPT_PAUSE;
+        self.unconfirmed_bytes = 0;
+        self.next_receipt_at = Instant::now() + RECEIPT_PAUSE;
         if self.version > 1 {
             self.stream.write_u8(RECEIPT).await?;
         }
@@ -198,8 +204,8 @@ mod tests {
         runtime.block_on(async {
             let (near, mut far) = duplex(100);
             let (requests, to_write) = mpsc::channel(2);
-            requests.try_send(Traffic::SideChannel).unwrap();
-            requests.try_send(Traffic::Frames).unwrap();
+            requests.try_send(TrafficKind::SideChannel).unwrap();
+            requests.try_send(TrafficKind::Frames).unwrap();
             let mut receiver =
                 Receiver::new(BufStream::new(Box::new(near)), VERSION, Some(to_write));
 
@@ -214,7 +220,10 @@ mod tests {
             let on_request = |traffic| seen.borrow_mut().push(Some(traffic));
             let doubt = Notify::new();
             watch_receipts(far, VERSION, &doubt, || {}, on_receipt, on_request).await.unwrap_err();
-            assert_eq!(seen.take(), [Some(Traffic::SideChannel), Some(Traffic::Frames), None]);
+            assert_eq!(
+                seen.take(),
+                [Some(TrafficKind::SideChannel), Some(TrafficKind::Frames), None]
+            );
         });
     }
 }

@@ -29,12 +29,12 @@ pub const MAX_MESSAGE_BYTES: usize = 16 << 10;
 /// About what an open call takes: its task, its buffers and one message.
 const CALL_BYTES: usize = 32 << 10;
 /// This many bytes are enough for a login.
-const SMALL_BYTES: usize = 2 * CALL_BYTES;
+const LOGIN_BYTES: usize = 2 * CALL_BYTES;
 /// About what an unread HTTP/2 frame or an unsent answer takes at least.
 const FRAME_BYTES: usize = 256;
 /// A buffer grows by doubling, and the allocator keeps its earlier copies for a while. So a byte in
 /// it can take this many.
-const SLACK: usize = 4;
+const BUFFER_GROWTH_FACTOR: usize = 4;
 /// What the read buffer of HTTP/1 takes at most. A connection keeps it between requests.
 const MAX_BUFFER_BYTES: usize = 1 << 20;
 
@@ -60,7 +60,7 @@ impl MemoryUse {
     }
 
     fn is_small(&self) -> bool {
-        self.size() <= SMALL_BYTES
+        self.size() <= LOGIN_BYTES
     }
 }
 
@@ -180,7 +180,7 @@ impl ConnectionAccount {
     }
 
     /// Changes this connection's holding, which it creates if necessary.
-    fn hold(&self, change: impl FnOnce(&mut MemoryUse)) {
+    fn update_usage(&self, change: impl FnOnce(&mut MemoryUse)) {
         let mut usages = locked(&self.unauthenticated.usages);
         usages.by_connection.entry(self.id).or_insert_with(|| MemoryUse {
             serial: self.unauthenticated.next_serial(),
@@ -222,8 +222,8 @@ impl ConnectionAccount {
         if !self.is_unauthenticated() {
             return;
         }
-        self.hold(|usage| {
-            usage.bytes += (SLACK * bytes).max(FRAME_BYTES);
+        self.update_usage(|usage| {
+            usage.bytes += (BUFFER_GROWTH_FACTOR * bytes).max(FRAME_BYTES);
             if protocol == Protocol::Http1 {
                 usage.bytes = usage.bytes.min(MAX_BUFFER_BYTES);
             }
@@ -247,7 +247,7 @@ impl ConnectionAccount {
     /// Counts a call without a user, until the result is dropped.
     pub fn open_call(self: &Arc<ConnectionAccount>) -> Arc<UnauthenticatedCall> {
         let mut opened = None;
-        self.hold(|usage| {
+        self.update_usage(|usage| {
             usage.calls += 1;
             opened = Some((usage.serial, usage.evicted.clone()));
         });
@@ -450,13 +450,13 @@ mod tests {
     #[test]
     fn r70_small_connections_that_hold_more_than_half_are_closed_before_a_new_large_one() {
         let unauthenticated = unauthenticated();
-        let small = Vec::from_iter((1..MAX_BYTES / SMALL_BYTES).map(|_| unauthenticated.admit()));
+        let small = Vec::from_iter((1..MAX_BYTES / LOGIN_BYTES).map(|_| unauthenticated.admit()));
         for connection in &small {
-            connection.on_read(SMALL_BYTES / SLACK, Protocol::Http2);
+            connection.on_read(LOGIN_BYTES / BUFFER_GROWTH_FACTOR, Protocol::Http2);
             age(connection);
         }
         let large = unauthenticated.admit();
-        large.on_read(SMALL_BYTES, Protocol::Http2);
+        large.on_read(LOGIN_BYTES, Protocol::Http2);
         assert!(small.iter().any(|connection| connection.closed.is_cancelled()));
         assert!(!large.closed.is_cancelled());
     }

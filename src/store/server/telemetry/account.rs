@@ -26,7 +26,7 @@ use crate::flags::Flags;
 use crate::tasks::locked;
 
 /// The shortest time between two lines about slow requests.
-const LOG_PAUSE: Micros = Micros::from_seconds(1);
+const SLOW_LOG_INTERVAL: Micros = Micros::from_seconds(1);
 /// A request is slow after this time, if the flag is 0. It is etcd's default.
 const DEFAULT_SLOW_AFTER: Micros = Micros::from_millis(300);
 /// A read that takes this long is named by the requests that wait for it.
@@ -38,7 +38,7 @@ const HUGE_KEYS: u64 = 10_000;
 const HUGE_READ_BYTES: u64 = 10 << 20;
 const HUGE_WRITE_BYTES: u64 = 1 << 20;
 /// gRPC's libraries refuse a larger response, unless they are told otherwise.
-const USUAL_LIMIT_BYTES: u64 = 4 << 20;
+const GRPC_DEFAULT_LIMIT_BYTES: u64 = 4 << 20;
 
 tokio::task_local! {
     /// The account of the call that this task serves.
@@ -62,7 +62,7 @@ pub async fn hashing_password<T>(work: impl Future<Output = T>) -> T {
 
     let began = clock.now();
     let result = work.instrument(stage_of!(account.span, "password")).await;
-    account.served().spend(Stage::Password, clock.now().since(began));
+    account.served().add_stage_time(Stage::Password, clock.now().since(began));
     result
 }
 
@@ -77,7 +77,7 @@ pub fn request_bytes() -> u64 {
 }
 
 /// Counts the events that the current call is about to send.
-pub fn note_events<'a>(events: impl Iterator<Item = &'a SharedEvent>) {
+pub fn count_events<'a>(events: impl Iterator<Item = &'a SharedEvent>) {
     let Some(account) = current() else { return };
     let sizes =
         events.flat_map(|event| Some((&*event.kv.as_ref()?.key, event.encoded_len() as u64)));
@@ -128,7 +128,7 @@ impl SlowLog {
             return None;
         }
 
-        self.next_at = now + LOG_PAUSE;
+        self.next_at = now + SLOW_LOG_INTERVAL;
         Some(std::mem::take(&mut self.skipped))
     }
 }
@@ -162,8 +162,8 @@ impl Profiler {
     }
 
     /// Keeps a notable event for the budget.
-    pub fn note(&self, event: NotableEvent) {
-        self.with_usage(|usage| usage.note(self.clock.now(), event));
+    pub fn record_notable_event(&self, event: NotableEvent) {
+        self.with_usage(|usage| usage.record_notable_event(self.clock.now(), event));
     }
 
     /// Keeps an event for the history.
@@ -177,7 +177,7 @@ impl Profiler {
     }
 
     /// Updates the members, whose names appear in explanations.
-    pub fn learn(&self, members: &Arc<Members>) {
+    pub fn update_members(&self, members: &Arc<Members>) {
         locked(&self.state).members = members.clone();
     }
 
@@ -187,7 +187,7 @@ impl Profiler {
     }
 
     /// Remembers a long read that has just ended, so that the reads behind it can name it.
-    pub fn note_scan(&self, words: String) {
+    pub fn record_scan(&self, words: String) {
         locked(&self.state).last_scan = Some(words.into());
     }
 
@@ -223,7 +223,7 @@ impl Profiler {
         let state = &mut *locked(&self.state);
         state.usage.add(served);
         if let Some(huge) = huge_request_event(served) {
-            state.usage.note(now, huge);
+            state.usage.record_notable_event(now, huge);
         }
 
         let name = |rank| name_of(&state.members, rank);
@@ -244,7 +244,7 @@ impl Profiler {
 
         let skipped = skipped?;
         let line = served.explain(name);
-        state.usage.note(now, NotableEvent::Slow(line.clone()));
+        state.usage.record_notable_event(now, NotableEvent::Slow(line.clone()));
         if skipped == 0 {
             return Some(line);
         }
@@ -258,7 +258,8 @@ fn huge_request_event(served: &ServedRequest) -> Option<NotableEvent> {
     let reads_much = served.tally.bytes_returned >= HUGE_READ_BYTES;
     let writes_much = served.tally.bytes_written >= HUGE_WRITE_BYTES;
     let is_write = served.tally.commits > 0;
-    let may_be_refused = served.tally.bytes_returned > USUAL_LIMIT_BYTES && !served.is_go_client;
+    let may_be_refused =
+        served.tally.bytes_returned > GRPC_DEFAULT_LIMIT_BYTES && !served.is_go_client;
 
     if may_be_refused && !is_write {
         let limit = "whose response is above the 4 MiB that most gRPC clients accept by default";
@@ -378,12 +379,12 @@ impl Account {
 
         let mut served = self.served();
         served.behind_read = behind;
-        served.spend(Stage::Queue, wait.admitted_at.since(wait.asked_at));
-        served.spend(Stage::Read, took);
+        served.add_stage_time(Stage::Queue, wait.admitted_at.since(wait.asked_at));
+        served.add_stage_time(Stage::Read, took);
         served.tally.read_us += took.0;
 
         if took > LONG_SCAN {
-            self.profiler.note_scan(served.words());
+            self.profiler.record_scan(served.words());
         }
         result
     }
@@ -394,7 +395,7 @@ impl Account {
     }
 
     /// An account for one request on this stream.
-    pub fn beside(&self, operation: Operation) -> Arc<Account> {
+    pub fn for_stream_request(&self, operation: Operation) -> Arc<Account> {
         Account::open(&self.profiler, &self.served().client, operation, Timing::Timed, None)
     }
 
@@ -450,7 +451,7 @@ impl Drop for Account {
         let now = self.profiler.clock.now();
         let mut served = locked(&self.served);
         if let Some(at) = *locked(&self.answered_at) {
-            served.spend(Stage::Send, now.since(at));
+            served.add_stage_time(Stage::Send, now.since(at));
         } else if served.error.is_none() && served.timing == Timing::Timed {
             served.error = self.missed_deadline(now.since(served.began));
         }
@@ -475,7 +476,7 @@ fn hash_count(count: u64) -> u64 {
 }
 
 /// Notes the size of a response to the read `request`, and the wasteful patterns that it shows.
-pub fn note_read(served: &mut ServedRequest, request: &Request, response: &Response) {
+pub fn record_read(served: &mut ServedRequest, request: &Request, response: &Response) {
     let (Request::Range(asked), Response::Range(answer)) = (request, response) else { return };
     served.keys = answer.kvs.len() as u64;
     if asked.limit <= 0 && served.keys > PAGE_KEYS {
@@ -493,5 +494,5 @@ pub fn note_read(served: &mut ServedRequest, request: &Request, response: &Respo
     let question =
         FxBuildHasher.hash_one((&served.client, &asked.key, &asked.range_end, asked.revision));
     let answer = FxBuildHasher.hash_one((answer.count, newest));
-    served.read_hashes = Some(ReadHashes { question, answer });
+    served.read_hashes = Some(ReadHashes { request_hash: question, result_hash: answer });
 }

@@ -8,7 +8,7 @@ use super::account::name_of;
 use super::metrics::{DiskFigures, SERIES};
 
 /// Why a member does not catch up.
-pub const NO_ROOM_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
+pub const NO_SPACE_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
 needs: free as much as the store's size on it, or replace the member";
 
 /// What a member says whose data directory is gone. Its open files still work, until it stops.

@@ -11,7 +11,7 @@ use crate::tasks::locked;
 
 /// JSON must be read to its end. At most this much of it is read in each period, so about a
 /// hundredth of a CPU.
-const JSON_BYTES: usize = 1 << 20;
+const MAX_JSON_BYTES_PER_PERIOD: usize = 1 << 20;
 const PERIOD: Micros = Micros::from_millis(100);
 
 #[derive(Default)]
@@ -49,7 +49,7 @@ impl Controllers {
             sampling.period_ends = now() + PERIOD;
             sampling.bytes_read = 0;
         }
-        if sampling.bytes_read >= JSON_BYTES {
+        if sampling.bytes_read >= MAX_JSON_BYTES_PER_PERIOD {
             return sampling
                 .last
                 .as_ref()

@@ -38,7 +38,7 @@ impl Telemetry {
         clock: MonotonicClock,
     ) -> (Telemetry, Receiver<HistoryRequest>) {
         let profiler = Arc::new(Profiler::new(flags, clock));
-        profiler.learn(&node.state().members);
+        profiler.update_members(&node.state().members);
         let (meters, requests) = Meters::new(node, clock.now());
         (Telemetry { profiler, meters: Arc::new(meters) }, requests)
     }

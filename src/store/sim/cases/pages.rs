@@ -161,7 +161,7 @@ fn r79_a_member_in_doubt_waits_for_the_others_also_after_a_restart() {
     cluster.wait_for_recovery();
     cluster.run_for(seconds(1));
     assert_eq!(cluster.revision_at(victim), 2);
-    assert!(!Flag::Doubt.is_raised(&mut cluster.hosts[victim].files).unwrap());
+    assert!(!Flag::DroppedTornWrite.is_set(&mut cluster.hosts[victim].files).unwrap());
 }
 
 #[test]

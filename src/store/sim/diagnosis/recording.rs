@@ -37,7 +37,7 @@ impl Cluster {
         let mut usage = Usage::new(GOAL);
         let number = self.process(host).incarnation;
         let history = History::new(stored.slices);
-        let after = if number == 1 { ExitKind::Never } else { history.ending() };
+        let after = if number == 1 { ExitKind::Never } else { history.last_exit() };
         usage.record(self.now, Event::Started { after, number, memory_kills: None });
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let meters = Meters {
@@ -162,7 +162,7 @@ impl Cluster {
         let meters = self.meters(host);
         meters.history.push(CompressedSlice::of(&slice));
         meters.schedule.add(slice);
-        let (records, is_rewrite) = match meters.schedule.due() {
+        let (records, is_rewrite) = match meters.schedule.take_due_save() {
             None => return,
             Some(Save::Append(slices)) => (file::encode(&state, &slices), false),
             Some(Save::Rewrite) => (file::encode(&state, meters.history.since(Micros(0))), true),

@@ -216,7 +216,7 @@ impl Cluster {
         let mut sources = Vec::new();
         for (id, url) in &self.endpoints {
             let mut client = Client::new(&url.to_string(), &self.credentials, Duration::ZERO)?;
-            client.set_silence(FIND_TIMEOUT);
+            client.set_response_timeout(FIND_TIMEOUT);
             let status = status(&mut client);
             let is_worse =
                 status.as_ref().map_or(2, |it| u8::from(it.leader == *id || it.is_learner));

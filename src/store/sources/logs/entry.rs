@@ -23,7 +23,7 @@ const MILESTONES: [(&str, &str); 6] = [
 
 /// A line that matters for a diagnosis.
 #[derive(Clone)]
-pub enum Entry {
+pub enum LogEvent {
     Start {
         quota: Option<u64>,
         setup: Box<MemberSetup>,
@@ -127,30 +127,30 @@ fn kind_of(error: &str) -> Option<ErrorKind> {
 }
 
 /// The request in `line`, if it has failed through the cluster's fault.
-fn failure(line: &Line) -> Option<Entry> {
+fn failure(line: &Line) -> Option<LogEvent> {
     let (response, error) = (line.fields.text("response"), line.fields.text("error"));
     let error =
         Some(response.strip_prefix("error:").unwrap_or(&error)).filter(|it| !it.is_empty())?;
     let (kind, text, operation) = (kind_of(error)?, error_text(error), operation_of(line));
     let failures = Failures { kind, text, operation, ..Failures::default() };
-    Some(Entry::Failed(failures.into(), line.fields.micros("took").unwrap_or(0)))
+    Some(LogEvent::Failed(failures.into(), line.fields.micros("took").unwrap_or(0)))
 }
 
 /// A client's connection that has failed in its handshake. One that just closes is a probe.
-fn rejection(line: &Line) -> Option<Entry> {
+fn rejection(line: &Line) -> Option<LogEvent> {
     let text = error_text(&line.fields.text("error"));
     ErrorCause::of(&text)
         .filter(|it| it.is_about_certificates() || *it == ErrorCause::WrongScheme)?;
     let who = printable(host(&line.fields.text("remote-addr")).as_bytes());
     let (kind, operation) = (ErrorKind::Tls, Operation::Connect);
-    Some(Entry::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into(), 0))
+    Some(LogEvent::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into(), 0))
 }
 
 /// A line of the Raft library, whose facts are in its message.
-fn of_raft(message: &str) -> Option<Entry> {
+fn of_raft(message: &str) -> Option<LogEvent> {
     let transfers = ["MsgTimeoutNow", "to transfer leadership to", "leadership transfer finished"];
     if transfers.iter().any(|words| message.contains(words)) {
-        return Some(Entry::Transfer);
+        return Some(LogEvent::Transfer);
     }
 
     let words = Vec::from_iter(message.strip_prefix("raft.n")?.split(' '));
@@ -163,9 +163,9 @@ fn of_raft(message: &str) -> Option<Entry> {
         _ => None,
     };
     Some(match words.get(2) {
-        Some(&"lost") => Entry::Leader { former, elected: None },
-        _ if elected.is_some() => Entry::Leader { former, elected },
-        _ => Entry::MayHaveLeader,
+        Some(&"lost") => LogEvent::Leader { former, elected: None },
+        _ if elected.is_some() => LogEvent::Leader { former, elected },
+        _ => LogEvent::MayHaveLeader,
     })
 }
 
@@ -179,46 +179,46 @@ fn setup(Line { fields, .. }: &Line) -> Box<MemberSetup> {
     })
 }
 
-fn of_alarm(Line { message, fields, .. }: &Line) -> Option<Entry> {
+fn of_alarm(Line { message, fields, .. }: &Line) -> Option<LogEvent> {
     let alarm = fields.text("alarm") + fields.text("output");
     let is_disarmed = message == "alarm disarmed";
     Some(match (alarm.contains("NOSPACE"), alarm.contains("CORRUPT")) {
-        (true, _) if is_disarmed => Entry::NoSpaceDisarmed,
-        (true, _) if message == "alarm raised" => Entry::QuotaExceeded(None),
-        (true, _) => Entry::NoSpace,
-        (_, true) if is_disarmed => Entry::CorruptDisarmed,
-        (_, true) => Entry::Corrupt(member_of_alarm(&alarm).or(fields.id("from"))),
+        (true, _) if is_disarmed => LogEvent::NoSpaceDisarmed,
+        (true, _) if message == "alarm raised" => LogEvent::QuotaExceeded(None),
+        (true, _) => LogEvent::NoSpace,
+        (_, true) if is_disarmed => LogEvent::CorruptDisarmed,
+        (_, true) => LogEvent::Corrupt(member_of_alarm(&alarm).or(fields.id("from"))),
         _ => return None,
     })
 }
 
 /// A line about requests, the disk or the database.
-fn of_work(line: &Line) -> Option<Entry> {
+fn of_work(line: &Line) -> Option<LogEvent> {
     let fields = &line.fields;
     let size = || {
         fields.number("current-db-size-bytes").zip(fields.number("current-db-size-in-use-bytes"))
     };
-    let slow = |request: Request| Entry::Slow(request.into());
+    let slow = |request: Request| LogEvent::Slow(request.into());
     Some(match whole_message(line) {
         "apply request took too long" => {
             failure(line).or_else(|| Request::applied(line).map(slow))?
         }
         "failed to apply request" | "retrying of unary invoker failed" => failure(line)?,
         // At the level `debug`, etcd logs all requests.
-        "request stats" if line.level == LogLevel::Info => Entry::Repeat,
-        "request stats" => Request::of_stats(line).map_or(Entry::Repeat, slow),
+        "request stats" if line.level == LogLevel::Info => LogEvent::Repeat,
+        "request stats" => Request::of_stats(line).map_or(LogEvent::Repeat, slow),
         "slow fdatasync" => {
             let time_us = fields.micros("took")?;
-            Entry::SlowSyncs(Work { count: 1, time_us, longest_us: time_us })
+            LogEvent::SlowSyncs(Work { count: 1, time_us, longest_us: time_us })
         }
         "rejected connection" | "rejected connection on client endpoint" => rejection(line)?,
-        "sending database snapshot to client" => Entry::Acted(AdminAction::Backup),
+        "sending database snapshot to client" => LogEvent::Acted(AdminAction::Backup),
         "finished defragmenting directory" | "defragmented" => {
-            Entry::Defragmented { took_us: fields.micros("took").unwrap_or(0), size: size() }
+            LogEvent::Defragmented { took_us: fields.micros("took").unwrap_or(0), size: size() }
         }
-        "finished scheduled compaction" => Entry::Compacted(size()),
+        "finished scheduled compaction" => LogEvent::Compacted(size()),
         "message exceeded backend quota; raising alarm" => {
-            Entry::QuotaExceeded(fields.number("quota-size-bytes"))
+            LogEvent::QuotaExceeded(fields.number("quota-size-bytes"))
         }
         "alarm raised"
         | "alarm disarmed"
@@ -227,13 +227,14 @@ fn of_work(line: &Line) -> Option<Entry> {
         "found different hash values from remote peer"
         | "found hash mismatch"
         | "same compact revision then hashes must match"
-        | "failed compaction hash check" => Entry::Corrupt(fields.id("follower-peer-id")),
-        message if message.starts_with("Detected compaction hash mismatch") => Entry::Corrupt(None),
-        message if message.starts_with("trace") && line.level == LogLevel::Info => {
-            main_step(line).map_or(Entry::Repeat, |(step, time_us)| Entry::Traced(step, time_us))
+        | "failed compaction hash check" => LogEvent::Corrupt(fields.id("follower-peer-id")),
+        message if message.starts_with("Detected compaction hash mismatch") => {
+            LogEvent::Corrupt(None)
         }
+        message if message.starts_with("trace") && line.level == LogLevel::Info => main_step(line)
+            .map_or(LogEvent::Repeat, |(step, time_us)| LogEvent::Traced(step, time_us)),
         message if message.starts_with("leader failed to send out heartbeat on time") => {
-            Entry::LateHeartbeat(
+            LogEvent::LateHeartbeat(
                 fields.micros("exceeded-duration")? + fields.micros("heartbeat-interval")?,
             )
         }
@@ -242,56 +243,56 @@ fn of_work(line: &Line) -> Option<Entry> {
 }
 
 /// A line about the member's process, or about its peers.
-fn of_cluster(line: &Line) -> Option<Entry> {
+fn of_cluster(line: &Line) -> Option<LogEvent> {
     let fields = &line.fields;
     let error = || error_text(&fields.text("error"));
     Some(match whole_message(line) {
-        "starting an etcd server" => Entry::Start {
+        "starting an etcd server" => LogEvent::Start {
             quota: fields.number("quota-backend-bytes").or(fields.number("quota-size-bytes")),
             setup: setup(line),
         },
-        "setting" | "closing etcd server" => Entry::Setting(setup(line)),
-        "starting local member" => Entry::Founded,
+        "setting" | "closing etcd server" => LogEvent::Setting(setup(line)),
+        "starting local member" => LogEvent::Founded,
         // With zap, etcd 3.4 has only the second.
         "ready to serve client requests" | "published local member to cluster through raft" => {
-            Entry::Ready
+            LogEvent::Ready
         }
-        message if message.starts_with("serving client traffic") => Entry::Ready,
-        "/health OK" => Entry::Healthy,
-        "received signal; shutting down" => Entry::Stop,
-        "peer became active" => Entry::PeerUp(fields.id("peer-id")?),
+        message if message.starts_with("serving client traffic") => LogEvent::Ready,
+        "/health OK" => LogEvent::Healthy,
+        "received signal; shutting down" => LogEvent::Stop,
+        "peer became active" => LogEvent::PeerUp(fields.id("peer-id")?),
         "peer became inactive (message send to peer failed)" => {
-            Entry::PeerDown { id: fields.id("peer-id")?, error: error() }
+            LogEvent::PeerDown { id: fields.id("peer-id")?, error: error() }
         }
         "prober detected unhealthy status" => {
-            Entry::PeerUnhealthy { id: fields.id("remote-peer-id")?, error: error() }
+            LogEvent::PeerUnhealthy { id: fields.id("remote-peer-id")?, error: error() }
         }
-        "prober found high clock drift" => Entry::ClockDrift {
+        "prober found high clock drift" => LogEvent::ClockDrift {
             id: fields.id("remote-peer-id")?,
             drift_us: fields.micros("clock-drift")?,
         },
-        "added member" => Entry::Added(fields.id("added-peer-id")?),
-        "promote member" | "promoted member" => Entry::Promoted,
-        "removed member" => Entry::Removed(fields.id("removed-remote-peer-id")?),
-        "sending merged snapshot" => Entry::SnapshotSent(fields.id("to")?),
-        "leadership transfer starting" => Entry::Acted(AdminAction::LeaderMove),
+        "added member" => LogEvent::Added(fields.id("added-peer-id")?),
+        "promote member" | "promoted member" => LogEvent::Promoted,
+        "removed member" => LogEvent::Removed(fields.id("removed-remote-peer-id")?),
+        "sending merged snapshot" => LogEvent::SnapshotSent(fields.id("to")?),
+        "leadership transfer starting" => LogEvent::Acted(AdminAction::LeaderMove),
         message => of_raft(message)?,
     })
 }
 
-impl Entry {
-    pub fn of(line: &Line) -> Entry {
-        of_work(line).or_else(|| of_cluster(line)).unwrap_or(Entry::Other)
+impl LogEvent {
+    pub fn of(line: &Line) -> LogEvent {
+        of_work(line).or_else(|| of_cluster(line)).unwrap_or(LogEvent::Other)
     }
 
     /// Whether the table of messages may know more about its line.
     pub fn needs_message(&self) -> bool {
         match self {
-            Entry::Failed(failures, _) => failures.kind == ErrorKind::Tls,
-            Entry::Other
-            | Entry::PeerDown { .. }
-            | Entry::PeerUnhealthy { .. }
-            | Entry::LateHeartbeat(_) => true,
+            LogEvent::Failed(failures, _) => failures.kind == ErrorKind::Tls,
+            LogEvent::Other
+            | LogEvent::PeerDown { .. }
+            | LogEvent::PeerUnhealthy { .. }
+            | LogEvent::LateHeartbeat(_) => true,
             _ => false,
         }
     }
@@ -300,27 +301,27 @@ impl Entry {
     pub const fn needs_writer(&self) -> bool {
         matches!(
             self,
-            Entry::Start { .. }
-                | Entry::Setting(_)
-                | Entry::Founded
-                | Entry::Ready
-                | Entry::Healthy
-                | Entry::Stop
+            LogEvent::Start { .. }
+                | LogEvent::Setting(_)
+                | LogEvent::Founded
+                | LogEvent::Ready
+                | LogEvent::Healthy
+                | LogEvent::Stop
         )
     }
 
     /// The member that it names.
     pub const fn peer(&self) -> Option<u64> {
         match *self {
-            Entry::PeerUp(id)
-            | Entry::PeerDown { id, .. }
-            | Entry::PeerUnhealthy { id, .. }
-            | Entry::Added(id)
-            | Entry::Removed(id)
-            | Entry::SnapshotSent(id)
-            | Entry::ClockDrift { id, .. }
-            | Entry::Leader { elected: Some((id, _)), .. }
-            | Entry::Corrupt(Some(id)) => Some(id),
+            LogEvent::PeerUp(id)
+            | LogEvent::PeerDown { id, .. }
+            | LogEvent::PeerUnhealthy { id, .. }
+            | LogEvent::Added(id)
+            | LogEvent::Removed(id)
+            | LogEvent::SnapshotSent(id)
+            | LogEvent::ClockDrift { id, .. }
+            | LogEvent::Leader { elected: Some((id, _)), .. }
+            | LogEvent::Corrupt(Some(id)) => Some(id),
             _ => None,
         }
     }

@@ -7,7 +7,7 @@ use laconic_history::{Evidence, MemberHistory, MemberSetup, Period};
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 use super::journal::{Journal, Record};
 use super::members::Members;
 use super::naming::names;
@@ -38,7 +38,8 @@ impl Log {
 
         let mut setup = MemberSetup::default();
         for record in &records {
-            if let Entry::Start { setup: stated, .. } | Entry::Setting(stated) = &record.entry {
+            if let LogEvent::Start { setup: stated, .. } | LogEvent::Setting(stated) = &record.entry
+            {
                 update(&mut setup, stated);
             }
         }

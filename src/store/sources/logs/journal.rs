@@ -5,7 +5,7 @@ use std::mem::{Discriminant, discriminant};
 use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 
 pub const SECOND: Micros = Micros::from_seconds(1);
 /// Beyond this many different entries in one interval, requests lose their keys and clients, and
@@ -22,13 +22,13 @@ pub struct Record {
     /// The length of the interval.
     pub width: Micros,
     pub count: u64,
-    pub entry: Entry,
+    pub entry: LogEvent,
     /// Whether the lines have the ID of the member that has written them.
     pub names_writer: bool,
 }
 
 impl Record {
-    pub const fn new(at: Micros, entry: Entry, names_writer: bool) -> Record {
+    pub const fn new(at: Micros, entry: LogEvent, names_writer: bool) -> Record {
         Record { first: at, at, width: SECOND, count: 1, entry, names_writer }
     }
 
@@ -38,26 +38,28 @@ impl Record {
         self.count += earlier.count;
         self.names_writer &= earlier.names_writer;
         match (&mut self.entry, earlier.entry) {
-            (Entry::Slow(own), Entry::Slow(other)) => {
+            (LogEvent::Slow(own), LogEvent::Slow(other)) => {
                 own.tally.add(&other.tally);
                 own.longest_us = own.longest_us.max(other.longest_us);
             }
-            (Entry::SlowSyncs(own), Entry::SlowSyncs(other)) => own.merge(&other),
-            (Entry::LateHeartbeat(own), Entry::LateHeartbeat(other)) => *own = other.max(*own),
-            (Entry::Failed(_, own), Entry::Failed(_, other)) => *own = other.max(*own),
-            (Entry::Traced(_, own), Entry::Traced(_, other)) => *own += other,
+            (LogEvent::SlowSyncs(own), LogEvent::SlowSyncs(other)) => own.merge(&other),
+            (LogEvent::LateHeartbeat(own), LogEvent::LateHeartbeat(other)) => {
+                *own = other.max(*own)
+            }
+            (LogEvent::Failed(_, own), LogEvent::Failed(_, other)) => *own = other.max(*own),
+            (LogEvent::Traced(_, own), LogEvent::Traced(_, other)) => *own += other,
             _ => {}
         }
     }
 }
 
 /// Entries with the same key can merge.
-type Key = (Discriminant<Entry>, u64, String);
+type Key = (Discriminant<LogEvent>, u64, String);
 
 /// The key of `entry`. In an interval that `is_crowded`, the entry loses its details.
-fn key_of(entry: &mut Entry, is_crowded: bool) -> Key {
+fn key_of(entry: &mut LogEvent, is_crowded: bool) -> Key {
     let (number, text) = match &mut *entry {
-        Entry::Slow(request) => {
+        LogEvent::Slow(request) => {
             if is_crowded {
                 request.prefix.clear();
                 request.client.iter_mut().for_each(String::clear);
@@ -66,18 +68,18 @@ fn key_of(entry: &mut Entry, is_crowded: bool) -> Key {
             let text = [request.operation.name(), &request.prefix, client.unwrap_or("")].join(" ");
             (client.is_some().into(), text)
         }
-        Entry::Failed(failures, _) => {
+        LogEvent::Failed(failures, _) => {
             if is_crowded {
                 failures.who.clear();
             }
             (failures.kind as u64, failures.who.clone())
         }
-        Entry::Said(it) if is_crowded => {
+        LogEvent::Said(it) if is_crowded => {
             (it.level as u64, it.row.map(|row| row.name.clone()).unwrap_or_default())
         }
-        Entry::Said(it) => (it.peer.unwrap_or(it.level as u64), it.shape()),
-        Entry::Traced(step, _) => (*step as u64, String::new()),
-        Entry::Acted(act) => (*act as u64, String::new()),
+        LogEvent::Said(it) => (it.peer.unwrap_or(it.level as u64), it.shape()),
+        LogEvent::Traced(step, _) => (*step as u64, String::new()),
+        LogEvent::Acted(act) => (*act as u64, String::new()),
         other => (other.peer().filter(|_| !is_crowded).unwrap_or(0), String::new()),
     };
     (discriminant(entry), number, text)
@@ -120,7 +122,7 @@ impl Journal {
     pub fn add(&mut self, record: Record) {
         // Of the other lines, one in a second is enough to show that the member ran.
         match (self.records.last_mut(), &record.entry) {
-            (Some(last @ Record { entry: Entry::Other, .. }), Entry::Other)
+            (Some(last @ Record { entry: LogEvent::Other, .. }), LogEvent::Other)
                 if last.at.0 / SECOND.0 == record.at.0 / SECOND.0 =>
             {
                 last.at = record.at;

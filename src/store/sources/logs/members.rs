@@ -6,7 +6,7 @@ use laconic_history::counts::{Peer, printable};
 use laconic_history::{LogLevel, Operation};
 use laconic_raft::Micros;
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 use super::journal::Journal;
 use super::message::host;
 use crate::lines::Line;
@@ -108,18 +108,20 @@ impl Members {
     }
 
     /// Learns the members and their names from a `line` of the time `at`.
-    pub fn learn(&mut self, at: Micros, line: &Line, entry: &Entry) {
+    pub fn learn(&mut self, at: Micros, line: &Line, entry: &LogEvent) {
         self.ids.extend(entry.peer());
         match *entry {
-            Entry::Removed(id) => drop(self.removed.insert(id)),
-            Entry::Transfer => self.transfers.push(at),
-            Entry::Ready => self.has_ready = true,
-            Entry::Leader { former, .. } => self.ids.extend(former),
-            Entry::Start { .. } | Entry::Setting(_) => {
-                self.has_list |= matches!(entry, Entry::Start { .. }) && !line.fields.is_cut;
+            LogEvent::Removed(id) => drop(self.removed.insert(id)),
+            LogEvent::Transfer => self.transfers.push(at),
+            LogEvent::Ready => self.has_ready = true,
+            LogEvent::Leader { former, .. } => self.ids.extend(former),
+            LogEvent::Start { .. } | LogEvent::Setting(_) => {
+                self.has_list |= matches!(entry, LogEvent::Start { .. }) && !line.fields.is_cut;
                 self.learn_names(&line.fields.text("initial-cluster"))
             }
-            Entry::Added(_) | Entry::Founded | Entry::Other if line.level <= LogLevel::Unstated => {
+            LogEvent::Added(_) | LogEvent::Founded | LogEvent::Other
+                if line.level <= LogLevel::Unstated =>
+            {
                 self.learn_peer(line)
             }
             _ => {}
@@ -178,10 +180,10 @@ impl Members {
         self.clusters.extend(fields.id("cluster-id"));
     }
 
-    pub fn find_readers<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>) {
+    pub fn find_readers<'a>(&mut self, entries: impl Iterator<Item = &'a LogEvent>) {
         let mut bytes = BTreeMap::<&str, BTreeMap<&str, u64>>::new();
         for entry in entries {
-            if let Entry::Slow(request) = entry
+            if let LogEvent::Slow(request) = entry
                 && let Some(client) =
                     request.client.as_ref().filter(|_| request.operation == Operation::Range)
             {

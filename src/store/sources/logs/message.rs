@@ -1,7 +1,7 @@
 //! A warning or an error in a log, with its row in the doctor's table.
 
 use laconic_doctor::Kind;
-use laconic_doctor::messages::{Effect, Row};
+use laconic_doctor::messages::{MessageEffect, Row};
 use laconic_history::LogLevel;
 use laconic_util::text_file::printable;
 
@@ -76,13 +76,14 @@ impl Message {
 
         let row = Row::find(&text, line.level);
         // The rest of a line can show that it is harmless, so its start alone accuses nobody.
-        let is_vague = row.is_none_or(|row| row.effect == Effect::Hint) && line.may_lack_error();
+        let is_vague =
+            row.is_none_or(|row| row.effect == MessageEffect::Hint) && line.may_lack_error();
         if is_vague && line.level < LogLevel::Fatal && Row::may_begin_harmless(&text) {
             return None;
         }
 
         let level = match row {
-            Some(row) if row.effect == Effect::Harmless => return None,
+            Some(row) if row.effect == MessageEffect::Harmless => return None,
             Some(row) if row.ends_process() => LogLevel::Fatal,
             None if line.level == LogLevel::Unstated && looks_like_error(&text) => {
                 LogLevel::Warning

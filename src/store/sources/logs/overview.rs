@@ -4,7 +4,7 @@ use laconic_doctor::Kind;
 use laconic_history::LogLevel;
 use laconic_raft::Micros;
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 use super::journal::{Record, SECOND};
 
 const PREAMBLE: Micros = Micros::from_seconds(2);
@@ -26,14 +26,14 @@ pub enum HealthEvidence {
 
 impl HealthEvidence {
     pub fn of(records: &[Record]) -> HealthEvidence {
-        let has = |fits: fn(&Entry) -> bool| records.iter().any(|record| fits(&record.entry));
+        let has = |fits: fn(&LogEvent) -> bool| records.iter().any(|record| fits(&record.entry));
         let is_long =
             matches!(records, [first, .., last] if first.first + MIN_QUIET_TIME <= last.at);
         let is_whole = records.iter().map(|record| record.count).sum::<u64>() >= MIN_LINES;
-        let has_worked = has(|entry| matches!(entry, Entry::Compacted(_) | Entry::Healthy));
+        let has_worked = has(|entry| matches!(entry, LogEvent::Compacted(_) | LogEvent::Healthy));
 
         let is_proven =
-            has(|it| matches!(it, Entry::Ready)) || (is_long && (is_whole || has_worked));
+            has(|it| matches!(it, LogEvent::Ready)) || (is_long && (is_whole || has_worked));
         if is_proven { HealthEvidence::Serving } else { HealthEvidence::TooShort }
     }
 }
@@ -42,9 +42,9 @@ impl HealthEvidence {
 /// member's ID.
 pub fn first_leader(records: &[Record], own: u64) -> Option<u64> {
     let mut signs = records.iter().filter_map(|record| match record.entry {
-        Entry::Leader { former, .. } => Some(former),
-        Entry::LateHeartbeat(_) => Some(Some(own)),
-        Entry::Start { .. } | Entry::MayHaveLeader => Some(None),
+        LogEvent::Leader { former, .. } => Some(former),
+        LogEvent::LateHeartbeat(_) => Some(Some(own)),
+        LogEvent::Start { .. } | LogEvent::MayHaveLeader => Some(None),
         _ => None,
     });
     signs.next().flatten()
@@ -63,7 +63,7 @@ pub fn correct_clock_step(records: &mut Vec<Record>) {
 
     // Rotated files that were joined in the wrong order have such a step too, but no such fault.
     let is_fault =
-        |it: &Record| matches!(&it.entry, Entry::Said(it) if it.is_about(Kind::ClockSkew));
+        |it: &Record| matches!(&it.entry, LogEvent::Said(it) if it.is_about(Kind::ClockSkew));
     let Some(fault) = behind.iter().rposition(is_fault) else { return };
     for record in behind.iter_mut() {
         record.first += size;
@@ -80,13 +80,13 @@ pub fn correct_clock_step(records: &mut Vec<Record>) {
 /// Takes the lines in which a process reports its flags from the end of `records`, because they
 /// would make the process before it look alive. Returns their warnings, moved to its `start`.
 fn take_preamble(records: &mut Vec<Record>, start: Micros) -> Vec<Record> {
-    let is_plain = |record: &Record| matches!(record.entry, Entry::Other);
+    let is_plain = |record: &Record| matches!(record.entry, LogEvent::Other);
     if records.len() < MIN_LINES as usize && records.iter().all(is_plain) {
         records.clear();
     }
 
     let is_warning =
-        |it: &Record| matches!(&it.entry, Entry::Said(it) if it.level < LogLevel::Fatal);
+        |it: &Record| matches!(&it.entry, LogEvent::Said(it) if it.level < LogLevel::Fatal);
     let is_preamble =
         |it: &&Record| (is_plain(it) || is_warning(it)) && it.first + PREAMBLE >= start;
     let length = records.iter().rev().take_while(is_preamble).count();
@@ -100,17 +100,17 @@ pub fn without_preambles(records: Vec<Record>) -> Vec<Record> {
     let mut ending = None::<usize>;
     for record in records {
         match &record.entry {
-            Entry::Start { .. } => {
+            LogEvent::Start { .. } => {
                 let warnings = take_preamble(&mut kept, record.at);
                 kept.push(record);
                 kept.extend(warnings);
                 ending = None;
                 continue;
             }
-            Entry::Said(message) if message.level == LogLevel::Fatal => {
+            LogEvent::Said(message) if message.level == LogLevel::Fatal => {
                 let earlier =
                     ending.map(|it| &mut kept[it]).filter(|it| it.at + SECOND >= record.at);
-                if let Some(Record { entry: Entry::Said(first), .. }) = earlier {
+                if let Some(Record { entry: LogEvent::Said(first), .. }) = earlier {
                     if first.row.is_none() && message.row.is_some() {
                         first.clone_from(message);
                     }

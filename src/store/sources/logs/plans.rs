@@ -8,7 +8,7 @@ use laconic_doctor::Kind;
 use laconic_history::Period;
 use laconic_raft::Micros;
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 use super::journal::Record;
 
 /// A new member may take this long to start.
@@ -58,8 +58,8 @@ impl Process {
     /// The process with which `records` begin. If it gets ready, they begin during its start.
     fn first_of(records: &[Record]) -> Process {
         let mut entries = records.iter().map(|record| &record.entry);
-        let step = entries.find(|it| matches!(it, Entry::Start { .. } | Entry::Ready));
-        let is_starting = matches!(step, Some(Entry::Ready));
+        let step = entries.find(|it| matches!(it, LogEvent::Start { .. } | LogEvent::Ready));
+        let is_starting = matches!(step, Some(LogEvent::Ready));
         let started = records.first().filter(|_| is_starting).map(|record| record.first);
         Process { started, is_ready: !is_starting, ..Process::default() }
     }
@@ -93,20 +93,20 @@ impl PlannedOperations {
         for &Record { at, ref entry, .. } in records {
             let shutdown = Period::new(at.since(TIME_TO_STOP), at + Micros(1));
             match *entry {
-                Entry::Start { .. } => {
+                LogEvent::Start { .. } => {
                     process = Process { started: Some(at), ..Process::default() }
                 }
-                Entry::Founded => {
+                LogEvent::Founded => {
                     plans.first_starts.extend(process.started);
                     process.is_first = true;
                 }
-                Entry::Ready if !process.is_ready => {
+                LogEvent::Ready if !process.is_ready => {
                     plans.waits.extend(process.usual_wait(at));
                     process.is_ready = true;
                 }
                 // A member that starts lists its old peers again.
-                Entry::Added(id) if process.is_ready => drop(added.insert(id, at)),
-                Entry::PeerUp(id) => {
+                LogEvent::Added(id) if process.is_ready => drop(added.insert(id, at)),
+                LogEvent::PeerUp(id) => {
                     process.stop_missing(id, at);
                     if !process.answered.insert(id) {
                         continue;
@@ -116,19 +116,19 @@ impl PlannedOperations {
                     plans.waits.extend(join.and_then(|join| process.wait_for(join)));
                     plans.awaited.extend(join.or(process.usual_wait(at)).map(|wait| (id, wait)));
                 }
-                Entry::PeerDown { id, .. } => {
+                LogEvent::PeerDown { id, .. } => {
                     plans.departures.insert((id, at));
                     if !added.contains_key(&id) && !removed.contains(&id) {
                         process.away.insert(id);
                     }
                 }
-                Entry::Removed(id) => {
+                LogEvent::Removed(id) => {
                     plans.removals.insert((id, at));
                     removed.insert(id);
                     process.stop_missing(id, at);
                 }
-                Entry::Stop => plans.shutdowns.push(shutdown),
-                Entry::Said(ref message) if message.is_about(Kind::MemberRemoved) => {
+                LogEvent::Stop => plans.shutdowns.push(shutdown),
+                LogEvent::Said(ref message) if message.is_about(Kind::MemberRemoved) => {
                     plans.shutdowns.push(shutdown);
                 }
                 _ => {}

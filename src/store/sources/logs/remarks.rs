@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_doctor::Kind;
-use laconic_doctor::messages::{Effect, Row};
+use laconic_doctor::messages::{MessageEffect, Row};
 use laconic_history::{LogLevel, LoggedMessage, Period};
 use laconic_raft::Micros;
 
@@ -33,7 +33,7 @@ struct Runs {
 pub struct MessageRuns(BTreeMap<(String, Option<u8>, bool), Runs>);
 
 fn is_leaderless(row: Option<&Row>) -> bool {
-    row.is_some_and(|row| row.effect == Effect::Leaderless)
+    row.is_some_and(|row| row.effect == MessageEffect::Leaderless)
 }
 
 fn is_about(row: Option<&Row>, kind: Kind) -> bool {

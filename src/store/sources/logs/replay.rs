@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_doctor::Kind;
-use laconic_doctor::messages::{Effect, Row};
+use laconic_doctor::messages::{MessageEffect, Row};
 use laconic_history::counts::Tally;
 use laconic_history::{
     AdminAction, ErrorCause, ErrorKind, Etcd, Event, ExitKind, Failures, Link, LogLevel,
@@ -12,7 +12,7 @@ use laconic_history::{
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
@@ -109,7 +109,10 @@ impl Replay<'_> {
             etcd,
             plans: PlannedOperations::of(&records),
             has_information: records.iter().any(|it| {
-                matches!(it.entry, Entry::Start { .. } | Entry::PeerUp(_) | Entry::Leader { .. })
+                matches!(
+                    it.entry,
+                    LogEvent::Start { .. } | LogEvent::PeerUp(_) | LogEvent::Leader { .. }
+                )
             }),
             remarks: MessageRuns::default(),
             slices: Vec::new(),
@@ -127,7 +130,7 @@ impl Replay<'_> {
             store: Store::default(),
         };
         replay.etcd.hides_recovery |= !replay.has_information;
-        replay.etcd.has_plain_lines |= records.iter().any(|it| matches!(it.entry, Entry::Other));
+        replay.etcd.has_plain_lines |= records.iter().any(|it| matches!(it.entry, LogEvent::Other));
         for record in without_preambles(records) {
             if replay.enter_slice(&record) {
                 replay.last = record.at;
@@ -167,17 +170,17 @@ impl Replay<'_> {
     fn enter_slice(&mut self, record: &Record) -> bool {
         let at = record.at;
         let is_new_process = match &record.entry {
-            Entry::Start { .. } => true,
+            LogEvent::Start { .. } => true,
             _ if !self.has_stopped() => {
                 self.advance_to(at, record.width);
                 return true;
             }
             _ if self.has_left && at <= self.last + REMOVAL_TIME => false,
             // An excerpt, or a start that fails early, lacks the line of the start.
-            Entry::Said(message) if message.level == LogLevel::Fatal => {
+            LogEvent::Said(message) if message.level == LogLevel::Fatal => {
                 message.row.is_some() || at > self.last + SECOND
             }
-            Entry::Ready => at > self.last + SECOND,
+            LogEvent::Ready => at > self.last + SECOND,
             _ => at > self.last + SHUTDOWN_TIME,
         };
 
@@ -191,7 +194,7 @@ impl Replay<'_> {
             }
             self.has_started = true;
             self.end_process(self.last, at);
-            if !matches!(record.entry, Entry::Start { .. }) {
+            if !matches!(record.entry, LogEvent::Start { .. }) {
                 self.ending = ExitKind::Crash;
             }
         }
@@ -353,10 +356,10 @@ impl Replay<'_> {
     fn is_explained(&mut self, at: Micros, message: &Message) -> bool {
         let has_just_started =
             self.starting_since.is_some_and(|since| since < at && at < since + FIRST_ELECTION);
-        if message.row.is_some_and(|row| row.effect == Effect::Leaderless) {
+        if message.row.is_some_and(|row| row.effect == MessageEffect::Leaderless) {
             return has_just_started || self.plans.is_waiting(at);
         }
-        let is_hint = message.row.is_some_and(|row| row.effect == Effect::Hint);
+        let is_hint = message.row.is_some_and(|row| row.effect == MessageEffect::Hint);
         if is_hint && self.is_waiting() {
             return true;
         }
@@ -379,7 +382,7 @@ impl Replay<'_> {
         }
 
         let mut message = message.clone();
-        if message.row.is_some_and(|row| row.effect == Effect::Leaderless)
+        if message.row.is_some_and(|row| row.effect == MessageEffect::Leaderless)
             && record.at < self.forming_until
         {
             message.row = Row::named(Row::FORMING);
@@ -417,15 +420,15 @@ impl Replay<'_> {
         Event::Started { after, number: (at.0 / 1_000) as u32, memory_kills: None }
     }
 
-    fn on_member_change(&mut self, at: Micros, change: &Entry) -> Option<Event> {
+    fn on_member_change(&mut self, at: Micros, change: &LogEvent) -> Option<Event> {
         self.remarks.on_member_change();
         match *change {
             // A new voter counts for the majority before it has started.
-            Entry::Added(id) if !self.members.was_learner(id) => {
+            LogEvent::Added(id) if !self.members.was_learner(id) => {
                 self.forming_until = at + TIME_TO_START;
                 None
             }
-            Entry::Removed(id) => {
+            LogEvent::Removed(id) => {
                 let rank = self.members.rank_of(id);
                 Some(Event::Removed { rank, name: self.members.name_of(id) })
             }
@@ -440,56 +443,60 @@ impl Replay<'_> {
 
         let mut event = None;
         match record.entry {
-            Entry::Start { .. } => event = Some(self.on_start(at)),
-            Entry::Ready => {
+            LogEvent::Start { .. } => event = Some(self.on_start(at)),
+            LogEvent::Ready => {
                 self.forming_until = Micros(0);
                 self.remarks.on_ready();
                 event = self.on_service();
             }
-            Entry::Healthy => event = self.on_service(),
-            Entry::Slow(ref request) if request.is_served_write() => event = self.on_service(),
-            Entry::Stop => {
+            LogEvent::Healthy => event = self.on_service(),
+            LogEvent::Slow(ref request) if request.is_served_write() => event = self.on_service(),
+            LogEvent::Stop => {
                 self.ending = ExitKind::Stop;
                 event = Some(Event::Stopped { failure: String::new() });
             }
-            Entry::Said(ref message) => event = self.on_message(&record, message),
-            Entry::Leader { elected: None, .. } => {
+            LogEvent::Said(ref message) => event = self.on_message(&record, message),
+            LogEvent::Leader { elected: None, .. } => {
                 self.leaderless_since = self.leaderless_since.or(Some(at))
             }
-            Entry::Leader { elected: Some((id, term)), .. } => event = self.on_leader(at, id, term),
-            Entry::MayHaveLeader => {
+            LogEvent::Leader { elected: Some((id, term)), .. } => {
+                event = self.on_leader(at, id, term)
+            }
+            LogEvent::MayHaveLeader => {
                 self.leader = None;
                 self.end_election();
             }
-            Entry::PeerUp(id) => {
+            LogEvent::PeerUp(id) => {
                 let rank = self.members.rank_of(id);
                 self.down.remove(&rank);
                 self.up_since.insert(id, at);
                 self.remarks.on_reached(rank);
             }
-            Entry::PeerDown { id, ref error } if self.has_information => {
+            LogEvent::PeerDown { id, ref error } if self.has_information => {
                 self.up_since.remove(&id);
                 self.on_peer_down(id, error, Micros::NEVER);
             }
-            Entry::PeerDown { id, ref error } | Entry::PeerUnhealthy { id, ref error } => {
+            LogEvent::PeerDown { id, ref error } | LogEvent::PeerUnhealthy { id, ref error } => {
                 self.on_peer_down(id, error, at + PROBE_VALIDITY)
             }
             // A member that starts replays old changes.
-            Entry::Added(_) | Entry::Promoted | Entry::Removed(_)
+            LogEvent::Added(_) | LogEvent::Promoted | LogEvent::Removed(_)
                 if self.starting_since.is_none() =>
             {
                 event = self.on_member_change(at, &record.entry);
             }
-            Entry::SnapshotSent(id) => {
+            LogEvent::SnapshotSent(id) => {
                 event = Some(Event::SnapshotSent {
                     to: self.members.rank_of(id),
                     failure: String::new(),
                 });
             }
-            Entry::Acted(act) => event = Some(acted(act)),
-            Entry::Defragmented { .. } => event = Some(acted(AdminAction::Defragmentation)),
-            Entry::Corrupt(Some(id)) => self.etcd.corrupt_member = Some(self.members.rank_of(id)),
-            Entry::ClockDrift { id, drift_us } => {
+            LogEvent::Acted(act) => event = Some(acted(act)),
+            LogEvent::Defragmented { .. } => event = Some(acted(AdminAction::Defragmentation)),
+            LogEvent::Corrupt(Some(id)) => {
+                self.etcd.corrupt_member = Some(self.members.rank_of(id))
+            }
+            LogEvent::ClockDrift { id, drift_us } => {
                 event = Some(Event::ClockDrift { other: self.members.rank_of(id), drift_us });
             }
             _ => {}
@@ -501,25 +508,25 @@ impl Replay<'_> {
     /// Adds the figures of a record.
     fn measure(&mut self, Record { first, at, count, entry, .. }: Record) {
         match entry {
-            Entry::Slow(_) | Entry::Traced(..) if self.is_waiting() => {}
-            Entry::Failed(failures, _) if failures.kind.is_delay() && self.is_waiting() => {}
-            Entry::SlowSyncs(syncs) => self.slice().syncs.merge(&syncs),
-            Entry::LateHeartbeat(us) => {
+            LogEvent::Slow(_) | LogEvent::Traced(..) if self.is_waiting() => {}
+            LogEvent::Failed(failures, _) if failures.kind.is_delay() && self.is_waiting() => {}
+            LogEvent::SlowSyncs(syncs) => self.slice().syncs.merge(&syncs),
+            LogEvent::LateHeartbeat(us) => {
                 let longest = &mut self.slice().processor.longest_turn_us;
                 *longest = us.max(*longest);
             }
-            Entry::Defragmented { took_us, .. } => {
+            LogEvent::Defragmented { took_us, .. } => {
                 self.slice().applying.longest_us = took_us;
                 let tally = Tally { requests: count, ..Tally::default() };
                 UsageRow { operation: Operation::Defragment, tally, ..UsageRow::default() }
                     .add_to(&mut self.slice().sources);
             }
-            Entry::Slow(request) => self.requests.push(*request),
-            Entry::Traced(step, time_us) => {
+            LogEvent::Slow(request) => self.requests.push(*request),
+            LogEvent::Traced(step, time_us) => {
                 let period = Period::new(first, at + Micros(1));
                 self.etcd.steps.push(StepTime { rank: self.rank, step, period, time_us });
             }
-            Entry::Failed(failures, longest_us) => {
+            LogEvent::Failed(failures, longest_us) => {
                 if failures.kind == ErrorKind::TimedOut && longest_us > 0 {
                     SlowRequests { wait: Wait::Leader, count: 0, longest_us }
                         .add_to(&mut self.slice().slow);

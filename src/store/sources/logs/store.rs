@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use laconic_history::{ErrorKind, Level, Operation, ResourceKind, Slice};
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 
 /// etcd has this quota unless it is given another.
 const DEFAULT_QUOTA: u64 = 2 << 30;
@@ -32,33 +32,33 @@ pub struct Store {
 }
 
 impl Store {
-    pub fn apply(&mut self, entry: &Entry) {
+    pub fn apply(&mut self, entry: &LogEvent) {
         match *entry {
-            Entry::Start { quota: Some(0), .. } => self.set_quota(DEFAULT_QUOTA),
-            Entry::Start { quota: Some(quota), .. } => self.set_quota(quota),
-            Entry::Compacted(size) => self.set_size(size),
-            Entry::Defragmented { size, .. } => {
+            LogEvent::Start { quota: Some(0), .. } => self.set_quota(DEFAULT_QUOTA),
+            LogEvent::Start { quota: Some(quota), .. } => self.set_quota(quota),
+            LogEvent::Compacted(size) => self.set_size(size),
+            LogEvent::Defragmented { size, .. } => {
                 self.set_size(size);
                 let sizes = size.zip(self.quota);
                 self.free_if(sizes.is_none_or(|((all, _), quota)| all < quota / 10 * 9));
             }
-            Entry::QuotaExceeded(quota) => {
+            LogEvent::QuotaExceeded(quota) => {
                 self.quota = quota.filter(|quota| *quota > 0).or(self.quota);
                 self.space = Space::Unknown;
                 self.on_no_space();
             }
-            Entry::NoSpace => self.on_no_space(),
-            Entry::Failed(ref failures, _) if failures.kind == ErrorKind::NoSpace => {
+            LogEvent::NoSpace => self.on_no_space(),
+            LogEvent::Failed(ref failures, _) if failures.kind == ErrorKind::NoSpace => {
                 self.on_no_space()
             }
-            Entry::Failed(ref failures, _) if failures.kind == ErrorKind::Corrupt => {
+            LogEvent::Failed(ref failures, _) if failures.kind == ErrorKind::Corrupt => {
                 self.is_corrupt = true
             }
-            Entry::Corrupt(_) => self.is_corrupt = true,
-            Entry::NoSpaceDisarmed => self.on_space_freed(),
-            Entry::CorruptDisarmed => self.is_corrupt = false,
+            LogEvent::Corrupt(_) => self.is_corrupt = true,
+            LogEvent::NoSpaceDisarmed => self.on_space_freed(),
+            LogEvent::CorruptDisarmed => self.is_corrupt = false,
             // Either alarm refuses puts.
-            Entry::Slow(ref request)
+            LogEvent::Slow(ref request)
                 if request.is_served && request.operation == Operation::Put =>
             {
                 self.on_space_freed();

@@ -1,10 +1,10 @@
 //! The lines of one origin: their times, and the members that have written them.
 
-use laconic_doctor::messages::{Effect, Row};
+use laconic_doctor::messages::{MessageEffect, Row};
 use laconic_history::{LogLevel, unix_now};
 use laconic_raft::Micros;
 
-use super::entry::Entry;
+use super::entry::LogEvent;
 use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
@@ -161,8 +161,8 @@ impl Stream {
     }
 
     /// Moves on to a line of the time `at`, and notes whether another log may begin there.
-    fn advance_to(&mut self, at: Micros, entry: &Entry) {
-        let is_start = matches!(entry, Entry::Start { .. });
+    fn advance_to(&mut self, at: Micros, entry: &LogEvent) {
+        let is_start = matches!(entry, LogEvent::Start { .. });
         let is_jump = at + SECOND < self.last;
         if is_start || is_jump {
             self.unclaimed = Some(self.current.records.len());
@@ -198,7 +198,7 @@ impl Stream {
     /// Gives the last panic the cause that a `frame` of its stack shows, unless it has a cause.
     fn add_frame(&mut self, frame: &str) {
         if self.frames_left > 0
-            && let Some(Entry::Said(panic)) =
+            && let Some(LogEvent::Said(panic)) =
                 self.current.records.last_mut().map(|it| &mut it.entry)
         {
             self.frames_left -= 1;
@@ -221,13 +221,14 @@ impl Stream {
             line.message = "rejected connection on peer endpoint".into();
         }
 
-        let entry = Entry::of(&line);
+        let entry = LogEvent::of(&line);
         let message = entry.needs_message().then(|| Message::of(&line)).flatten();
         let row = message.as_ref().and_then(|message| message.row);
         if line.level == LogLevel::Unstated && !is_of_etcd {
             // Such a line can be of any program, so it must be one that only etcd has.
             let is_telling = |row: &Row| {
-                row.effect == Effect::Stop || (row.effect == Effect::Leaderless && self.is_of_etcd)
+                row.effect == MessageEffect::Stop
+                    || (row.effect == MessageEffect::Leaderless && self.is_of_etcd)
             };
             if !row.is_some_and(is_telling)
                 || prefix.program().is_some_and(|_| !line.message.contains("etcd"))
@@ -235,12 +236,14 @@ impl Stream {
                 return;
             }
         }
-        let is_known =
-            !matches!(entry, Entry::Other | Entry::Repeat | Entry::Failed(..) | Entry::Setting(_));
+        let is_known = !matches!(
+            entry,
+            LogEvent::Other | LogEvent::Repeat | LogEvent::Failed(..) | LogEvent::Setting(_)
+        );
         self.is_of_etcd |= is_of_etcd || is_known;
         self.has_own_line |= is_known || (is_of_etcd && line.level != LogLevel::Unstated);
         self.has_fault |=
-            row.is_some() || line.level == LogLevel::Fatal || matches!(entry, Entry::Failed(..));
+            row.is_some() || line.level == LogLevel::Fatal || matches!(entry, LogEvent::Failed(..));
         self.frames_left = if line.level == LogLevel::Fatal { TOP_FRAMES } else { 0 };
 
         let at = self.time_of(line.at, prefix);
@@ -251,12 +254,12 @@ impl Stream {
         }
 
         members.learn(at, &line, &entry);
-        if message.is_none() || !matches!(entry, Entry::Other) {
+        if message.is_none() || !matches!(entry, LogEvent::Other) {
             self.current.add(Record::new(at, entry, writer.is_some()));
         }
         if let Some(message) = message {
             members.ids.extend(message.peer);
-            self.current.add(Record::new(at, Entry::Said(message), writer.is_some()));
+            self.current.add(Record::new(at, LogEvent::Said(message), writer.is_some()));
         }
     }
 }

@@ -16,10 +16,10 @@ use super::response_buffer::{NextChunk, Payload, QueuedPayload, ResponseBuffer};
 use crate::connections::keep_alive::ActiveRequest;
 use crate::security::unauthenticated::{UnauthenticatedCall, UnsentBytes};
 
-pub type Answer = hyper::Response<ResponseBody>;
+pub type HttpResponse = hyper::Response<ResponseBody>;
 
 /// Makes the last frame of a body, if that body needs one, from the result of its call.
-pub type Ending = fn(Result<(), Status>) -> Option<Result<Frame<Bytes>, Status>>;
+pub type LastFrameFn = fn(Result<(), Status>) -> Option<Result<Frame<Bytes>, Status>>;
 
 /// The connection's end of a buffer. Dropping it stops the call.
 pub struct ResponseReceiver(Arc<ResponseBuffer>);
@@ -39,7 +39,7 @@ impl ResponseReceiver {
         self.0.queued_bytes()
     }
 
-    pub const fn into_body(self, ending: Ending) -> ResponseBody {
+    pub const fn into_body(self, ending: LastFrameFn) -> ResponseBody {
         ResponseBody {
             source: Source::ResponseBuffer(self, ending),
             unauthenticated_call: None,
@@ -63,7 +63,7 @@ pub struct ResponseBody {
 enum Source {
     /// A page, an error or a small response.
     Plain(Body),
-    ResponseBuffer(ResponseReceiver, Ending),
+    ResponseBuffer(ResponseReceiver, LastFrameFn),
 }
 
 impl From<Body> for ResponseBody {
@@ -86,7 +86,7 @@ impl ResponseBody {
     }
 
     /// Keeps a connection of HTTP/1 from counting as idle until it has taken this whole body.
-    pub fn keep(&mut self, serving: ActiveRequest) {
+    pub fn keep_active(&mut self, serving: ActiveRequest) {
         self.serving = Some(serving);
     }
 

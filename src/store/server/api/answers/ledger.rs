@@ -15,7 +15,7 @@ use super::response_buffer::{CallKind, ResponseBuffer};
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A client may read its streams in any order. So after this stall, a stream no longer holds back
 /// the other calls of its connection.
-const STALL_UNTIL_BYPASS: Duration = Duration::from_secs(1);
+const CONNECTION_BYPASS_STALL: Duration = Duration::from_secs(1);
 /// A client that delays only its own calls may pause for this long.
 const OWN_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ const WARNING_PAUSE: Duration = Duration::from_secs(60);
 pub struct ResponseLedger {
     pub(super) gates: PoolGates,
     /// The buffers that have a permit.
-    pub(super) holders: Registry<Weak<ResponseBuffer>>,
+    pub(super) buffers_with_permit: Registry<Weak<ResponseBuffer>>,
     /// The answers that wait at those gates, each with the reader of its connection.
     pub(super) waiters: Registry<(MemoryPool, Arc<ClientReader>)>,
     /// Only one of the waiting answers looks for stalled streams, and that answer holds this lock.
@@ -46,7 +46,7 @@ impl ResponseLedger {
     pub fn new() -> Arc<ResponseLedger> {
         Arc::new(ResponseLedger {
             gates: PoolGates::for_member(),
-            holders: Registry::new(),
+            buffers_with_permit: Registry::new(),
             waiters: Registry::new(),
             stall_check_lock: StallChecks { last_at: Instant::now(), warned_at: None }.into(),
         })
@@ -64,7 +64,7 @@ impl ResponseLedger {
             sleep_until(looks.last_at + CHECK_INTERVAL).await;
             let pause = std::mem::replace(&mut looks.last_at, Instant::now()).elapsed();
             // If the member itself has not run, its connections must get their turn first.
-            if pause >= STALL_UNTIL_BYPASS {
+            if pause >= CONNECTION_BYPASS_STALL {
                 continue;
             }
 
@@ -78,14 +78,15 @@ impl ResponseLedger {
 
     /// Returns whether it has reset a stream.
     pub(super) fn check_stalls(&self, now: Instant) -> bool {
-        let outlets = self.holders.items().into_iter().filter_map(|buffer| buffer.upgrade());
-        let all = outlets.map(|buffer| StalledBuffer { stall: buffer.stall(now), buffer });
-        let stalled = Vec::from_iter(all.filter(|it| it.stall >= STALL_UNTIL_BYPASS));
+        let outlets =
+            self.buffers_with_permit.items().into_iter().filter_map(|buffer| buffer.upgrade());
+        let all = outlets.map(|buffer| StalledBuffer { stall: buffer.stall_duration(now), buffer });
+        let stalled = Vec::from_iter(all.filter(|it| it.stall >= CONNECTION_BYPASS_STALL));
 
         // gRPC libraries read the response of a unary call without being asked, so the order in
         // which a client uses those responses cannot block its connection.
         for stream in stalled.iter().filter(|it| it.buffer.kind == CallKind::Stream) {
-            stream.buffer.leave_connection();
+            stream.buffer.release_from_connection();
         }
 
         // An answer waits for several pools, so the memory in one pool may be enough.

@@ -19,9 +19,9 @@ mod response_buffer;
 #[cfg(test)]
 mod tests;
 
-pub use body::{Answer, Ending, ResponseBody, ResponseReceiver};
+pub use body::{HttpResponse, LastFrameFn, ResponseBody, ResponseReceiver};
 pub use ledger::ResponseLedger;
-pub use permit::SMALL_BYTES;
+pub use permit::UNCOUNTED_RESPONSE_BYTES;
 pub use reader::Transport;
 pub use reservation::{ConnectionBacklog, Encoding, Reservation};
 pub use response_buffer::{CallKind, Payload, ResponseBuffer};

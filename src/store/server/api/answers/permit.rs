@@ -2,10 +2,10 @@
 
 use laconic_mvcc::admission::ConcurrencyLimit;
 
-use crate::member::gate::{Gate, Ticket};
+use crate::member::gate::{AdmissionTicket, Gate};
 
 /// A smaller answer counts towards no bound. The limit on streams bounds the number of those.
-pub const SMALL_BYTES: usize = 16 << 10;
+pub const UNCOUNTED_RESPONSE_BYTES: usize = 16 << 10;
 
 /// A part of the memory for unread answers. It admits answers until it is full, so the last answer
 /// may exceed it. Otherwise an answer that is larger than the pool could never be sent.
@@ -13,30 +13,30 @@ pub const SMALL_BYTES: usize = 16 << 10;
 pub struct MemoryPool {
     position: usize,
     pub bytes: u64,
-    largest_answer: u64,
+    max_response_bytes: u64,
 }
 
 /// The pool that is open to every answer.
 pub const COMMON_POOL: MemoryPool =
-    MemoryPool { position: 0, bytes: 192 << 20, largest_answer: u64::MAX };
+    MemoryPool { position: 0, bytes: 192 << 20, max_response_bytes: u64::MAX };
 
 /// An answer takes the first pool that has enough free memory, so the later pools stay free for as
 /// long as possible. Thus no answer waits because much larger answers are read slowly.
 pub const POOLS: [MemoryPool; 5] = [
     COMMON_POOL,
     // A page of a list.
-    MemoryPool { position: 1, bytes: 32 << 20, largest_answer: 16 << 20 },
+    MemoryPool { position: 1, bytes: 32 << 20, max_response_bytes: 16 << 20 },
     // The largest value.
-    MemoryPool { position: 2, bytes: 16 << 20, largest_answer: 2 << 20 },
+    MemoryPool { position: 2, bytes: 16 << 20, max_response_bytes: 2 << 20 },
     // The events of a watcher that catches up.
-    MemoryPool { position: 3, bytes: 8 << 20, largest_answer: 512 << 10 },
+    MemoryPool { position: 3, bytes: 8 << 20, max_response_bytes: 512 << 10 },
     // A usual value, or a part of a backup.
-    MemoryPool { position: 4, bytes: 8 << 20, largest_answer: 128 << 10 },
+    MemoryPool { position: 4, bytes: 8 << 20, max_response_bytes: 128 << 10 },
 ];
 
 /// The pools that are open to an answer with this many `bytes`.
 pub fn pools_for(bytes: u64) -> impl Iterator<Item = MemoryPool> {
-    POOLS.into_iter().filter(move |pool| bytes <= pool.largest_answer)
+    POOLS.into_iter().filter(move |pool| bytes <= pool.max_response_bytes)
 }
 
 /// A gate for each pool.
@@ -61,8 +61,8 @@ impl PoolGates {
 pub struct MemoryPermit {
     pub pool: MemoryPool,
     bytes: u64,
-    in_member: Option<Ticket>,
-    in_connection: Option<Ticket>,
+    in_member: Option<AdmissionTicket>,
+    in_connection: Option<AdmissionTicket>,
 }
 
 impl MemoryPermit {
@@ -70,8 +70,8 @@ impl MemoryPermit {
     pub const fn new(
         pool: MemoryPool,
         bytes: u64,
-        in_member: Ticket,
-        in_connection: Ticket,
+        in_member: AdmissionTicket,
+        in_connection: AdmissionTicket,
     ) -> MemoryPermit {
         MemoryPermit { pool, bytes, in_member: Some(in_member), in_connection: Some(in_connection) }
     }
@@ -88,13 +88,13 @@ impl MemoryPermit {
     }
 
     /// From now on, the permit no longer counts for the member.
-    pub fn leave_member(&mut self) {
+    pub fn release_from_member(&mut self) {
         self.in_member = None;
     }
 
     /// From now on, a permit in the common pool no longer counts for its connection. The permits in
     /// the other pools still do, so that a single connection never fills those pools.
-    pub fn leave_connection(&mut self) {
+    pub fn release_from_connection(&mut self) {
         if self.pool == COMMON_POOL {
             self.in_connection = None;
         }

@@ -38,7 +38,7 @@ pub struct ClientReader {
 
 struct Progress {
     /// When the connection last took bytes of any stream.
-    moved_at: Instant,
+    last_progress_at: Instant,
     /// When the latest rounds ended, the newest first. A round ends when the connection has sent a
     /// chunk that it got during that round, because that chunk has queued behind all other streams.
     round_ends: [Instant; MISSED_ROUNDS],
@@ -49,14 +49,15 @@ struct Progress {
 impl ClientReader {
     pub fn new(transport: Transport) -> ClientReader {
         let now = Instant::now();
-        let progress = Progress { moved_at: now, round_ends: [now; MISSED_ROUNDS], bytes: 0 };
+        let progress =
+            Progress { last_progress_at: now, round_ends: [now; MISSED_ROUNDS], bytes: 0 };
         ClientReader { transport, progress: Mutex::new(progress) }
     }
 
     /// The connection has taken this many `bytes` of any stream.
     pub fn on_progress(&self, now: Instant, bytes: usize) {
         let mut progress = locked(&self.progress);
-        progress.moved_at = now;
+        progress.last_progress_at = now;
         progress.bytes += bytes as u64;
     }
 
@@ -70,10 +71,10 @@ impl ClientReader {
     }
 
     /// How long a stream has stalled that last made progress at `moved_at`.
-    pub fn stall(&self, now: Instant, moved_at: Instant) -> Duration {
+    pub fn stall_duration(&self, now: Instant, moved_at: Instant) -> Duration {
         let progress = locked(&self.progress);
         let is_passed_over = moved_at < progress.round_ends[MISSED_ROUNDS - 1];
-        let since = if is_passed_over { moved_at } else { moved_at.max(progress.moved_at) };
+        let since = if is_passed_over { moved_at } else { moved_at.max(progress.last_progress_at) };
         now.saturating_duration_since(since)
     }
 

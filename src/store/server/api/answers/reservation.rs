@@ -8,10 +8,12 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 
 use super::ledger::ResponseLedger;
-use super::permit::{COMMON_POOL, MemoryPermit, MemoryPool, PoolGates, SMALL_BYTES, pools_for};
+use super::permit::{
+    COMMON_POOL, MemoryPermit, MemoryPool, PoolGates, UNCOUNTED_RESPONSE_BYTES, pools_for,
+};
 use super::reader::{ClientReader, Transport};
 use super::response_buffer::{CallKind, Payload, ResponseBuffer};
-use crate::api::admission::sender;
+use crate::api::admission::current_flow;
 use crate::tasks::locked;
 
 /// The pause before a stream asks a full queue again.
@@ -23,7 +25,7 @@ tokio::task_local! {
 
 /// The unread answers of one connection.
 pub struct ConnectionBacklog {
-    answers: Arc<ResponseLedger>,
+    ledger: Arc<ResponseLedger>,
     gates: PoolGates,
     reader: Arc<ClientReader>,
 }
@@ -31,29 +33,34 @@ pub struct ConnectionBacklog {
 impl ConnectionBacklog {
     pub fn new(answers: Arc<ResponseLedger>, transport: Transport) -> Arc<ConnectionBacklog> {
         let reader = Arc::new(ClientReader::new(transport));
-        Arc::new(ConnectionBacklog { answers, gates: PoolGates::for_connection(), reader })
+        Arc::new(ConnectionBacklog { ledger: answers, gates: PoolGates::for_connection(), reader })
     }
 
     fn try_take(&self, bytes: u64) -> Option<MemoryPermit> {
         pools_for(bytes).find_map(|pool| {
-            let in_connection = self.gates.of(pool).try_pass(bytes)?;
-            let in_member = self.answers.gates.of(pool).try_pass(bytes)?;
+            let in_connection = self.gates.of(pool).try_admit(bytes)?;
+            let in_member = self.ledger.gates.of(pool).try_admit(bytes)?;
             Some(MemoryPermit::new(pool, bytes, in_member, in_connection))
         })
     }
 
     /// Counts memory that is in use already, even if all pools are full.
     fn take_now(&self, bytes: u64) -> MemoryPermit {
-        let in_member = self.answers.gates.of(COMMON_POOL).pass(bytes);
-        MemoryPermit::new(COMMON_POOL, bytes, in_member, self.gates.of(COMMON_POOL).pass(bytes))
+        let in_member = self.ledger.gates.of(COMMON_POOL).force_admit(bytes);
+        MemoryPermit::new(
+            COMMON_POOL,
+            bytes,
+            in_member,
+            self.gates.of(COMMON_POOL).force_admit(bytes),
+        )
     }
 
     async fn take_from(&self, pool: MemoryPool, bytes: u64) -> Result<MemoryPermit, Error> {
-        let mut in_connection = self.gates.of(pool).arrive(bytes, sender);
+        let mut in_connection = self.gates.of(pool).admit_or_queue(bytes, current_flow);
         in_connection.wait().await?;
 
-        let _waiter = self.answers.waiters.add((pool, self.reader.clone()));
-        let mut in_member = self.answers.gates.of(pool).arrive(bytes, sender);
+        let _waiter = self.ledger.waiters.add((pool, self.reader.clone()));
+        let mut in_member = self.ledger.gates.of(pool).admit_or_queue(bytes, current_flow);
         in_member.wait().await?;
         Ok(MemoryPermit::new(pool, bytes, in_member, in_connection))
     }
@@ -71,7 +78,7 @@ impl ConnectionBacklog {
         tokio::select! {
             biased;
             permit = first => permit,
-            never = self.answers.evict_stalled() => never,
+            never = self.ledger.evict_stalled() => never,
         }
     }
 }
@@ -117,7 +124,7 @@ impl Reservation {
         ResponseBuffer::new(
             self.backlog.reader.clone(),
             self.kind,
-            self.backlog.answers.holders.clone(),
+            self.backlog.ledger.buffers_with_permit.clone(),
         )
     }
 
@@ -133,7 +140,7 @@ impl Reservation {
     /// Gets a permit for an answer of this many `bytes`, unless that would mean waiting.
     pub fn try_reserve(&self, bytes: u64) -> bool {
         let needed = self.memory_of(bytes);
-        if needed < SMALL_BYTES as u64 {
+        if needed < UNCOUNTED_RESPONSE_BYTES as u64 {
             return true;
         }
 
@@ -182,7 +189,7 @@ impl Reservation {
     pub fn send(&self, payloads: Vec<Payload>, buffer: &Arc<ResponseBuffer>) {
         let reserved = locked(&self.permit).take();
         let bytes: usize = payloads.iter().map(Payload::bytes).sum();
-        if bytes < SMALL_BYTES {
+        if bytes < UNCOUNTED_RESPONSE_BYTES {
             return buffer.push(payloads, None);
         }
 

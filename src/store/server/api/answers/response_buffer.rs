@@ -90,7 +90,7 @@ pub struct ResponseBuffer {
     pub(super) reader: Arc<ClientReader>,
     pub(super) kind: CallKind,
     /// The member's buffers that have a permit.
-    holders: Registry<Weak<ResponseBuffer>>,
+    buffers_with_permit: Registry<Weak<ResponseBuffer>>,
     state: Mutex<State>,
     drained: Notify,
     closed: CancellationToken,
@@ -103,10 +103,10 @@ struct State {
     /// The permits of the counted bytes, in the order in which those bytes leave.
     permits: VecDeque<MemoryPermit>,
     /// The counted bytes that the connection has taken, and has not yet freed.
-    in_connection: usize,
-    listed: Option<Registration<Weak<ResponseBuffer>>>,
+    bytes_in_connection: usize,
+    registration: Option<Registration<Weak<ResponseBuffer>>>,
     /// When the buffer last made progress, or began to wait for its client.
-    moved_at: Instant,
+    last_progress_at: Instant,
     is_closed: bool,
     waker: Option<Waker>,
 }
@@ -129,7 +129,7 @@ impl State {
     fn poll_ready(&mut self, context: &Context) -> Poll<()> {
         // The end waits for the last piece too, because hyper notices no reset after the end.
         let has_next = !self.queue.is_empty() || self.result.is_some();
-        if self.is_closed || (has_next && self.in_connection == 0) {
+        if self.is_closed || (has_next && self.bytes_in_connection == 0) {
             return Poll::Ready(());
         }
         self.waker = Some(context.waker().clone());
@@ -150,7 +150,7 @@ impl State {
         }
 
         if self.permits.is_empty() {
-            self.listed = None;
+            self.registration = None;
         }
     }
 }
@@ -166,16 +166,16 @@ impl ResponseBuffer {
             queue: VecDeque::new(),
             result: None,
             permits: VecDeque::new(),
-            in_connection: 0,
-            listed: None,
-            moved_at: Instant::now(),
+            bytes_in_connection: 0,
+            registration: None,
+            last_progress_at: Instant::now(),
             is_closed: false,
             waker: None,
         };
         Arc::new(ResponseBuffer {
             reader,
             kind,
-            holders,
+            buffers_with_permit: holders,
             state: Mutex::new(state),
             drained: Notify::new(),
             closed: CancellationToken::new(),
@@ -202,8 +202,8 @@ impl ResponseBuffer {
 
         let is_counted = permit.is_some();
         if is_counted && state.permits.is_empty() {
-            state.listed = Some(self.holders.add(Arc::downgrade(self)));
-            state.moved_at = Instant::now();
+            state.registration = Some(self.buffers_with_permit.add(Arc::downgrade(self)));
+            state.last_progress_at = Instant::now();
         }
         state.permits.extend(permit);
         state
@@ -268,8 +268,8 @@ impl ResponseBuffer {
         }
 
         if next.is_counted {
-            state.in_connection = next.payload.bytes();
-            state.moved_at = Instant::now();
+            state.bytes_in_connection = next.payload.bytes();
+            state.last_progress_at = Instant::now();
         }
         self.wake_call(&state);
         Poll::Ready(NextChunk::Data(next))
@@ -277,17 +277,17 @@ impl ResponseBuffer {
 
     /// The connection has sent this many `bytes`.
     pub(super) fn on_progress(&self, now: Instant, bytes: usize) {
-        locked(&self.state).moved_at = now;
+        locked(&self.state).last_progress_at = now;
         self.reader.on_progress(now, bytes);
     }
 
     /// The connection has freed this many counted `bytes`.
     pub(super) fn on_freed(&self, bytes: usize) {
         let mut state = locked(&self.state);
-        state.in_connection -= bytes;
+        state.bytes_in_connection -= bytes;
         state.release(bytes);
 
-        if state.in_connection == 0 {
+        if state.bytes_in_connection == 0 {
             state.wake_connection();
         }
         self.wake_call(&state);
@@ -318,8 +318,8 @@ impl ResponseBuffer {
 /// The member's side.
 impl ResponseBuffer {
     /// How long the client has not read this call's answers, although it could have.
-    pub(super) fn stall(&self, now: Instant) -> Duration {
-        self.reader.stall(now, locked(&self.state).moved_at)
+    pub(super) fn stall_duration(&self, now: Instant) -> Duration {
+        self.reader.stall_duration(now, locked(&self.state).last_progress_at)
     }
 
     pub(super) fn bytes_in(&self, pool: MemoryPool) -> u64 {
@@ -332,8 +332,8 @@ impl ResponseBuffer {
     }
 
     /// Stops counting the present answers for their connection.
-    pub(super) fn leave_connection(&self) {
-        locked(&self.state).permits.iter_mut().for_each(MemoryPermit::leave_connection);
+    pub(super) fn release_from_connection(&self) {
+        locked(&self.state).permits.iter_mut().for_each(MemoryPermit::release_from_connection);
     }
 
     /// Ends the call without its remaining answers.
@@ -346,7 +346,7 @@ impl ResponseBuffer {
         // While the stream's window is closed, hyper keeps one piece and does not notice the reset.
         // Nothing can free that piece, so other connections must not wait for it.
         let mut state = locked(&self.state);
-        state.permits.iter_mut().for_each(MemoryPermit::leave_member);
-        state.listed = None;
+        state.permits.iter_mut().for_each(MemoryPermit::release_from_member);
+        state.registration = None;
     }
 }

@@ -119,7 +119,7 @@ fn r87_a_stream_stalls_only_if_its_connection_is_silent_or_other_streams_overtak
     let reader = ClientReader::new(Transport::Http2);
     let start = Instant::now();
     let at = |seconds| start + Duration::from_secs(seconds);
-    assert_eq!(reader.stall(at(5), start).as_secs(), 5);
+    assert_eq!(reader.stall_duration(at(5), start).as_secs(), 5);
     assert_eq!(reader.stall_timeout().as_secs(), 2);
 
     // The connection is busy, and this stream's turn comes only after one long round.
@@ -128,8 +128,8 @@ fn r87_a_stream_stalls_only_if_its_connection_is_silent_or_other_streams_overtak
     assert_eq!(reader.stall_timeout().as_secs(), 10);
 
     for second in 50..57 {
-        assert_eq!(reader.stall(at(60), start).as_secs(), 0);
+        assert_eq!(reader.stall_duration(at(60), start).as_secs(), 0);
         reader.on_sent(at(second + 1), at(second));
     }
-    assert_eq!(reader.stall(at(60), start).as_secs(), 60);
+    assert_eq!(reader.stall_duration(at(60), start).as_secs(), 60);
 }

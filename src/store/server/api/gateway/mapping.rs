@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::schema::{Field, Name, SCHEMA};
 
 /// Accepts what Go accepts, with or without padding.
-const LENIENT: GeneralPurpose = GeneralPurpose::new(
+const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::STANDARD,
     GeneralPurposeConfig::new()
         .with_decode_padding_mode(DecodePaddingMode::Indifferent)
@@ -78,7 +78,7 @@ fn base64(value: &Value) -> Option<Vec<u8>> {
         b'\r' | b'\n' => None,
         other => Some(other),
     });
-    LENIENT.decode(Vec::from_iter(standard)).ok()
+    LENIENT_BASE64.decode(Vec::from_iter(standard)).ok()
 }
 
 /// A whole number. In a string, it may have a fraction or an exponent, as in `1.5e18`.

@@ -21,7 +21,7 @@ use tokio_stream::StreamExt;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::answers::{Answer, ConnectionBacklog, Ending, ResponseBody};
+use super::answers::{ConnectionBacklog, HttpResponse, LastFrameFn, ResponseBody};
 use super::grpc::{self, Call, Codec, MeteredRequestBody, Reply, Route, ToJson, max_message_bytes};
 use schema::{Method, SCHEMA};
 use streams::frame;
@@ -33,7 +33,7 @@ fn method_path(path: &str) -> Option<&str> {
 }
 
 /// Whether the gateway answers a request for `path`, even if only with an error.
-pub fn owns(path: &str) -> bool {
+pub fn is_gateway_path(path: &str) -> bool {
     method_path(path).is_some()
 }
 
@@ -85,8 +85,8 @@ fn error_line(status: &Status) -> String {
     format!("{}\n", json!({"error": error}))
 }
 
-fn response(status: StatusCode, body: impl Into<ResponseBody>) -> Answer {
-    let mut response = Answer::new(body.into());
+fn response(status: StatusCode, body: impl Into<ResponseBody>) -> HttpResponse {
+    let mut response = HttpResponse::new(body.into());
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
@@ -122,7 +122,7 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
     request: Request<Incoming>,
     backlog: &Arc<ConnectionBacklog>,
     open: impl FnOnce(&'static grpc::Method, HeaderMap) -> F,
-) -> Answer {
+) -> HttpResponse {
     let method = match find_method(request.method(), request.uri().path()) {
         Ok(method) => method,
         Err((http, status)) => return response(http, Body::new(error_body(&status))),
@@ -172,7 +172,7 @@ async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body,
             if status.code() == Code::OutOfRange {
                 streams::discard(requests, 2 * max_message_bytes(call.api())).await;
             }
-            Err(call.unreadable(status))
+            Err(call.unreadable_request_status(status))
         }
     }
 }
@@ -193,16 +193,16 @@ impl ToJson for Method {
 }
 
 /// The answer with the responses of `reply`, unless the call fails before its first response.
-async fn deliver(method: &Method, reply: Reply) -> Result<Answer, Status> {
+async fn deliver(method: &Method, reply: Reply) -> Result<HttpResponse, Status> {
     let outflow = match reply {
         Reply::Small(json) => return Ok(response(StatusCode::OK, Body::new(Full::new(json)))),
-        Reply::Flowing(outflow) => outflow,
+        Reply::Buffered(outflow) => outflow,
     };
 
     // The first message decides the HTTP status, also for a stream.
     outflow.until_started().await?;
     let length = outflow.queued_bytes();
-    let last_line: Ending = |result| Some(Ok(Frame::data(error_line(&result.err()?).into())));
+    let last_line: LastFrameFn = |result| Some(Ok(Frame::data(error_line(&result.err()?).into())));
 
     let mut answer = response(StatusCode::OK, outflow.into_body(last_line));
     if !method.returns_stream {

@@ -209,7 +209,7 @@ fn join(fields: &[Field], values: Vec<Encoded>) -> Result<Buffer, String> {
     let mut chosen = None;
     for (field, value) in fields.iter().zip(values) {
         let Some(value) = value else { continue };
-        if field.is_choice {
+        if field.is_oneof {
             if let Some(other) = chosen {
                 return Err(format!("{}: cannot be set beside {other}", field.name));
             }

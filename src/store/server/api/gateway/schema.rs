@@ -26,7 +26,7 @@ pub struct Field {
     pub kind: Name,
     pub is_list: bool,
     /// Whether the field excludes the other such fields of its message.
-    pub is_choice: bool,
+    pub is_oneof: bool,
 }
 
 #[derive(Default)]
@@ -52,7 +52,7 @@ fn add_fields(fields: &mut Vec<Field>, words: &[Name]) {
             number: given.parse().unwrap_or(fields.last().map_or(1, |last| last.number + 1)),
             kind: kind.trim_start_matches(['*', '?']),
             is_list: kind.starts_with('*'),
-            is_choice: kind.starts_with('?'),
+            is_oneof: kind.starts_with('?'),
         });
     }
 }

@@ -16,7 +16,7 @@ use super::reading::to_protobuf;
 use super::schema::Name;
 
 /// Finds where each object ends. It looks at each byte once, however the bytes arrive.
-pub struct Objects {
+pub struct ObjectSplitter {
     max_bytes: usize,
     /// How many bytes of the current object were looked at.
     scanned: usize,
@@ -32,10 +32,10 @@ enum Position {
     AfterBackslash,
 }
 
-impl Objects {
+impl ObjectSplitter {
     /// Splits a body whose objects each have at most `max_bytes`.
-    pub const fn new(max_bytes: usize) -> Objects {
-        Objects { max_bytes, scanned: 0, depth: 0, position: Position::Outside }
+    pub const fn new(max_bytes: usize) -> ObjectSplitter {
+        ObjectSplitter { max_bytes, scanned: 0, depth: 0, position: Position::Outside }
     }
 
     const fn scan(&mut self, byte: u8) {
@@ -52,7 +52,7 @@ impl Objects {
     }
 }
 
-impl Decoder for Objects {
+impl Decoder for ObjectSplitter {
     type Item = BytesMut;
     type Error = io::Error;
 
@@ -94,13 +94,13 @@ pub fn frame(message: &[u8]) -> Bytes {
 }
 
 /// The objects in a request's body.
-pub type Requests = FramedRead<StreamReader<BoxedBytes, Bytes>, Objects>;
+pub type Requests = FramedRead<StreamReader<BoxedBytes, Bytes>, ObjectSplitter>;
 type BoxedBytes = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
 
 /// Splits `body` into objects of at most `max_bytes`.
 pub fn requests(body: Body, max_bytes: usize) -> Requests {
     let bytes: BoxedBytes = Box::pin(body.map_err(io::Error::other).into_data_stream());
-    FramedRead::new(StreamReader::new(bytes), Objects::new(max_bytes))
+    FramedRead::new(StreamReader::new(bytes), ObjectSplitter::new(max_bytes))
 }
 
 /// Reads up to `max_bytes` of what is left, and keeps nothing. A client that cannot send all of its

@@ -11,8 +11,8 @@ use tonic::Code;
 use super::mapping::to_json;
 use super::reading::to_protobuf;
 use super::schema::{Name, SCHEMA};
-use super::streams::Objects;
-use super::{find_method, metadata, owns};
+use super::streams::ObjectSplitter;
+use super::{find_method, is_gateway_path, metadata};
 
 /// The request in `text`, as its handler gets it.
 fn request<Q: Message + Default>(name: Name, text: &str) -> Result<Q, String> {
@@ -181,7 +181,7 @@ fn a_truncated_response_has_no_json() {
 fn a_body_is_split_into_objects_however_it_arrives() {
     let objects = [r#"{"a":{"b":"}\"{\\"}}"#, "{}", r#"{"open":"#];
     for piece_bytes in [1, 3, 100] {
-        let mut splitter = Objects::new(100);
+        let mut splitter = ObjectSplitter::new(100);
         let mut unread = BytesMut::new();
         let mut found = Vec::new();
         for piece in objects.join(" \n").as_bytes().chunks(piece_bytes) {
@@ -195,8 +195,8 @@ fn a_body_is_split_into_objects_however_it_arrives() {
 
 #[test]
 fn an_object_above_the_limit_fails_before_its_end() {
-    assert!(Objects::new(8).decode(&mut r#"{"a":12}"#.into()).unwrap().is_some());
-    assert!(Objects::new(8).decode(&mut r#"{"a":1234"#.into()).is_err());
+    assert!(ObjectSplitter::new(8).decode(&mut r#"{"a":12}"#.into()).unwrap().is_some());
+    assert!(ObjectSplitter::new(8).decode(&mut r#"{"a":1234"#.into()).is_err());
 }
 
 #[test]
@@ -210,7 +210,11 @@ fn an_unknown_path_and_a_wrong_verb_have_the_codes_of_etcd() {
     assert_eq!(find(Method::GET, "/v3/kv/get"), Err((StatusCode::NOT_FOUND, Code::NotFound)));
     let wrong_verb = Err((StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented));
     assert_eq!(find(Method::GET, "/v3/kv/put"), wrong_verb);
-    assert!(owns("/v3/") && !owns("/v3alpha/kv/put") && !owns("/version"));
+    assert!(
+        is_gateway_path("/v3/")
+            && !is_gateway_path("/v3alpha/kv/put")
+            && !is_gateway_path("/version")
+    );
 }
 
 #[test]

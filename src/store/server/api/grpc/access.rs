@@ -19,7 +19,7 @@ use super::method::Permission;
 use super::users;
 use crate::api::context::Api;
 use crate::member::contact::Availability;
-use crate::security::auth::Origin;
+use crate::security::auth::LoginConnection;
 use crate::tasks;
 
 static TOKEN: HeaderName = HeaderName::from_static("token");
@@ -38,12 +38,12 @@ struct Token {
 /// What a client has shown to prove who it is.
 #[derive(Clone)]
 pub struct Credentials {
-    pub origin: Arc<Origin>,
+    pub origin: Arc<LoginConnection>,
     /// The common name in its certificate, if that names users.
     name: Option<Arc<str>>,
     token: Option<Arc<Token>>,
     /// Why the credentials name no user, if that was found at the start of their call.
-    refusal: Option<Error>,
+    auth_error: Option<Error>,
     /// Whether the client's login must return a token, even while authentication is off.
     pub needs_token: bool,
 }
@@ -51,12 +51,12 @@ pub struct Credentials {
 impl Credentials {
     /// The credentials of a connection.
     pub fn new(address: IpAddr, name: Option<String>) -> Credentials {
-        let origin = Origin::new(address);
+        let origin = LoginConnection::new(address);
         Credentials {
             origin,
             name: name.map(Arc::from),
             token: None,
-            refusal: None,
+            auth_error: None,
             needs_token: false,
         }
     }
@@ -70,7 +70,7 @@ impl Credentials {
     }
 
     /// Why the credentials name no user in `state`, if they do not.
-    pub fn refusal_in(&self, api: &Api, state: &State) -> Option<Error> {
+    pub fn auth_error_in(&self, api: &Api, state: &State) -> Option<Error> {
         let caller = self.caller(api, state);
         caller.and_then(|caller| state.authorize(caller.as_ref(), RequiredPermission::User)).err()
     }
@@ -82,11 +82,11 @@ impl Credentials {
 
     /// Makes every later check of this call fail at once with `error`.
     pub const fn refuse(&mut self, error: Error) {
-        self.refusal = Some(error);
+        self.auth_error = Some(error);
     }
 
-    pub const fn refusal(&self) -> Option<Error> {
-        self.refusal
+    pub const fn auth_error(&self) -> Option<Error> {
+        self.auth_error
     }
 
     fn caller(&self, api: &Api, state: &State) -> Result<Option<Caller>, Error> {
@@ -107,8 +107,8 @@ pub async fn admit(api: &Api, permission: Permission) -> Result<(), Error> {
     match permission {
         Permission::Public | Permission::PerRequest => Ok(()),
         Permission::User => require(api, RequiredPermission::User).await.map(drop),
-        Permission::CurrentUser => confirm(api, RequiredPermission::User).await,
-        Permission::Root => confirm(api, RequiredPermission::Root).await,
+        Permission::CurrentUser => require_with_current_users(api, RequiredPermission::User).await,
+        Permission::Root => require_with_current_users(api, RequiredPermission::Root).await,
     }
 }
 
@@ -170,7 +170,7 @@ pub fn touch_token(api: &Api) {
 
 /// Fails if the current call has named no user at its start.
 pub fn check_identity(api: &Api) -> Result<(), Error> {
-    match CREDENTIALS.try_with(Credentials::refusal) {
+    match CREDENTIALS.try_with(Credentials::auth_error) {
         Ok(Some(error)) if api.node.is_auth_enabled() => Err(error),
         _ => Ok(()),
     }
@@ -222,7 +222,10 @@ async fn check_current(
 
 /// Checks the current call against users and roles that have every acknowledged change. It is for
 /// an action that is not checked again in the log, or by a linearizable read.
-pub async fn confirm(api: &Api, need: RequiredPermission<'_>) -> Result<(), Error> {
+pub async fn require_with_current_users(
+    api: &Api,
+    need: RequiredPermission<'_>,
+) -> Result<(), Error> {
     if !api.node.has_users_or_roles() {
         return Ok(());
     }

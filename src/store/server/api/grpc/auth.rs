@@ -18,9 +18,9 @@ use crate::security::auth::new_key;
 use crate::telemetry::account;
 use crate::telemetry::metrics::DiskFigures;
 
-type Changed = Result<HeaderResponse, Error>;
+type ChangeResult = Result<HeaderResponse, Error>;
 
-async fn change(api: &Api, change: AuthChange) -> Changed {
+async fn change(api: &Api, change: AuthChange) -> ChangeResult {
     let write = Write::from(change);
     if write.encoded_len() > api.flags.max_request_bytes as usize {
         return Err(Error::TooLarge);
@@ -51,7 +51,7 @@ async fn read(api: &Api, need: RequiredPermission<'_>) -> Result<Arc<Auth>, Erro
 
 /// The answer to a login while authentication is off. A client that needs a token gets one that is
 /// never valid, and so logs in again once authentication is on.
-fn needless_login(api: &Api) -> Result<AuthenticateResponse, Error> {
+fn login_without_auth(api: &Api) -> Result<AuthenticateResponse, Error> {
     if !CREDENTIALS.with(|shown| shown.needs_token) {
         return Err(Error::AuthNotEnabled);
     }
@@ -65,11 +65,11 @@ pub async fn authenticate(
     let mut auth = match users::current(&api).await {
         Ok(state) => state.auth,
         // The client then goes on without a token, which every member can judge.
-        Err(_) if !api.node.is_auth_enabled() => return needless_login(&api),
+        Err(_) if !api.node.is_auth_enabled() => return login_without_auth(&api),
         Err(error) => return Err(error),
     };
     if !auth.is_enabled {
-        return needless_login(&api);
+        return login_without_auth(&api);
     }
     let user = auth.users.get(&request.name).ok_or(Error::AuthFailed)?.clone();
     // A name that is no user may be a password in the wrong field, so it is never kept.
@@ -100,15 +100,15 @@ pub async fn status(api: Arc<Api>, (): ()) -> Result<AuthStatusResponse, Error> 
     })
 }
 
-pub async fn enable(api: Arc<Api>, (): ()) -> Changed {
+pub async fn enable(api: Arc<Api>, (): ()) -> ChangeResult {
     change(&api, AuthChange::Enable(true)).await
 }
 
-pub async fn disable(api: Arc<Api>, (): ()) -> Changed {
+pub async fn disable(api: Arc<Api>, (): ()) -> ChangeResult {
     change(&api, AuthChange::Enable(false)).await
 }
 
-pub async fn add_user(api: Arc<Api>, request: UserAddRequest) -> Changed {
+pub async fn add_user(api: Arc<Api>, request: UserAddRequest) -> ChangeResult {
     let options = Some(request.options.unwrap_or_default());
     let mut user = User { name: request.name, options, ..User::default() };
     if user.has_password() {
@@ -118,7 +118,7 @@ pub async fn add_user(api: Arc<Api>, request: UserAddRequest) -> Changed {
     change(&api, AuthChange::AddUser(user)).await
 }
 
-pub async fn change_password(api: Arc<Api>, request: ChangePasswordRequest) -> Changed {
+pub async fn change_password(api: Arc<Api>, request: ChangePasswordRequest) -> ChangeResult {
     let ChangePasswordRequest { name, password, hashed_password } = request;
     // As in etcd, an empty password leaves an empty hash, which no password matches.
     let password = if hashed_password.is_empty() && !password.is_empty() {
@@ -129,31 +129,31 @@ pub async fn change_password(api: Arc<Api>, request: ChangePasswordRequest) -> C
     change(&api, AuthChange::SetPassword(User { name, password, ..User::default() })).await
 }
 
-pub async fn delete_user(api: Arc<Api>, request: Name) -> Changed {
+pub async fn delete_user(api: Arc<Api>, request: Name) -> ChangeResult {
     change(&api, AuthChange::DeleteUser(request.name)).await
 }
 
-pub async fn grant_role(api: Arc<Api>, request: UserRoleRequest) -> Changed {
+pub async fn grant_role(api: Arc<Api>, request: UserRoleRequest) -> ChangeResult {
     change(&api, AuthChange::GrantRole(request)).await
 }
 
-pub async fn revoke_role(api: Arc<Api>, request: UserRoleRequest) -> Changed {
+pub async fn revoke_role(api: Arc<Api>, request: UserRoleRequest) -> ChangeResult {
     change(&api, AuthChange::RevokeRole(request)).await
 }
 
-pub async fn add_role(api: Arc<Api>, request: Name) -> Changed {
+pub async fn add_role(api: Arc<Api>, request: Name) -> ChangeResult {
     change(&api, AuthChange::AddRole(request.name)).await
 }
 
-pub async fn delete_role(api: Arc<Api>, request: Name) -> Changed {
+pub async fn delete_role(api: Arc<Api>, request: Name) -> ChangeResult {
     change(&api, AuthChange::DeleteRole(request.name)).await
 }
 
-pub async fn grant_permission(api: Arc<Api>, request: GrantPermissionRequest) -> Changed {
+pub async fn grant_permission(api: Arc<Api>, request: GrantPermissionRequest) -> ChangeResult {
     change(&api, AuthChange::GrantPermission(request)).await
 }
 
-pub async fn revoke_permission(api: Arc<Api>, request: RevokePermissionRequest) -> Changed {
+pub async fn revoke_permission(api: Arc<Api>, request: RevokePermissionRequest) -> ChangeResult {
     change(&api, AuthChange::RevokePermission(request)).await
 }
 

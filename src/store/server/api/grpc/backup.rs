@@ -35,7 +35,7 @@ static BACKUPS: Semaphore = Semaphore::const_new(4);
 
 /// Whether this member has no leader, and too few connections to get one.
 fn lacks_quorum(view: &View) -> bool {
-    let voters = view.configured.voters;
+    let voters = view.configuration.voters;
     let may_reach_quorum = 2 * voters.without(view.unreachable).len() > voters.len();
     view.leader.is_none() && !may_reach_quorum
 }
@@ -47,7 +47,7 @@ async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
     if view.leader.is_some() {
         // A leader's read waits for its announced entries, which no follower may be able to store.
         // The log of a leader that still has its quorum lacks no acknowledged write (rule R93).
-        return Ok(view.announced > view.commit);
+        return Ok(view.early_commit_index > view.commit);
     }
     if lacks_quorum(&view) {
         return Ok(true);
@@ -64,7 +64,7 @@ async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
 
 /// A snapshot with every acknowledged write. Without a quorum, it has this member's whole log
 /// instead (rule R57).
-async fn take(api: &Api) -> Result<Snapshot, Error> {
+async fn take_snapshot(api: &Api) -> Result<Snapshot, Error> {
     let has_quorum = tokio::select! {
         biased;
         read = api.node.linearizable(None) => match read {
@@ -72,7 +72,7 @@ async fn take(api: &Api) -> Result<Snapshot, Error> {
             Err(Error::Timeout | Error::CutOff) if may_use_own_log(api).await? => false,
             Err(error) => return Err(error),
         },
-        Ok(()) = api.node.until(lacks_quorum) => false,
+        Ok(()) = api.node.wait_for_view(lacks_quorum) => false,
     };
     if has_quorum {
         return api.node.with_node(|node, _| node.snapshot()).await;
@@ -107,7 +107,7 @@ pub async fn snapshot(
         return Ok(());
     }
     let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
-    let snapshot = take(&api).await?.pin();
+    let snapshot = take_snapshot(&api).await?.pin();
     // The state that admitted the call may have been older than the first user.
     access::check(&api, &snapshot.state, RequiredPermission::Root)?;
     // The call counts only at its end, and can delay others long before that.
@@ -151,16 +151,16 @@ async fn send_unless_stalled(
 }
 
 /// Reads the versions of a backup twice: to measure it, and to send it.
-struct Reader<'a> {
+struct BackupReader<'a> {
     api: &'a Api,
     keys: &'a Keys,
     /// Whether a lost value may still be left out. The second pass must match the first.
     may_leave_out: Cell<bool>,
     /// The positions of those that are.
-    left_out: RefCell<BTreeSet<usize>>,
+    omitted_positions: RefCell<BTreeSet<usize>>,
 }
 
-impl Reader<'_> {
+impl BackupReader<'_> {
     fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
         let all = self.keys.versions_by_revision().enumerate();
         let loaded = all.map(|(position, version)| self.load(position, version));
@@ -168,12 +168,12 @@ impl Reader<'_> {
     }
 
     fn load(&self, position: usize, version: &Version) -> Result<Option<KeyValue>, Error> {
-        if !self.left_out.borrow().contains(&position) {
+        if !self.omitted_positions.borrow().contains(&position) {
             match RepairWait::new(&self.api.node).load(self.keys, version) {
                 Err(Error::Unreadable) if self.may_leave_out.get() => {}
                 loaded => return loaded.map(Some),
             }
-            self.left_out.borrow_mut().insert(position);
+            self.omitted_positions.borrow_mut().insert(position);
             let key = damage::show(version.key());
             tracing::warn!("a backup lacks the key {key} of revision {}", version.revision());
         }
@@ -198,7 +198,12 @@ fn send_backup(
         is_closed: state.alarms.is_closed(),
     };
     let may_leave_out = api.flags.backup_without_lost_values.into();
-    let reader = Reader { api, keys: &state.keys, may_leave_out, left_out: RefCell::default() };
+    let reader = BackupReader {
+        api,
+        keys: &state.keys,
+        may_leave_out,
+        omitted_positions: RefCell::default(),
+    };
     let layout = Layout::of(&head, reader.versions())?;
     reader.may_leave_out.set(false);
     let mut remaining = layout.bytes() as usize;

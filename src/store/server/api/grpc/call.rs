@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 
 use super::access::{self, CREDENTIALS, Credentials};
 use super::errors::{status, unreadable_request};
-use super::meter::{Meter, timeout_of};
+use super::meter::{CallMeter, timeout_of};
 use super::method::{CallDuration, Method, Permission, WithoutQuorum};
 use super::retry::{GoClient, learner_code, needs_first_token, not_started};
 use crate::api::answers::CallKind;
@@ -28,7 +28,7 @@ use crate::telemetry::sensors::client_links::{OpenStream, OpenStreams};
 /// gRPC accepts this much more than the largest request, as in etcd.
 const OVERHEAD_BYTES: usize = 512 << 10;
 /// A stream that requires a leader is closed after this time without a quorum.
-const LEADERLESS_FOR: Duration = Duration::from_secs(3);
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 // A lookup by text would parse this name again in each call.
 static HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
@@ -120,7 +120,7 @@ impl Call {
 
     /// Decides whether the call has a user, and so whether it gets a user's limits (rule R70).
     async fn identify(&mut self, memory_account: &Arc<ConnectionAccount>) {
-        let mut refusal = self.credentials.refusal_in(&self.api, &self.api.node.view().state);
+        let mut refusal = self.credentials.auth_error_in(&self.api, &self.api.node.view().state);
         // An unauthenticated connection has counted this call already.
         let unauthenticated_call = (refusal.is_some() && !memory_account.is_unauthenticated())
             .then(|| memory_account.open_call());
@@ -148,7 +148,7 @@ impl Call {
 
     /// The largest message that this call may send.
     pub fn max_message_bytes(&self) -> usize {
-        match self.credentials.refusal() {
+        match self.credentials.auth_error() {
             Some(_) => unauthenticated::MAX_MESSAGE_BYTES,
             None => max_message_bytes(&self.api),
         }
@@ -156,9 +156,9 @@ impl Call {
 
     /// The status for a request that could not be read. A client whose token has expired must learn
     /// of that, and not of the lower limit that follows from it.
-    pub fn unreadable(&self, cause: Status) -> Status {
+    pub fn unreadable_request_status(&self, cause: Status) -> Status {
         let is_too_large = matches!(cause.code(), Code::OutOfRange | Code::ResourceExhausted);
-        if let Some(error) = self.credentials.refusal()
+        if let Some(error) = self.credentials.auth_error()
             && is_too_large
             && self.method.permission != Permission::Public
         {
@@ -216,7 +216,7 @@ impl Call {
     }
 
     fn has_other_members(&self) -> bool {
-        self.api.node.view().configured.voters.len() > 1
+        self.api.node.view().configuration.voters.len() > 1
     }
 
     /// Ends if the call has no user, and must make room for others.
@@ -237,12 +237,12 @@ impl Call {
     }
 
     /// Starts the call's deadline and its metrics.
-    pub fn meter(&self, kind: CallKind) -> Meter {
+    pub fn meter(&self, kind: CallKind) -> CallMeter {
         if let (CallKind::Unary, Some(timeout)) = (kind, self.timeout) {
             self.account.set_timeout(timeout);
         }
         let series = (!self.api.profiler.is_off).then(|| self.method.series());
-        Meter::start(series, self.timeout)
+        CallMeter::start(series, self.timeout)
     }
 
     /// Runs `handler` if this member may serve the call, and the client may make it.
@@ -294,8 +294,8 @@ impl Call {
     }
 
     /// Ends with the error that sends a stream to another member: when it requires a leader, and
-    /// none has been possible for [`LEADERLESS_FOR`], or as soon as this member cannot serve. The
-    /// Go client resumes a watch by itself, so that one need not require a leader.
+    /// none has been possible for [`LEADERLESS_TIMEOUT`], or as soon as this member cannot serve.
+    /// The Go client resumes a watch by itself, so that one need not require a leader.
     pub async fn until_leaderless(&self) -> Error {
         let is_resumed =
             self.is_go_client && self.method.without_quorum == WithoutQuorum::RedirectsGoClient;
@@ -307,7 +307,8 @@ impl Call {
         while !self.api.node.cannot_serve() {
             let lacks_quorum = self.api.node.view().availability == Availability::LastSurvivor;
             let lacks_leader = self.requires_leader && lacks_quorum;
-            deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
+            deadline =
+                lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_TIMEOUT));
             let changed = changes.changed();
             let has_ended = match deadline {
                 Some(deadline) => timeout_at(deadline, changed).await.is_err(),

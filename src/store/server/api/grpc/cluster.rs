@@ -17,7 +17,7 @@ use crate::member::identity::random;
 use crate::telemetry::metrics::SERIES;
 
 /// Probes list the members with a timeout of a second, also at a member that is cut off.
-const LIST_CATCH_UP: Duration = Duration::from_millis(300);
+const MEMBER_LIST_CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Each handshake between members carries a member's URLs, so they are limited to this size.
 const MAX_URL_BYTES: usize = 4 << 10;
@@ -55,7 +55,7 @@ pub async fn add(api: Arc<Api>, request: MemberAddRequest) -> Result<MemberAddRe
 pub async fn remove(api: Arc<Api>, request: MemberId) -> Result<MembersResponse, Error> {
     let view = api.admission.linearizable().await?;
     let (rank, _) = view.state.members.find(request.id)?;
-    let remaining = view.configured.voters.without(MemberSet::only(rank));
+    let remaining = view.configuration.voters.without(MemberSet::only(rank));
     if remaining.is_empty() {
         return Err(Error::NotEnoughStarted);
     }
@@ -65,7 +65,7 @@ pub async fn remove(api: Arc<Api>, request: MemberId) -> Result<MembersResponse,
     }
     access::write(&api, Write::RemoveMember(request.id)).await?;
     // The operator may switch the member off next, so wait until no quorum needs it.
-    match api.node.until(|view| !view.configured.has(rank)).await {
+    match api.node.wait_for_view(|view| !view.configuration.has(rank)).await {
         Err(Error::Stopped) if rank == api.node.identity.me() => {}
         waited => waited?,
     }
@@ -88,7 +88,8 @@ pub async fn list(api: Arc<Api>, request: MemberListRequest) -> Result<MembersRe
     } else {
         // Scripts list the members right after a change, and a follower outside the quorum gets
         // that entry late (rule R83).
-        let _ = tokio::time::timeout(LIST_CATCH_UP, api.node.catch_up_if_behind()).await;
+        let _ =
+            tokio::time::timeout(MEMBER_LIST_CATCH_UP_TIMEOUT, api.node.catch_up_if_behind()).await;
     }
     Ok(members(&api))
 }
@@ -102,6 +103,6 @@ pub async fn promote(api: Arc<Api>, request: MemberId) -> Result<MembersResponse
     }
     access::write(&api, Write::PromoteMember(request.id)).await?;
     SERIES.promotions.increment(1);
-    api.node.until(|view| view.configured.voters.contains(rank)).await?;
+    api.node.wait_for_view(|view| view.configuration.voters.contains(rank)).await?;
     Ok(members(&api))
 }

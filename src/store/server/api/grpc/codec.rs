@@ -17,16 +17,16 @@ use tonic::body::Body;
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
 
 use super::messages::{CountedBody, Messages, PREFIX_BYTES};
-use crate::api::answers::{Answer, Encoding, Payload, ResponseReceiver};
+use crate::api::answers::{Encoding, HttpResponse, Payload, ResponseReceiver};
 use crate::telemetry::metrics::SERIES;
 
 /// Smaller responses are encoded in less than a millisecond.
-const COSTLY_BYTES: usize = 1 << 20;
-const COSTLY_GZIP_BYTES: usize = 16 << 10;
-const COSTLY_JSON_BYTES: usize = 64 << 10;
+const OFFLOAD_BYTES: usize = 1 << 20;
+const OFFLOAD_GZIP_BYTES: usize = 16 << 10;
+const OFFLOAD_JSON_BYTES: usize = 64 << 10;
 
 /// The threads that encode costly responses.
-static THREADS: Semaphore = Semaphore::const_new(8);
+static ENCODER_THREADS: Semaphore = Semaphore::const_new(8);
 // A lookup by text would parse these names again in each call.
 static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 static STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -80,18 +80,18 @@ pub trait ToJson: Sync {
 pub enum Reply {
     /// A single response that needs no memory permit.
     Small(Bytes),
-    Flowing(ResponseReceiver),
+    Buffered(ResponseReceiver),
 }
 
 /// How the messages of one call are compressed or translated.
 #[derive(Clone, Copy, Default)]
 pub struct Codec {
     receives_gzip: bool,
-    sends: Form,
+    response_format: ResponseFormat,
 }
 
 #[derive(Clone, Copy, Default)]
-enum Form {
+enum ResponseFormat {
     #[default]
     Plain,
     Gzip,
@@ -101,18 +101,18 @@ enum Form {
 impl Codec {
     /// The codec of a call through the JSON gateway.
     pub const fn for_gateway(method: &'static dyn ToJson) -> Codec {
-        Codec { receives_gzip: false, sends: Form::Json(method) }
+        Codec { receives_gzip: false, response_format: ResponseFormat::Json(method) }
     }
 
     pub(super) const fn encoding(self) -> Encoding {
-        match self.sends {
-            Form::Plain | Form::Gzip => Encoding::Protobuf,
-            Form::Json(_) => Encoding::Json,
+        match self.response_format {
+            ResponseFormat::Plain | ResponseFormat::Gzip => Encoding::Protobuf,
+            ResponseFormat::Json(_) => Encoding::Json,
         }
     }
 
     const fn sends_gzip(self) -> bool {
-        matches!(self.sends, Form::Gzip)
+        matches!(self.response_format, ResponseFormat::Gzip)
     }
 
     /// The codec of a call with these `headers`. It fails for any compression but gzip.
@@ -124,8 +124,8 @@ impl Codec {
                 let accepted = headers.get(ACCEPT_ENCODING).and_then(|list| list.to_str().ok());
                 let mut accepted = accepted.unwrap_or_default().split(',');
                 let accepts_gzip = accepted.any(|name| name.trim() == "gzip");
-                let sends = if accepts_gzip { Form::Gzip } else { Form::Plain };
-                Ok(Codec { receives_gzip: true, sends })
+                let sends = if accepts_gzip { ResponseFormat::Gzip } else { ResponseFormat::Plain };
+                Ok(Codec { receives_gzip: true, response_format: sends })
             }
             Some(other) => {
                 let name = other.escape_ascii();
@@ -150,20 +150,24 @@ impl Codec {
         responses: impl IntoIterator<Item: Encode, IntoIter: ExactSizeIterator>,
         bytes: usize,
     ) -> Result<Vec<Payload>, Status> {
-        let encode = || match self.sends {
-            Form::Plain | Form::Gzip => Ok(vec![self.frame_all(responses.into_iter(), bytes)?]),
-            Form::Json(method) => responses.into_iter().map(|it| translate(it, method)).collect(),
+        let encode = || match self.response_format {
+            ResponseFormat::Plain | ResponseFormat::Gzip => {
+                Ok(vec![self.frame_all(responses.into_iter(), bytes)?])
+            }
+            ResponseFormat::Json(method) => {
+                responses.into_iter().map(|it| translate(it, method)).collect()
+            }
         };
 
-        let costly_from = match self.sends {
-            Form::Plain => COSTLY_BYTES,
-            Form::Gzip => COSTLY_GZIP_BYTES,
-            Form::Json(_) => COSTLY_JSON_BYTES,
+        let costly_from = match self.response_format {
+            ResponseFormat::Plain => OFFLOAD_BYTES,
+            ResponseFormat::Gzip => OFFLOAD_GZIP_BYTES,
+            ResponseFormat::Json(_) => OFFLOAD_JSON_BYTES,
         };
         if bytes < costly_from {
             return encode();
         }
-        let _permit = THREADS.acquire().await;
+        let _permit = ENCODER_THREADS.acquire().await;
         tokio::task::block_in_place(encode)
     }
 
@@ -197,16 +201,16 @@ impl Codec {
     }
 
     /// The HTTP response for a client that speaks gRPC.
-    pub fn answer(self, reply: Reply) -> Answer {
+    pub fn answer(self, reply: Reply) -> HttpResponse {
         let body = match reply {
             Reply::Small(encoded) => {
                 let frames = [Ok(Frame::data(encoded)), trailers(Ok(()))];
                 Body::new(StreamBody::new(tokio_stream::iter(frames))).into()
             }
-            Reply::Flowing(outflow) => outflow.into_body(|result| Some(trailers(result))),
+            Reply::Buffered(outflow) => outflow.into_body(|result| Some(trailers(result))),
         };
 
-        let mut answer = Answer::new(body);
+        let mut answer = HttpResponse::new(body);
         answer.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
         if self.sends_gzip() {
             answer.headers_mut().insert(&ENCODING, HeaderValue::from_static("gzip"));
@@ -276,7 +280,8 @@ mod tests {
     fn r64_only_a_large_batch_waits_for_a_thread_of_its_own() {
         let codec = codec("gzip", "gzip").unwrap();
         let mut context = Context::from_waker(Waker::noop());
-        let threads = THREADS.try_acquire_many(THREADS.available_permits() as u32).unwrap();
+        let threads =
+            ENCODER_THREADS.try_acquire_many(ENCODER_THREADS.available_permits() as u32).unwrap();
         assert!(pin!(codec.encode([7_u32], 20)).poll(&mut context).is_ready());
         let mut large = pin!(codec.encode([7_u32], 1 << 20));
         assert!(large.as_mut().poll(&mut context).is_pending());

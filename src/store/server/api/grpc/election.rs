@@ -38,7 +38,7 @@ impl WaitQueue {
     }
 
     /// A candidate learns of the others, so it must be allowed to read their keys.
-    fn need(&self) -> RequiredPermission<'_> {
+    fn permission(&self) -> RequiredPermission<'_> {
         RequiredPermission::Read(&self.start, &self.end)
     }
 
@@ -68,7 +68,7 @@ impl WaitQueue {
     }
 
     /// The candidate just before the one that was created at `revision`.
-    async fn before(&self, keys: &Keys, revision: Revision) -> Option<Version> {
+    async fn predecessor(&self, keys: &Keys, revision: Revision) -> Option<Version> {
         let distance =
             |other: &Version| Some(revision - other.create_revision()).filter(|it| *it > 0);
         self.lowest(keys, keys.revision(), distance).await
@@ -179,7 +179,7 @@ impl CandidateKey {
         });
         if self.revision != *create_revision {
             // An earlier call may have won with this key, unless a rival is still before it.
-            let rival = WaitQueue::of(name).before(keys, *create_revision).await?;
+            let rival = WaitQueue::of(name).predecessor(keys, *create_revision).await?;
             let key = Bytes::copy_from_slice(rival.key());
             deletion.compare.push(is_created_at(key, rival.create_revision()));
         }
@@ -209,22 +209,26 @@ struct WithdrawGuard {
     api: Arc<Api>,
     credentials: Credentials,
     /// `None` once the candidate no longer waits.
-    claim: Option<CandidateKey>,
+    candidate_key: Option<CandidateKey>,
 }
 
 impl WithdrawGuard {
     fn of(api: &Arc<Api>, claim: CandidateKey) -> WithdrawGuard {
-        WithdrawGuard { api: api.clone(), credentials: CREDENTIALS.get(), claim: Some(claim) }
+        WithdrawGuard {
+            api: api.clone(),
+            credentials: CREDENTIALS.get(),
+            candidate_key: Some(claim),
+        }
     }
 
     fn cancel(mut self) {
-        self.claim = None;
+        self.candidate_key = None;
     }
 }
 
 impl Drop for WithdrawGuard {
     fn drop(&mut self) {
-        let Some(claim) = self.claim.take() else { return };
+        let Some(claim) = self.candidate_key.take() else { return };
         tasks::spawn(CREDENTIALS.scope(self.credentials.clone(), claim.withdraw(self.api.clone())));
     }
 }
@@ -232,7 +236,7 @@ impl Drop for WithdrawGuard {
 /// Writes the candidate's key. One from an earlier call with the same lease keeps its place.
 async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<CandidateKey, Error> {
     let CampaignRequest { name, mut lease, value } = request;
-    let _delays_stop = api.candidates.subscribe();
+    let _delays_stop = api.lock_candidates.subscribe();
     if lease == 0 {
         let request = LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 };
         lease = lease::grant(api.clone(), request).await?.id;
@@ -289,13 +293,13 @@ async fn until_rival_deleted(api: &Api, rival: &Version) -> Result<(), Error> {
 
 pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<CampaignResponse, Error> {
     let queue = WaitQueue::of(&request.name);
-    access::require(&api, queue.need()).await?;
+    access::require(&api, queue.permission()).await?;
     let (own, withdrawal) = join_queue(&api, request).await?;
     let waiting = api.resource_guard(ResourceKind::Waiters);
     waiting.add(&own.key);
     // Each candidate waits only for the one before it, so a release wakes one and not all.
     loop {
-        let Some(other) = queue.before(&api.node.view().state.keys, own.create_revision).await
+        let Some(other) = queue.predecessor(&api.node.view().state.keys, own.create_revision).await
         else {
             break;
         };
@@ -333,7 +337,7 @@ pub async fn resign(api: Arc<Api>, request: ProclaimRequest) -> Result<HeaderRes
 pub async fn leader(api: Arc<Api>, name: Bytes) -> Result<LeaderResponse, Error> {
     let queue = WaitQueue::of(&name);
     let state = &api.admission.linearizable().await?.state;
-    access::check_keys(&api, state, queue.need()).await?;
+    access::check_keys(&api, state, queue.permission()).await?;
     let keys = &state.keys;
     let first = queue.first(&api, keys, keys.revision()).await?.ok_or(Error::NoCandidate)?;
     Ok(LeaderResponse { header: api.header_at(keys.revision()), kv: Some(first) })
@@ -347,12 +351,12 @@ pub async fn observe(
 ) -> Result<(), Error> {
     let Some(name) = requests.next().await else { return Ok(()) };
     let queue = WaitQueue::of(&name);
-    access::require(&api, queue.need()).await?;
+    access::require(&api, queue.permission()).await?;
     let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
     let mut changes = RangeWatcher::of(&api, &queue.start, &queue.end);
     let (mut seen, mut leader) = {
         let state = &api.admission.linearizable().await?.state;
-        access::check_again(&api, state, queue.need())?;
+        access::check_again(&api, state, queue.permission())?;
         let revision = state.keys.revision();
         (revision, queue.first(&api, &state.keys, revision).await?)
     };
@@ -371,7 +375,7 @@ pub async fn observe(
             }
         }
         let state = &api.node.view().state;
-        access::check_again(&api, state, queue.need())?;
+        access::check_again(&api, state, queue.permission())?;
         match queue.next_change(&state.keys, seen, leader.as_ref()).await {
             Some(revision) => {
                 seen = revision;

@@ -31,7 +31,7 @@ pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
             QuotaDecision::Accept => return Ok(()),
             QuotaDecision::CatchUp => {
                 Box::pin(api.admission.linearizable()).await?;
-                Box::pin(api.node.until(|view| !view.state.keys.is_compacting())).await?;
+                Box::pin(api.node.wait_for_view(|view| !view.state.keys.is_compacting())).await?;
                 freshness = Freshness::Confirmed;
             }
             QuotaDecision::Refuse => return Err(Error::NoSpace),
@@ -54,7 +54,7 @@ pub async fn write(api: &Api, write: Write) -> Result<HeaderResponse, Error> {
 /// Refuses a write that would be too much for the other members (rule R56). Returns the request,
 /// and the size of its ranges.
 async fn check_cost(api: &Api, request: Request) -> Result<(Request, RangeSizes), Error> {
-    if request.is_deeply_nested() && !api.node.view().not_upgraded().is_empty() {
+    if request.is_deeply_nested() && !api.node.view().members_on_version_1().is_empty() {
         return Err(Error::TooManyOps);
     }
 
@@ -182,10 +182,12 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
 }
 
 /// How many keys the request of `response` has deleted.
-fn deleted(response: &Response) -> u64 {
+fn deleted_key_count(response: &Response) -> u64 {
     match response {
         Response::DeleteRange(deletion) => deletion.deleted as u64,
-        Response::Txn(txn) => txn.responses.iter().flat_map(|it| &it.response).map(deleted).sum(),
+        Response::Txn(txn) => {
+            txn.responses.iter().flat_map(|it| &it.response).map(deleted_key_count).sum()
+        }
         Response::Range(_) | Response::Put(_) => 0,
     }
 }
@@ -193,7 +195,7 @@ fn deleted(response: &Response) -> u64 {
 /// Lets the history remember who has deleted many keys, and from which revision they can be read.
 fn record_large_deletion(api: &Api, first_key: &[u8], response: &Response) {
     const MANY_KEYS: u64 = 100;
-    let keys = deleted(response);
+    let keys = deleted_key_count(response);
     let header = match response {
         Response::DeleteRange(deletion) if keys >= MANY_KEYS => &deletion.header,
         Response::Txn(txn) if keys >= MANY_KEYS => &txn.header,
@@ -217,7 +219,7 @@ macro_rules! method {
             let Response::$variant(mut response) = answer else {
                 unreachable!("a response has the type of its request")
             };
-            api.complete(&mut response.header);
+            api.complete_header(&mut response.header);
             Ok(response)
         }
     };
@@ -232,6 +234,8 @@ method!(txn, Txn, TxnRequest, TxnResponse);
 pub async fn compact(api: Arc<Api>, request: CompactionRequest) -> Result<HeaderResponse, Error> {
     let response = write(&api, Write::Compact(request.revision)).await?;
     // A large compaction can take longer than any request timeout.
-    while api.node.until(|view| !view.state.keys.is_compacting()).await == Err(Error::Timeout) {}
+    while api.node.wait_for_view(|view| !view.state.keys.is_compacting()).await
+        == Err(Error::Timeout)
+    {}
     Ok(response)
 }

@@ -30,12 +30,12 @@ const MAX_RENEWALS: usize = 4_096;
 static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
 /// A renewal takes a hundred times its size until its answer is sent. So each stream may have only
 /// a few such, and all streams share the room for more (rule R70).
-const OWN_UNSENT: usize = 64;
-static SHARED_UNSENT: LazyLock<Arc<Semaphore>> =
+const MAX_UNSENT_PER_STREAM: usize = 64;
+static SHARED_UNSENT_PERMITS: LazyLock<Arc<Semaphore>> =
     LazyLock::new(|| Arc::new(Semaphore::new(4 * MAX_RENEWALS)));
 /// Many clients open a stream for a single renewal. So a stopping member does not end a stream that
 /// is younger than this, until its first renewal has arrived.
-const FIRST_RENEWAL_WITHIN: Duration = Duration::from_secs(3);
+const FIRST_RENEWAL_GRACE: Duration = Duration::from_secs(3);
 
 /// A positive ID that always has 16 hexadecimal digits, like those of etcd.
 fn new_lease_id() -> i64 {
@@ -69,9 +69,9 @@ pub async fn keep_alive(
 ) -> Result<(), Error> {
     let account = account::current().ok_or(Error::Stopped)?;
     let (started, mut unanswered) = mpsc::channel(MAX_RENEWALS);
-    let own_unsent = Arc::new(Semaphore::new(OWN_UNSENT));
+    let own_unsent = Arc::new(Semaphore::new(MAX_UNSENT_PER_STREAM));
     let start = async move {
-        let mut first = timeout(FIRST_RENEWAL_WITHIN, requests.next()).await.ok();
+        let mut first = timeout(FIRST_RENEWAL_GRACE, requests.next()).await.ok();
         let mut stopped = pin!(api.until_open_calls_end());
         loop {
             let request = match first.take() {
@@ -86,7 +86,7 @@ pub async fn keep_alive(
             let room = tokio::select! {
                 biased;
                 room = own_unsent.clone().acquire_owned() => room,
-                room = SHARED_UNSENT.clone().acquire_owned() => room,
+                room = SHARED_UNSENT_PERMITS.clone().acquire_owned() => room,
             };
             let permit = RENEWALS.acquire().await;
             let renewal = CREDENTIALS.scope(CREDENTIALS.get(), renew(api.clone(), id));
@@ -95,7 +95,8 @@ pub async fn keep_alive(
                 let _permit = permit;
                 Box::pin(renewal).await
             };
-            let renewal = tokio::spawn(account.beside(Operation::KeepAlive).run(renewal));
+            let renewal =
+                tokio::spawn(account.for_stream_request(Operation::KeepAlive).run(renewal));
             started.send((renewal, room)).await.map_err(|_| Error::Stopped)?;
         }
     };
@@ -113,7 +114,7 @@ pub async fn keep_alive(
 async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {
     access::touch_token(&api);
     // The leader does not know the caller, so this check is the only one.
-    access::confirm(&api, RequiredPermission::WriteLease(id)).await?;
+    access::require_with_current_users(&api, RequiredPermission::WriteLease(id)).await?;
     SERIES.renewals.increment(1);
     // Taken first, so that the lease was not revoked at or before this revision.
     let header = api.header();

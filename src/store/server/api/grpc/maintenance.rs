@@ -65,7 +65,7 @@ pub async fn status(api: Arc<Api>, (): ()) -> Result<StatusResponse, Error> {
         format!("memberID:{} alarm:{name} ", active.member_id)
     }));
     if DiskFigures::get().lacks_room_for_snapshot {
-        errors.push(damage::NO_ROOM_FOR_SNAPSHOT.to_owned());
+        errors.push(damage::NO_SPACE_FOR_SNAPSHOT.to_owned());
     }
     if DiskFigures::get().lacks_directory {
         errors.push(damage::NO_DIRECTORY.to_owned());
@@ -141,9 +141,9 @@ pub async fn move_leader(api: Arc<Api>, request: MemberId) -> Result<(), Error> 
     }
     let view = api.node.view();
     let (rank, _) = view.state.members.find(request.id).map_err(|_| Error::BadTransferee)?;
-    if !view.configured.voters.contains(rank) {
+    if !view.configuration.voters.contains(rank) {
         return Err(Error::BadTransferee);
     }
     api.node.tell_node(move |node, now| node.move_leader(now, rank)).await;
-    api.node.until(|view| view.leader == Some(rank)).await
+    api.node.wait_for_view(|view| view.leader == Some(rank)).await
 }

@@ -42,7 +42,7 @@ impl<B: CountedBody> Messages<B> {
             // The stream may stay open until its client has read the last responses.
             self.unread = BytesMut::new();
         }
-        message?.map(|message| message.unpack(self.max_bytes)).transpose()
+        message?.map(|message| message.decompress(self.max_bytes)).transpose()
     }
 
     /// The message of a unary call, once its body has ended. Until then the call holds only the
@@ -55,7 +55,7 @@ impl<B: CountedBody> Messages<B> {
         while self.read_frame().await? {
             self.unread.clear();
         }
-        message.unpack(self.max_bytes)
+        message.decompress(self.max_bytes)
     }
 
     async fn next_raw(&mut self) -> Result<Option<RawMessage>, Status> {
@@ -111,19 +111,19 @@ impl<B: CountedBody> Messages<B> {
             self.unread.split_to(size)
         };
         message.advance(PREFIX_BYTES);
-        Ok(Some(RawMessage { bytes: message.freeze(), is_packed }))
+        Ok(Some(RawMessage { bytes: message.freeze(), is_compressed: is_packed }))
     }
 }
 
 /// A message as the client has sent it, without its prefix.
 struct RawMessage {
     bytes: Bytes,
-    is_packed: bool,
+    is_compressed: bool,
 }
 
 impl RawMessage {
-    fn unpack(self, max_bytes: usize) -> Result<Bytes, Status> {
-        if !self.is_packed {
+    fn decompress(self, max_bytes: usize) -> Result<Bytes, Status> {
+        if !self.is_compressed {
             return Ok(self.bytes);
         }
         // gzip data may have several members (RFC 1952, section 2.2), which together are the

@@ -51,7 +51,7 @@ pub enum RequestAccounting {
     /// The call is a stream that stays open, so only an error counts.
     OpenEnded,
     /// The method is for operators and monitoring.
-    Never,
+    NotCounted,
 }
 
 impl RequestAccounting {
@@ -62,7 +62,7 @@ impl RequestAccounting {
             (RequestAccounting::Timed(operation), _) => {
                 count_answer(operation, outcome, Some(took))
             }
-            (RequestAccounting::Never, _) | (RequestAccounting::OpenEnded, Code::Ok) => {}
+            (RequestAccounting::NotCounted, _) | (RequestAccounting::OpenEnded, Code::Ok) => {}
             // The client has stopped waiting, which is how such a call usually ends.
             (_, Code::Cancelled | Code::DeadlineExceeded) => {}
             (RequestAccounting::Waiting(operation), _) => count_answer(operation, outcome, None),
@@ -82,7 +82,7 @@ pub struct MethodSeries {
     kind: &'static str,
     service: &'static str,
     method: &'static str,
-    counted: RequestAccounting,
+    accounting: RequestAccounting,
     started: Counter,
     /// The series exists from the first call on, because etcd's dashboard subtracts it from
     /// `started`.
@@ -108,7 +108,7 @@ impl MethodSeries {
             kind,
             service,
             method,
-            counted,
+            accounting: counted,
             started: counter!(CALLS_STARTED.name, labels(&[kind, service, method])),
             succeeded: counter!(CALLS_HANDLED.name, labels(&[kind, service, method, "OK"])),
             seconds: OnceLock::new(),
@@ -119,7 +119,7 @@ impl MethodSeries {
         let MethodSeries { kind, service, method, .. } = self;
         let seconds = || Latency(histogram(&CALL_SECONDS, &[kind, service, method]));
         // etcd's alert on slow unary calls must not fire because a client waits for a lock.
-        let is_candidate = self.counted == RequestAccounting::Waiting(OperationKind::Put);
+        let is_candidate = self.accounting == RequestAccounting::Waiting(OperationKind::Put);
         if !is_candidate {
             self.seconds.get_or_init(seconds).observe(took);
         }
@@ -135,7 +135,7 @@ impl MethodSeries {
 }
 
 /// Counts a call when it starts, and when it ends or is dropped.
-pub struct Meter {
+pub struct CallMeter {
     /// `None` without instruments.
     series: Option<&'static MethodSeries>,
     began: Instant,
@@ -145,11 +145,11 @@ pub struct Meter {
     only_reads: AtomicBool,
 }
 
-impl Meter {
+impl CallMeter {
     /// Without `series`, the meter only keeps the deadline.
-    pub fn start(series: Option<&'static MethodSeries>, timeout: Option<Duration>) -> Meter {
+    pub fn start(series: Option<&'static MethodSeries>, timeout: Option<Duration>) -> CallMeter {
         series.iter().for_each(|series| series.started.increment(1));
-        Meter {
+        CallMeter {
             series,
             began: Instant::now(),
             timeout,
@@ -176,7 +176,7 @@ impl Meter {
     }
 }
 
-impl Drop for Meter {
+impl Drop for CallMeter {
     fn drop(&mut self) {
         let Some(series) = &self.series else { return };
         let took = self.began.elapsed();
@@ -188,8 +188,11 @@ impl Drop for Meter {
         };
         series.count_end(code, took);
         let only_reads = *self.only_reads.get_mut();
-        let counted =
-            if only_reads { RequestAccounting::Timed(OperationKind::Get) } else { series.counted };
+        let counted = if only_reads {
+            RequestAccounting::Timed(OperationKind::Get)
+        } else {
+            series.accounting
+        };
         counted.count(code, took);
     }
 }

@@ -27,11 +27,11 @@ pub enum WithoutQuorum {
     /// The member answers, also as a learner. An operator needs these calls most at such a time.
     Answers,
     /// The member answers that it is not serving.
-    Reports,
+    ReportsNotServing,
     /// The member answers a serializable request, also as a learner.
     ReadsLocally,
     /// The member starts the handler, which fails if it needs the leader.
-    Tries,
+    RunsHandler,
     /// The member sends only etcd's Go client away, because that client resumes the call elsewhere.
     RedirectsGoClient,
     /// The member sends the client away before it reads the request.
@@ -55,11 +55,11 @@ pub enum CallDuration {
 pub struct Method {
     /// `/SERVICE/NAME`.
     pub path: &'static str,
-    pub shape: StreamingKind,
+    pub streaming_kind: StreamingKind,
     pub permission: Permission,
     pub without_quorum: WithoutQuorum,
     pub duration: CallDuration,
-    pub counted: RequestAccounting,
+    pub accounting: RequestAccounting,
     /// What the budget and the doctor call it.
     pub operation: Operation,
     /// What the history remembers of each call.
@@ -70,12 +70,13 @@ pub struct Method {
 impl Method {
     /// The method's metrics. They appear with the first call.
     pub(super) fn series(&self) -> &MethodSeries {
-        self.series.get_or_init(|| MethodSeries::new(self.path, self.shape, self.counted))
+        self.series
+            .get_or_init(|| MethodSeries::new(self.path, self.streaming_kind, self.accounting))
     }
 
     /// Whether a member that is not ready refuses it.
     pub const fn needs_ready_member(&self) -> bool {
-        !matches!(self.without_quorum, WithoutQuorum::Answers | WithoutQuorum::Reports)
+        !matches!(self.without_quorum, WithoutQuorum::Answers | WithoutQuorum::ReportsNotServing)
     }
 
     /// Whether a learner starts its handler.

@@ -42,7 +42,7 @@ use laconic_history::{ErrorKind, RequestError};
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::api::answers::{Answer, CallKind, ConnectionBacklog, Reservation};
+use crate::api::answers::{CallKind, ConnectionBacklog, HttpResponse, Reservation};
 pub use call::{Call, Client, max_message_bytes, requires_leader};
 pub use codec::{Codec, Reply, ToJson};
 pub use meter::timeout_of;
@@ -60,7 +60,7 @@ impl Route {
         call: Call,
         backlog: &Arc<ConnectionBacklog>,
         request: Request<Body>,
-    ) -> Answer {
+    ) -> HttpResponse {
         let codec = match Codec::of(request.headers()) {
             Ok(codec) => codec,
             Err(status) => return status.into_http(),
@@ -88,7 +88,7 @@ impl Route {
             Handler::ServerStream(start) | Handler::BidiStream(start) => {
                 let reservation = reserve_for(CallKind::Stream);
                 let input = stream::Input { call, codec, body: request.into_body(), reservation };
-                Ok(Reply::Flowing(start(input)))
+                Ok(Reply::Buffered(start(input)))
             }
             Handler::Unimplemented => {
                 let text = format!("Laconic does not implement {}", request.uri().path());

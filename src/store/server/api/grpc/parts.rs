@@ -7,10 +7,10 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 
 /// The most parts of a request, unless `--max-txn-ops` allows more. With the default of that flag,
 /// two levels of transactions never have as many.
-const MAX_PARTS: usize = 1 << 15;
+const MAX_REQUEST_ITEMS: usize = 1 << 15;
 /// The fields of a transaction that hold operations, and the field of those that holds another.
-const BRANCHES: [u32; 2] = [2, 3];
-const NESTED: u32 = 4;
+const BRANCH_FIELDS: [u32; 2] = [2, 3];
+const NESTED_TXN_FIELD: u32 = 4;
 
 /// The number and the content of each field of `message` that has a length. It ends at anything
 /// malformed, which the decoder reports.
@@ -32,8 +32,9 @@ fn count_in_txn(txn: &[u8], levels: usize) -> usize {
     let mut count = 0;
     for (number, part) in length_delimited_fields(txn) {
         count += 1;
-        if BRANCHES.contains(&number) && levels > 1 {
-            let nested = length_delimited_fields(part).filter(|(number, _)| *number == NESTED);
+        if BRANCH_FIELDS.contains(&number) && levels > 1 {
+            let nested =
+                length_delimited_fields(part).filter(|(number, _)| *number == NESTED_TXN_FIELD);
             count += nested.map(|(_, inner)| count_in_txn(inner, levels - 1)).sum::<usize>();
         }
     }
@@ -41,8 +42,8 @@ fn count_in_txn(txn: &[u8], levels: usize) -> usize {
 }
 
 /// Whether `message`, a request for `operation`, has too many operations or other items.
-pub fn are_too_many(operation: Operation, message: &[u8], max_txn_ops: usize) -> bool {
-    let max = MAX_PARTS.max(max_txn_ops.saturating_mul(3));
+pub fn has_too_many_items(operation: Operation, message: &[u8], max_txn_ops: usize) -> bool {
+    let max = MAX_REQUEST_ITEMS.max(max_txn_ops.saturating_mul(3));
     // Each part takes two bytes at least.
     if message.len() / 2 <= max {
         return false;
@@ -67,13 +68,13 @@ mod tests {
     #[test]
     fn r70_empty_operations_are_counted_at_every_depth() {
         let is_refused =
-            |txn: &TxnRequest, max| are_too_many(Operation::Txn, &txn.encode_to_vec(), max);
+            |txn: &TxnRequest, max| has_too_many_items(Operation::Txn, &txn.encode_to_vec(), max);
         let flat = txn(20_000, RequestOp::default());
         assert!(is_refused(&flat, 128) && !is_refused(&flat, 20_000));
         let two_levels = txn(64, Request::Txn(txn(64, RequestOp::default())).into());
         assert!(!is_refused(&two_levels, 128));
         assert!(is_refused(&txn(1, Request::Txn(two_levels).into()), 128));
         let urls = b"\x0a\x00".repeat(100_000);
-        assert!(are_too_many(Operation::Maintenance, &urls, 128));
+        assert!(has_too_many_items(Operation::Maintenance, &urls, 128));
     }
 }

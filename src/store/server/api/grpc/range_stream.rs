@@ -13,7 +13,7 @@ use crate::api::context::Api;
 use crate::telemetry::account;
 
 /// The keys of the first chunk. Later chunks grow or shrink towards `--max-request-bytes`.
-const FIRST_KEYS: usize = 10;
+const FIRST_CHUNK_KEYS: usize = 10;
 
 fn check(request: &RangeRequest) -> Result<(), Error> {
     Request::Range(request.clone()).check(0)?;
@@ -58,7 +58,7 @@ pub async fn range_stream(
     let mut left = if request.limit > 0 { request.limit as usize } else { usize::MAX };
     let target = request.sort_target;
     let mut part = RangeRequest { sort_target: sort_target::KEY, ..request };
-    let mut keys = FIRST_KEYS;
+    let mut keys = FIRST_CHUNK_KEYS;
     // The last chunk carries the header and the count of the first, which covers the whole range.
     let mut first = None;
     loop {

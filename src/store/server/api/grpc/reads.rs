@@ -12,7 +12,7 @@ use laconic_mvcc::state::{RangeSizes, State};
 use super::access;
 use crate::api::answers::Reservation;
 use crate::api::context::Api;
-use crate::member::gate::Ticket;
+use crate::member::gate::AdmissionTicket;
 use crate::member::values::{self, RepairWait};
 use crate::telemetry::account::{self, Account};
 
@@ -68,7 +68,7 @@ pub async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
 
     let response = values::complete(&api.node, draft).await?;
-    account::update(|served| account::note_read(served, &request, &response));
+    account::update(|served| account::record_read(served, &request, &response));
     Ok(response)
 }
 
@@ -83,7 +83,7 @@ struct Scan {
 /// How far one attempt at a [`Scan`] has come.
 enum ScanAttempt {
     Answered(Response),
-    NeedsTurnToSort,
+    NeedsSortAdmission,
     NeedsMemory(u64),
 }
 
@@ -110,11 +110,13 @@ impl Scan {
 
             match attempt {
                 Ok(ScanAttempt::Answered(response)) => return Ok(response),
-                Ok(ScanAttempt::NeedsTurnToSort) => next_turn = Some(api.admission.sort().await?),
+                Ok(ScanAttempt::NeedsSortAdmission) => {
+                    next_turn = Some(api.admission.sort().await?)
+                }
                 Ok(ScanAttempt::NeedsMemory(bytes)) => self.reservation.reserve(bytes).await?,
                 Err(error) => {
                     self.reservation.release();
-                    if !repair_wait.waits_after(Some(error)).await {
+                    if !repair_wait.wait_for_retry(Some(error)).await {
                         return Err(error);
                     }
                 }
@@ -124,14 +126,18 @@ impl Scan {
 
     /// Measures and reads the same `state`. The thread keeps the `turn_to_sort`, so a client that
     /// leaves cannot start another sort.
-    fn attempt(&self, state: &State, turn_to_sort: Option<Ticket>) -> Result<ScanAttempt, Error> {
+    fn attempt(
+        &self,
+        state: &State,
+        turn_to_sort: Option<AdmissionTicket>,
+    ) -> Result<ScanAttempt, Error> {
         let request = &self.request;
         state.authorize(self.caller.as_ref(), RequiredPermission::Keys(request))?;
 
         // The branch of a transaction that would read too much may not be the one that runs.
         let sizes = state.check_cost(request).unwrap_or_else(|_| RangeSizes::largest(&state.keys));
         if is_large_sort(sizes) && turn_to_sort.is_none() {
-            return Ok(ScanAttempt::NeedsTurnToSort);
+            return Ok(ScanAttempt::NeedsSortAdmission);
         }
         if !self.reservation.try_reserve(sizes.returned_bytes) {
             return Ok(ScanAttempt::NeedsMemory(sizes.returned_bytes));
@@ -139,7 +145,7 @@ impl Scan {
 
         let response = state.read(request)?;
         if let Some(account) = &self.account {
-            account::note_read(&mut account.served(), request, &response);
+            account::record_read(&mut account.served(), request, &response);
         }
         Ok(ScanAttempt::Answered(response))
     }

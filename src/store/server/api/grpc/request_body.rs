@@ -18,18 +18,18 @@ use tonic::body::Body;
 use super::call::Call;
 use super::errors::status;
 use super::messages::CountedBody;
-use crate::api::answers::SMALL_BYTES;
+use crate::api::answers::UNCOUNTED_RESPONSE_BYTES;
 use crate::api::context::Api;
-use crate::member::gate::Ticket;
+use crate::member::gate::AdmissionTicket;
 use crate::telemetry::account::Account;
 
 /// While memory is short, a request is refused if none of its bytes has arrived for this long.
-const STALL: Duration = Duration::from_secs(10);
+const BODY_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How much of a body in JSON has arrived, and the most that will.
 struct JsonSize {
-    arrived: usize,
-    most: usize,
+    arrived_bytes: usize,
+    max_bytes: usize,
 }
 
 /// The body of a call. A unary call keeps it, and so the ticket, until its work has ended. A stream
@@ -41,7 +41,7 @@ pub struct MeteredRequestBody {
     /// `None` for gRPC, whose prefix has the size.
     json: Option<JsonSize>,
     /// The request's ticket, and the end of the wait for its next bytes.
-    counted: Option<(Ticket, Pin<Box<Sleep>>)>,
+    ticket: Option<(AdmissionTicket, Pin<Box<Sleep>>)>,
 }
 
 impl MeteredRequestBody {
@@ -51,7 +51,7 @@ impl MeteredRequestBody {
             api: call.api().clone(),
             account: call.account().clone(),
             json: None,
-            counted: None,
+            ticket: None,
         }
     }
 
@@ -60,47 +60,48 @@ impl MeteredRequestBody {
         let stated = hyper::body::Body::size_hint(&body).upper();
         let most = stated.map_or(max_bytes, |bytes| max_bytes.min(bytes as usize));
         MeteredRequestBody {
-            json: Some(JsonSize { arrived: 0, most }),
+            json: Some(JsonSize { arrived_bytes: 0, max_bytes: most }),
             ..MeteredRequestBody::of_grpc(body, call)
         }
     }
 
     fn on_data(&mut self, data: &[u8]) {
-        if let Some((_, stall)) = &mut self.counted {
-            stall.as_mut().reset(Instant::now() + STALL);
+        if let Some((_, stall)) = &mut self.ticket {
+            stall.as_mut().reset(Instant::now() + BODY_STALL_TIMEOUT);
         }
         if let Some(json) = &mut self.json {
-            json.arrived += data.len();
+            json.arrived_bytes += data.len();
         }
-        if let Some(json) = self.json.take_if(|json| json.arrived >= SMALL_BYTES) {
-            self.count(json.most);
+        if let Some(json) = self.json.take_if(|json| json.arrived_bytes >= UNCOUNTED_RESPONSE_BYTES)
+        {
+            self.count(json.max_bytes);
         }
     }
 
     /// Whether the unfinished request must give up its memory. It is read without its turn, or a
     /// client that stops sending would block others. So only a full queue refuses its ticket.
     fn is_refused(&mut self, context: &mut Context) -> bool {
-        let Some((ticket, stall)) = &mut self.counted else { return false };
+        let Some((ticket, stall)) = &mut self.ticket else { return false };
         while stall.as_mut().poll(context).is_ready() {
             if self.api.admission.is_memory_short() {
                 return true;
             }
-            stall.as_mut().reset(Instant::now() + STALL);
+            stall.as_mut().reset(Instant::now() + BODY_STALL_TIMEOUT);
         }
-        matches!(ticket.poll_turn(context), Poll::Ready(Err(_)))
+        matches!(ticket.poll_admission(context), Poll::Ready(Err(_)))
     }
 }
 
 impl CountedBody for MeteredRequestBody {
     fn count(&mut self, bytes: usize) {
-        if bytes >= SMALL_BYTES && self.counted.is_none() {
+        if bytes >= UNCOUNTED_RESPONSE_BYTES && self.ticket.is_none() {
             let ticket = self.api.admission.request(&self.account, bytes as u64);
-            self.counted = Some((ticket, Box::pin(sleep(STALL))));
+            self.ticket = Some((ticket, Box::pin(sleep(BODY_STALL_TIMEOUT))));
         }
     }
 
     fn release(&mut self) {
-        self.counted = None;
+        self.ticket = None;
     }
 }
 

@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use tonic::{Code, Status};
 
 use super::method::{Method, WithoutQuorum};
-use crate::api::answers::Answer;
+use crate::api::answers::HttpResponse;
 
 static API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
@@ -48,14 +48,14 @@ pub fn is_redirected(method: &Method, headers: &HeaderMap) -> bool {
         WithoutQuorum::Refuses => true,
         WithoutQuorum::RedirectsGoClient => is_go_client(headers),
         WithoutQuorum::Answers
-        | WithoutQuorum::Reports
+        | WithoutQuorum::ReportsNotServing
         | WithoutQuorum::ReadsLocally
-        | WithoutQuorum::Tries => false,
+        | WithoutQuorum::RunsHandler => false,
     }
 }
 
 /// Whether `answer` tells its client to use another member.
-pub fn was_redirected(answer: &Answer) -> bool {
+pub fn was_redirected(answer: &HttpResponse) -> bool {
     let Some(status) = Status::from_header_map(answer.headers()) else { return false };
     let texts = [Error::CutOff.to_string(), Error::NoLeader.to_string()];
     status.message() == not_started().message() || texts.iter().any(|it| it == status.message())

@@ -152,7 +152,7 @@ async fn supervise(
             status = call.until_evicted() => return Err(status),
         };
         match failure.get() {
-            Some(unreadable) => Err(call.unreadable(unreadable.clone())),
+            Some(unreadable) => Err(call.unreadable_request_status(unreadable.clone())),
             None => result.map_err(|error| call.status(error, CallKind::Stream)),
         }
     };

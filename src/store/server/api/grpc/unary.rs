@@ -14,25 +14,25 @@ use tonic::body::Body;
 
 use super::call::Call;
 use super::codec::{AnyResponse, Codec, Reply, decode};
-use super::meter::Meter;
+use super::meter::CallMeter;
 use super::parts;
 use super::request_body::MeteredRequestBody;
-use crate::api::answers::{CallKind, Reservation, ResponseReceiver, SMALL_BYTES};
+use crate::api::answers::{CallKind, Reservation, ResponseReceiver, UNCOUNTED_RESPONSE_BYTES};
 use crate::api::context::Api;
 use crate::tasks::BoxFuture;
 use crate::telemetry::metrics::SERIES;
 
 /// Decodes a method's request, and returns its handler's future.
-pub type Start = fn(Input) -> Started;
+pub type Start = fn(Input) -> StartResult;
 
 /// A handler that has not been polled yet, or the reason why its request is malformed.
-type Started = Result<BoxFuture<Result<Output, Error>>, Status>;
+type StartResult = Result<BoxFuture<Result<Output, Error>>, Status>;
 
 /// A request that is not decoded yet.
 pub struct Input<'a> {
     api: &'a Arc<Api>,
     reservation: &'a Arc<Reservation>,
-    meter: &'a Meter,
+    meter: &'a CallMeter,
     message: Bytes,
 }
 
@@ -51,7 +51,7 @@ impl Output {
 
 impl Input<'_> {
     /// Passes the request to `handler`.
-    pub fn pass_to<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> Started
+    pub fn pass_to<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> StartResult
     where
         Q: Message + Default + 'static,
         R: Message + 'static,
@@ -62,7 +62,7 @@ impl Input<'_> {
     }
 
     /// Passes a transaction to `handler`. The metrics count it as a read if it writes nothing.
-    pub fn pass_to_txn<F>(self, handler: fn(Arc<Api>, TxnRequest) -> F) -> Started
+    pub fn pass_to_txn<F>(self, handler: fn(Arc<Api>, TxnRequest) -> F) -> StartResult
     where
         F: Future<Output = Result<TxnResponse, Error>> + Send + 'static,
     {
@@ -76,7 +76,7 @@ impl Input<'_> {
     /// Passes the request to a `handler` that only reads, and that does not know the size of its
     /// response in advance. A response without a memory permit is dropped, and built again when it
     /// has one.
-    pub fn retry_with_memory_permit<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> Started
+    pub fn retry_with_memory_permit<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> StartResult
     where
         Q: Message + Default + Clone + 'static,
         R: Message + 'static,
@@ -99,7 +99,7 @@ impl Input<'_> {
         }))
     }
 
-    fn run<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F, request: Q) -> Started
+    fn run<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F, request: Q) -> StartResult
     where
         Q: Send + 'static,
         R: Message + 'static,
@@ -127,7 +127,7 @@ impl Unary<'_> {
 
         let mut payloads = self.codec.encode([output.response], output.bytes).await?;
         if let [only] = &mut payloads[..]
-            && only.bytes() < SMALL_BYTES
+            && only.bytes() < UNCOUNTED_RESPONSE_BYTES
         {
             return Ok(Reply::Small(only.take_piece()));
         }
@@ -136,7 +136,7 @@ impl Unary<'_> {
         buffer.keep_open(self.call.account().clone());
         self.reservation.send(payloads, &buffer);
         buffer.end(Ok(()));
-        Ok(Reply::Flowing(ResponseReceiver::new(buffer)))
+        Ok(Reply::Buffered(ResponseReceiver::new(buffer)))
     }
 
     /// Handles the call within its deadline, and counts it in the metrics.
@@ -152,13 +152,15 @@ impl Unary<'_> {
         meter.run(handled).await
     }
 
-    async fn handle(&self, body: Body, meter: &Meter) -> Result<Output, Status> {
+    async fn handle(&self, body: Body, meter: &CallMeter) -> Result<Output, Status> {
         let body = MeteredRequestBody::of_grpc(body, self.call);
         let mut requests = self.codec.split(body, self.call.max_message_bytes());
-        let message = requests.single().await.map_err(|cause| self.call.unreadable(cause))?;
+        let message =
+            requests.single().await.map_err(|cause| self.call.unreadable_request_status(cause))?;
         self.call.account().set_request_bytes(message.len() as u64);
         let api = self.call.api();
-        if parts::are_too_many(self.call.method().operation, &message, api.flags.max_txn_ops) {
+        if parts::has_too_many_items(self.call.method().operation, &message, api.flags.max_txn_ops)
+        {
             return Err(self.call.status(Error::TooManyOps, CallKind::Unary));
         }
 

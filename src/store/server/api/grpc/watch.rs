@@ -62,7 +62,7 @@ pub async fn watch(
                 *header = Some(ResponseHeader { revision, ..own });
             }
             SERIES.events.increment(ready.iter().map(|it| it.events.len() as u64).sum());
-            account::note_events(ready.iter().flat_map(|response| &response.events));
+            account::count_events(ready.iter().flat_map(|response| &response.events));
             stream.send(ready).await?;
         }
     }
@@ -89,7 +89,7 @@ struct StreamWatchers<'a> {
     /// Shows the watchers to the history.
     resource_guard: ResourceGuard,
     /// The IDs of those that wait for a lock. The first one opens their holding.
-    waiters: Option<(HashSet<i64>, ResourceGuard)>,
+    lock_waiters: Option<(HashSet<i64>, ResourceGuard)>,
     responses: &'a Responses<WatchResponse>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> StreamWatchers<'a> {
             guard,
             permits: Vec::new(),
             resource_guard,
-            waiters: None,
+            lock_waiters: None,
             responses,
         }
     }
@@ -157,7 +157,7 @@ impl<'a> StreamWatchers<'a> {
     fn report_future_start(&self) {
         let revision = self.api.node.view().state.keys.revision();
         let now = self.api.profiler.clock.now();
-        self.resource_guard.set_skipped(now, self.watchers.before_latest_start(), revision);
+        self.resource_guard.set_future_start(now, self.watchers.before_latest_start(), revision);
     }
 
     /// Sends `ready` when the client has room, and shows the history how far behind it is.
@@ -179,7 +179,7 @@ impl<'a> StreamWatchers<'a> {
     }
 
     fn on_canceled(&mut self, response: &WatchResponse) {
-        if let Some((ids, resource_guard)) = &mut self.waiters {
+        if let Some((ids, resource_guard)) = &mut self.lock_waiters {
             ids.remove(&response.watch_id);
             resource_guard.reduce_to(ids.len());
         }
@@ -210,7 +210,7 @@ impl<'a> StreamWatchers<'a> {
                 }
                 Err(PollError::Failed(error)) => {
                     self.responses.reservation().release();
-                    if !repair_wait.waits_after(Some(error)).await {
+                    if !repair_wait.wait_for_retry(Some(error)).await {
                         return Err(error);
                     }
                 }
@@ -231,7 +231,7 @@ impl<'a> StreamWatchers<'a> {
         let state = &self.api.node.view().state;
         // Permissions come first, so that no event is read from a state that forbids it.
         let mut revoked = Vec::new();
-        for (id, reason) in self.guard.revoked(self.api, state, &self.watchers)? {
+        for (id, reason) in self.guard.revoked_watchers(self.api, state, &self.watchers)? {
             let last = self.watchers.cancel(&state.keys, id).expect("a revoked watcher exists");
             revoked.push(WatchResponse { cancel_reason: reason.text.to_string(), ..last });
             self.count_error(reason);
@@ -287,7 +287,7 @@ impl<'a> StreamWatchers<'a> {
         self.report_future_start();
         if let Some(key) = lock.filter(|_| !response.canceled) {
             let open = || (HashSet::new(), self.api.resource_guard(ResourceKind::Waiters));
-            let (ids, resource_guard) = self.waiters.get_or_insert_with(open);
+            let (ids, resource_guard) = self.lock_waiters.get_or_insert_with(open);
             ids.insert(response.watch_id);
             resource_guard.add(&key);
         }

@@ -16,7 +16,7 @@ use crate::api::context::Api;
 
 pub struct WatchGuard {
     /// The users and roles under which all watchers were allowed.
-    checked: Arc<Auth>,
+    checked_auth: Arc<Auth>,
 }
 
 /// Go's client knows a denial by this text.
@@ -42,12 +42,12 @@ pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), Reques
 impl WatchGuard {
     /// The guard of a stream that opens in `state`.
     pub fn new(state: &State) -> WatchGuard {
-        WatchGuard { checked: state.auth.clone() }
+        WatchGuard { checked_auth: state.auth.clone() }
     }
 
-    /// Whether [`WatchGuard::revoked`] has nothing to do in `state`.
+    /// Whether [`WatchGuard::revoked_watchers`] has nothing to do in `state`.
     pub fn has_checked(&self, state: &State) -> bool {
-        Arc::ptr_eq(&self.checked, &state.auth)
+        Arc::ptr_eq(&self.checked_auth, &state.auth)
     }
 
     /// The IDs of the watchers that `state` no longer allows, each with the reason. The caller must
@@ -55,7 +55,7 @@ impl WatchGuard {
     ///
     /// # Errors
     /// If the client must open a new stream.
-    pub fn revoked(
+    pub fn revoked_watchers(
         &mut self,
         api: &Api,
         state: &State,
@@ -64,7 +64,7 @@ impl WatchGuard {
         if self.has_checked(state) {
             return Ok(Vec::new());
         }
-        let before = std::mem::replace(&mut self.checked, state.auth.clone());
+        let before = std::mem::replace(&mut self.checked_auth, state.auth.clone());
         if !before.is_enabled {
             access::check_again(api, state, RequiredPermission::User)?;
         }

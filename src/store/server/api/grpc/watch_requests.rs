@@ -15,7 +15,7 @@ use crate::api::context::Api;
 use crate::tasks::BoxFuture;
 
 /// The requests that have arrived together share one question to the leader, up to this size.
-const SHARED_BYTES: usize = 64 << 10;
+const MAX_BATCH_BYTES: usize = 64 << 10;
 /// What a request counts towards that size, besides its content.
 const REQUEST_BYTES: usize = 128;
 
@@ -24,7 +24,7 @@ pub struct WatchRequests {
     api: Arc<Api>,
     requests: Requests<WatchRequest>,
     /// The requests that are read, and not handed out yet.
-    taken: VecDeque<WatchRequest>,
+    pending: VecDeque<WatchRequest>,
     /// The catch-up that those requests wait for. It began after the last of them had arrived.
     catching_up: Option<BoxFuture<()>>,
 }
@@ -38,13 +38,13 @@ async fn catch_up(api: Arc<Api>, has_new_watcher: bool) {
 
 impl WatchRequests {
     pub const fn new(api: Arc<Api>, requests: Requests<WatchRequest>) -> WatchRequests {
-        WatchRequests { api, requests, taken: VecDeque::new(), catching_up: None }
+        WatchRequests { api, requests, pending: VecDeque::new(), catching_up: None }
     }
 
     /// As [`Requests::next`]. A call that is cancelled loses nothing, so the stream can send events
     /// while a request waits.
     pub async fn next(&mut self) -> Option<WatchRequest> {
-        if self.taken.is_empty() {
+        if self.pending.is_empty() {
             let request = self.requests.next().await?;
             let needs_current_revision = request.create.is_some() || request.progress.is_some();
             let may_be_compacted = request.create.as_ref().is_some_and(|it| it.start_revision > 0);
@@ -52,27 +52,27 @@ impl WatchRequests {
             if !may_be_compacted && !may_be_outdated {
                 return Some(request);
             }
-            self.taken.push_back(request);
+            self.pending.push_back(request);
             self.take_arrived();
-            let has_new_watcher = self.taken.iter().any(|request| request.create.is_some());
+            let has_new_watcher = self.pending.iter().any(|request| request.create.is_some());
             self.catching_up = Some(Box::pin(catch_up(self.api.clone(), has_new_watcher)));
         }
         if let Some(catching_up) = &mut self.catching_up {
             catching_up.await;
             self.catching_up = None;
         }
-        self.taken.pop_front()
+        self.pending.pop_front()
     }
 
     /// Takes the requests that can be read without waiting.
     fn take_arrived(&mut self) {
         let mut context = Context::from_waker(Waker::noop());
         let mut bytes = 0;
-        while bytes < SHARED_BYTES
+        while bytes < MAX_BATCH_BYTES
             && let Poll::Ready(Some(request)) = pin!(self.requests.next()).poll(&mut context)
         {
             bytes += REQUEST_BYTES + request.encoded_len();
-            self.taken.push_back(request);
+            self.pending.push_back(request);
         }
     }
 

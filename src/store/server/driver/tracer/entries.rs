@@ -19,14 +19,14 @@ use crate::telemetry::spans::{Parent, span_below};
 const MAX_WRITES: usize = 256;
 
 /// A write of a follower that waits for its batch at this leader.
-struct Forwarded {
+struct ForwardedWrite {
     request: u64,
     parent: Parent,
     _queue: Span,
 }
 
 /// A write that this leader has appended.
-struct Appended {
+struct AppendedWrite {
     request: u64,
     /// `None` once it is committed.
     replicate: Option<Span>,
@@ -34,9 +34,9 @@ struct Appended {
 
 /// The traced writes, mostly by their index.
 #[derive(Default)]
-pub struct Entries {
-    forwarded: VecDeque<Forwarded>,
-    appended: BTreeMap<Index, Appended>,
+pub struct TracedEntries {
+    forwarded: VecDeque<ForwardedWrite>,
+    appended: BTreeMap<Index, AppendedWrite>,
     /// By their last index.
     batches: BTreeMap<Index, Span>,
     unsynced: BTreeMap<Index, Span>,
@@ -54,7 +54,7 @@ fn parent_of(write: &TracedWrite) -> Parent {
     Parent::parse(&write.parent).unwrap_or(Parent::Local)
 }
 
-impl Entries {
+impl TracedEntries {
     /// A follower has passed on `write`.
     pub fn on_forwarded(&mut self, write: &TracedWrite) {
         if self.forwarded.len() == MAX_WRITES {
@@ -62,17 +62,17 @@ impl Entries {
         }
         let parent = parent_of(write);
         let _queue = span_below!(parent, "queue");
-        self.forwarded.push_back(Forwarded { request: write.request, parent, _queue });
+        self.forwarded.push_back(ForwardedWrite { request: write.request, parent, _queue });
     }
 
     /// This leader has appended `request`. It has an `own` parent if it is a sampled one from here.
-    pub fn on_taken(&mut self, node: &Node, request: u64, index: Index, own: Option<Parent>) {
+    pub fn on_appended(&mut self, node: &Node, request: u64, index: Index, own: Option<Parent>) {
         let place = self.forwarded.iter().position(|it| it.request == request);
         let forwarded = place.and_then(|place| self.forwarded.remove(place)).map(|it| it.parent);
         let Some(parent) = own.or(forwarded) else { return };
         let replicate = span_below!(parent, "replicate", index = index as i64, waited_for = Empty);
         self.await_sync(node, index, &Parent::of(&replicate));
-        keep(&mut self.appended, index, Appended { request, replicate: Some(replicate) });
+        keep(&mut self.appended, index, AppendedWrite { request, replicate: Some(replicate) });
     }
 
     /// The leader has sent the entry of `write`.
@@ -112,7 +112,7 @@ impl Entries {
 
     /// The traced writes among the entries at `indexes`.
     pub fn traced(&self, indexes: Range<Index>) -> Vec<TracedWrite> {
-        let traced = |(&index, write): (&Index, &Appended)| TracedWrite {
+        let traced = |(&index, write): (&Index, &AppendedWrite)| TracedWrite {
             request: write.request,
             index,
             parent: write.replicate.as_ref().map(|it| Parent::of(it).header()).unwrap_or_default(),

@@ -41,7 +41,11 @@ impl MessageSampler {
         MessageSampler { every, next: Default::default() }
     }
 
-    fn takes(&mut self, now: Micros, TracedMessage { side, kind, why, .. }: TracedMessage) -> bool {
+    fn should_sample(
+        &mut self,
+        now: Micros,
+        TracedMessage { side, kind, why, .. }: TracedMessage,
+    ) -> bool {
         let Some(every) = self.every else { return false };
         let of_kind = &mut self.next[side as usize][kind as usize];
         let next = &mut of_kind[why.form() as usize][why.cause() as usize];
@@ -61,7 +65,7 @@ impl MessageSampler {
         message: TracedMessage,
         traced: &[TracedWrite],
     ) -> Span {
-        let is_sampled = self.takes(now, message);
+        let is_sampled = self.should_sample(now, message);
         if !is_sampled && traced.is_empty() {
             return Span::none();
         }

@@ -24,7 +24,7 @@ use tracing::field::{Empty, display};
 use crate::flags::Flags;
 use crate::telemetry::account::name_of;
 use crate::telemetry::spans::{Backlog, Parent, span_below, unix_time};
-use entries::Entries;
+use entries::TracedEntries;
 use messages::{MessageSampler, TracedMessage};
 use requests::Requests;
 
@@ -36,9 +36,9 @@ pub struct Tracer {
     records_origin: Option<Micros>,
     messages: MessageSampler,
     requests: Requests,
-    entries: Entries,
+    entries: TracedEntries,
     /// The record of the message that the node's next action sends.
-    leaving: Option<Record>,
+    outgoing_record: Option<Record>,
     /// The member whose answer or whose sync the node is handling.
     heard_from: Member,
     election: Option<Span>,
@@ -73,8 +73,8 @@ impl Tracer {
             records_origin: flags.chrome_trace.as_ref().map(|_| origin_of(clock)),
             messages: MessageSampler::new(Some(flags.spans).filter(|_| !flags.no_instruments)),
             requests: Requests::default(),
-            entries: Entries::default(),
-            leaving: None,
+            entries: TracedEntries::default(),
+            outgoing_record: None,
             heard_from: node.raft().member(),
             election: None,
             compaction: None,
@@ -117,7 +117,9 @@ impl Tracer {
 
     /// Adds its extension to the `frame` that the node sends, and returns the span for writing it.
     pub fn on_send(&mut self, node: &Node, frame: &mut Vec<u8>) -> Span {
-        let Some(Record { at, fact, .. }) = self.leaving.take() else { return Span::none() };
+        let Some(Record { at, fact, .. }) = self.outgoing_record.take() else {
+            return Span::none();
+        };
         let Fact::Sent { to: To::Member(peer), kind, why, first, entries, .. } = fact else {
             return Span::none();
         };
@@ -146,7 +148,7 @@ impl Tracer {
             write_to_file(node, record, origin);
         }
         match record.fact {
-            Fact::Sent { .. } => self.leaving = Some(*record),
+            Fact::Sent { .. } => self.outgoing_record = Some(*record),
             _ if !self.has_output => {}
             Fact::Received { from, .. } => self.heard_from = from,
             Fact::Stored { .. } => {
@@ -155,7 +157,7 @@ impl Tracer {
             }
             Fact::Taken { request, index, .. } => {
                 let own = self.requests.on_appended(request, index);
-                self.entries.on_taken(node, request, index, own);
+                self.entries.on_appended(node, request, index, own);
             }
             Fact::Answered { request, .. } => self.requests.on_answered(request),
             Fact::State(event) => self.on_event(node, event),
@@ -171,7 +173,7 @@ impl Tracer {
                 self.entries.on_committed(through, &name(self.heard_from));
                 self.requests.on_committed(through);
             }
-            Event::SteppedDown { .. } => self.entries = Entries::default(),
+            Event::SteppedDown { .. } => self.entries = TracedEntries::default(),
             Event::LeaderGivenUp { .. }
             | Event::BecamePreCandidate { .. }
             | Event::TermStarted { .. } => {

@@ -13,15 +13,15 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 
-/// An address may guess a user's password this often, and then once in each `FORGIVEN_AFTER`.
+/// An address may guess a user's password this often, and then once in each `GUESS_INTERVAL`.
 const MAX_GUESSES: u32 = 10;
 /// The further guesses for connections that have not failed yet.
 const RESERVED_GUESSES: u32 = 5;
-const FORGIVEN_AFTER: Duration = Duration::from_secs(2);
+const GUESS_INTERVAL: Duration = Duration::from_secs(2);
 /// How many wrong passwords of an address and a user are recognised, and for how long after the
 /// last new one.
-const MAX_REMEMBERED: usize = 64;
-const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+const MAX_WRONG_PASSWORDS: usize = 64;
+const WRONG_PASSWORD_RETENTION: Duration = Duration::from_secs(60);
 
 /// An address and the name of a user.
 pub type Login = (IpAddr, String);
@@ -37,17 +37,17 @@ pub enum Refusal {
     Wait(Instant, Queue),
 }
 
-struct Record {
-    /// When all guesses so far are forgiven. Each moves this by [`FORGIVEN_AFTER`].
-    forgiven_at: Instant,
+struct LoginFailures {
+    /// When all guesses so far are forgiven. Each moves this by [`GUESS_INTERVAL`].
+    guesses_expire_at: Instant,
     /// The fingerprints of the latest wrong passwords.
-    wrong: VecDeque<u64>,
+    wrong_passwords: VecDeque<u64>,
     queue: Queue,
 }
 
 /// The wrong passwords that each address has given for each user.
 #[derive(Default)]
-pub struct FailedLogins(HashMap<Login, Record>);
+pub struct FailedLogins(HashMap<Login, LoginFailures>);
 
 impl FailedLogins {
     /// The reason not to check the password with this `fingerprint`, if there is one. `has_failed`:
@@ -60,23 +60,27 @@ impl FailedLogins {
         now: Instant,
     ) -> Option<Refusal> {
         let record = self.0.get(login)?;
-        if record.wrong.contains(&fingerprint) {
+        if record.wrong_passwords.contains(&fingerprint) {
             return Some(Refusal::Wrong);
         }
         let allowed = if has_failed { MAX_GUESSES } else { MAX_GUESSES + RESERVED_GUESSES };
-        let debt = record.forgiven_at.saturating_duration_since(now);
-        let wait = debt.saturating_sub(FORGIVEN_AFTER * (allowed - 1));
+        let debt = record.guesses_expire_at.saturating_duration_since(now);
+        let wait = debt.saturating_sub(GUESS_INTERVAL * (allowed - 1));
         (!wait.is_zero()).then(|| Refusal::Wait(now + wait, record.queue.clone()))
     }
 
     /// Counts a password that was checked, and is wrong.
     pub fn add(&mut self, login: Login, fingerprint: u64, now: Instant) {
         // This bounds the map by the number of hashes that fit into the time of a record.
-        self.0.retain(|_, record| record.forgiven_at + REMEMBERED_FOR > now);
-        let new = || Record { forgiven_at: now, wrong: VecDeque::new(), queue: Queue::default() };
+        self.0.retain(|_, record| record.guesses_expire_at + WRONG_PASSWORD_RETENTION > now);
+        let new = || LoginFailures {
+            guesses_expire_at: now,
+            wrong_passwords: VecDeque::new(),
+            queue: Queue::default(),
+        };
         let record = self.0.entry(login).or_insert_with(new);
-        record.forgiven_at = record.forgiven_at.max(now) + FORGIVEN_AFTER;
-        record.wrong.truncate(MAX_REMEMBERED - 1);
-        record.wrong.push_front(fingerprint);
+        record.guesses_expire_at = record.guesses_expire_at.max(now) + GUESS_INTERVAL;
+        record.wrong_passwords.truncate(MAX_WRONG_PASSWORDS - 1);
+        record.wrong_passwords.push_front(fingerprint);
     }
 }

@@ -18,13 +18,13 @@ use laconic_mvcc::state::Auth;
 
 use crate::flags::Flags;
 use jwt::Jwt;
-pub use passwords::{Origin, Passwords};
-use simple::Simple;
+pub use passwords::{LoginConnection, Passwords};
+use simple::SimpleTokens;
 pub use simple::new_key;
 
 /// The kind of token that `--auth-token` selects.
 pub enum Tokens {
-    Simple(Simple),
+    Simple(SimpleTokens),
     Jwt(Jwt),
 }
 
@@ -37,7 +37,7 @@ impl Tokens {
     pub fn of(flags: &Flags) -> Result<Tokens, Failure> {
         let (kind, options) = flags.auth_token.split_once(',').unwrap_or((&flags.auth_token, ""));
         let tokens = match kind {
-            "simple" => Ok(Tokens::Simple(Simple::new(flags.auth_token_ttl))),
+            "simple" => Ok(Tokens::Simple(SimpleTokens::new(flags.auth_token_ttl))),
             "jwt" => Jwt::new(options).map(Tokens::Jwt),
             _ => Err("must be simple, or jwt with its options".to_owned()),
         };
@@ -69,7 +69,7 @@ impl Tokens {
         }
     }
 
-    pub const fn simple(&self) -> Option<&Simple> {
+    pub const fn simple(&self) -> Option<&SimpleTokens> {
         match self {
             Tokens::Simple(simple) => Some(simple),
             Tokens::Jwt(_) => None,

@@ -21,15 +21,15 @@ const DEFAULT_COST: u32 = 10;
 const MAX_PASSWORD_BYTES: usize = 72;
 
 /// The connection on which a login arrives.
-pub struct Origin {
+pub struct LoginConnection {
     address: IpAddr,
     /// Whether the connection's last password was wrong.
     has_failed: AtomicBool,
 }
 
-impl Origin {
-    pub fn new(address: IpAddr) -> Arc<Origin> {
-        Arc::new(Origin { address, has_failed: AtomicBool::new(false) })
+impl LoginConnection {
+    pub fn new(address: IpAddr) -> Arc<LoginConnection> {
+        Arc::new(LoginConnection { address, has_failed: AtomicBool::new(false) })
     }
 
     fn has_failed(&self) -> bool {
@@ -88,7 +88,7 @@ impl Passwords {
         &self,
         user: &User,
         password: &str,
-        from: &Arc<Origin>,
+        from: &Arc<LoginConnection>,
     ) -> Result<(), Error> {
         if !user.has_password() {
             return Err(Error::NoPasswordUser);
@@ -110,7 +110,7 @@ impl Passwords {
         &self,
         user: &User,
         password: &str,
-        from: &Arc<Origin>,
+        from: &Arc<LoginConnection>,
     ) -> Result<Option<Refusal>, Error> {
         let hash = String::from_utf8_lossy(&user.password).into_owned();
         // With the hash in it, a password that is wrong now can become right.

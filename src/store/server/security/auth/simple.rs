@@ -28,7 +28,7 @@ struct Claims {
 }
 
 /// Issues and checks simple tokens.
-pub struct Simple {
+pub struct SimpleTokens {
     ttl: Duration,
     /// When each token was last used here, by its signature.
     used_at: Mutex<HashMap<Vec<u8>, Duration>>,
@@ -46,10 +46,10 @@ pub fn new_key() -> Result<Bytes, Error> {
     Ok(Bytes::copy_from_slice(&key.expose()))
 }
 
-impl Simple {
-    pub fn new(ttl_seconds: u64) -> Simple {
+impl SimpleTokens {
+    pub fn new(ttl_seconds: u64) -> SimpleTokens {
         let ttl = if ttl_seconds == 0 { DEFAULT_TTL } else { Duration::from_secs(ttl_seconds) };
-        Simple { ttl, used_at: Mutex::default(), own_key: new_key().ok() }
+        SimpleTokens { ttl, used_at: Mutex::default(), own_key: new_key().ok() }
     }
 
     fn key_of(&self, auth: &Auth) -> Option<hmac::Key> {
@@ -69,7 +69,7 @@ impl Simple {
         self.ttl
     }
 
-    /// The last use of each token, for [`Simple::restore_uses`].
+    /// The last use of each token, for [`SimpleTokens::restore_uses`].
     pub fn encode_uses(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for (signature, time) in locked(&self.used_at).iter() {

@@ -16,7 +16,7 @@ use ring::signature::{
 use serde_json::{Value, json};
 
 use super::failed_logins::{FailedLogins, Refusal};
-use super::{Jwt, Origin, Passwords, Simple, Tokens};
+use super::{Jwt, LoginConnection, Passwords, SimpleTokens, Tokens};
 use crate::testing::{Files, assert_refused, flags, new_key};
 
 const SECRET: &str = "a secret";
@@ -61,8 +61,8 @@ fn foreign_token(claims: &Value) -> String {
 #[test]
 fn a_simple_token_is_valid_at_every_member_of_its_cluster_only() {
     let auth = cluster();
-    let token = Simple::new(60).issue(&auth, alice(), at(0)).unwrap();
-    let other_member = Simple::new(60);
+    let token = SimpleTokens::new(60).issue(&auth, alice(), at(0)).unwrap();
+    let other_member = SimpleTokens::new(60);
     assert_eq!(other_member.verify(&auth, &token, at(1)), Some(alice()));
     assert_eq!(other_member.verify(&cluster(), &token, at(1)), None);
     assert_eq!(other_member.verify(&Auth::default(), &token, at(1)), None);
@@ -70,32 +70,32 @@ fn a_simple_token_is_valid_at_every_member_of_its_cluster_only() {
 
 #[test]
 fn a_simple_token_needs_the_key_of_the_cluster() {
-    let issued = Simple::new(60).issue(&Auth::default(), alice(), at(0));
+    let issued = SimpleTokens::new(60).issue(&Auth::default(), alice(), at(0));
     assert_eq!(issued, Err(Error::AuthNotEnabled));
 }
 
 #[test]
 fn a_simple_token_lives_as_long_as_it_is_used() {
     let auth = cluster();
-    let member = Simple::new(60);
+    let member = SimpleTokens::new(60);
     let token = member.issue(&auth, alice(), at(0)).unwrap();
     for seconds in [59, 118, 177] {
         assert!(member.verify(&auth, &token, at(seconds)).is_some(), "{seconds}");
     }
-    assert!(Simple::new(60).verify(&auth, &token, at(177)).is_none(), "at another member");
+    assert!(SimpleTokens::new(60).verify(&auth, &token, at(177)).is_none(), "at another member");
     assert!(member.verify(&auth, &token, at(177 + 60)).is_none());
 }
 
 #[test]
 fn a_restart_keeps_a_token_in_use_and_revives_no_other() {
     let auth = cluster();
-    let member = Simple::new(60);
+    let member = SimpleTokens::new(60);
     let [used, idle] = [0, 1].map(|seconds| member.issue(&auth, alice(), at(seconds)).unwrap());
     for (token, seconds) in [(&idle, 2), (&used, 50), (&used, 100)] {
         assert!(member.verify(&auth, token, at(seconds)).is_some());
     }
     let is_valid_after_restart = |token, seconds| {
-        let restarted = Simple::new(60);
+        let restarted = SimpleTokens::new(60);
         restarted.restore_uses(&member.encode_uses(), at(seconds));
         restarted.verify(&auth, token, at(seconds)).is_some()
     };
@@ -108,7 +108,7 @@ fn a_restart_keeps_a_token_in_use_and_revives_no_other() {
 #[test]
 fn a_simple_token_in_use_outlives_many_others() {
     let auth = cluster();
-    let member = Simple::new(60);
+    let member = SimpleTokens::new(60);
     let kept = member.issue(&auth, alice(), at(0)).unwrap();
     for seconds in 1..500 {
         let other = member.issue(&auth, alice(), at(seconds)).unwrap();
@@ -122,7 +122,7 @@ fn a_simple_token_in_use_outlives_many_others() {
 #[test]
 fn a_damaged_token_is_refused() {
     let auth = cluster();
-    let simple = Simple::new(60);
+    let simple = SimpleTokens::new(60);
     for token in damaged(&simple.issue(&auth, alice(), at(0)).unwrap()) {
         assert_eq!(simple.verify(&auth, &token, at(0)), None, "{token}");
     }
@@ -251,7 +251,8 @@ async fn neither_an_old_password_nor_a_guesser_locks_the_right_one_out() {
     let passwords = Passwords::new(4);
     let password = passwords.hash("new".into()).await.unwrap();
     let user = User { name: "alice".into(), password, ..User::default() };
-    let [proxy, guesser, other] = [(); 3].map(|()| Origin::new(Ipv4Addr::LOCALHOST.into()));
+    let [proxy, guesser, other] =
+        [(); 3].map(|()| LoginConnection::new(Ipv4Addr::LOCALHOST.into()));
     for _ in 0..50 {
         assert_eq!(passwords.check(&user, "old", &proxy).await, Err(Error::AuthFailed));
     }
@@ -273,7 +274,7 @@ async fn a_password_is_hashed_as_in_etcd_and_checked() {
     let hash = passwords.hash("right".into()).await.unwrap();
     assert!(hash.starts_with(b"$2a$04$"));
     let user = User { name: "alice".into(), password: hash, ..User::default() };
-    let from = &Origin::new(Ipv4Addr::LOCALHOST.into());
+    let from = &LoginConnection::new(Ipv4Addr::LOCALHOST.into());
     assert_eq!(passwords.check(&user, "right", from).await, Ok(()));
     assert_eq!(passwords.check(&user, "wrong", from).await, Err(Error::AuthFailed));
     assert_eq!(passwords.hash("x".repeat(73)).await, Err(Error::PasswordTooLong));

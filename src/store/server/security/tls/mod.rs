@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use laconic_common::Failure;
 use laconic_common::tls::algorithms::provider;
-use laconic_common::tls::verify::{Allowed, Trust, Verifier};
+use laconic_common::tls::verify::{AllowedNames, TrustedAuthorities, Verifier};
 use laconic_common::tls::{Pair, client_config, der, files};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
@@ -53,10 +53,10 @@ struct Sources {
     own: Option<Pair>,
     is_auto: bool,
     /// Another certificate for the connections that this member opens.
-    calling: Option<Pair>,
+    dialling_pair: Option<Pair>,
     authorities: Option<PathBuf>,
     revoked: Option<PathBuf>,
-    allowed: Allowed,
+    allowed: AllowedNames,
     provider: Arc<CryptoProvider>,
 }
 
@@ -75,10 +75,10 @@ impl Tls {
         let sources = Sources {
             own: flags.cert_file.clone().zip(flags.key_file.clone()),
             is_auto: flags.auto_tls,
-            calling: None,
+            dialling_pair: None,
             authorities: flags.trusted_ca_file.clone(),
             revoked: flags.client_crl_file.clone(),
-            allowed: Allowed {
+            allowed: AllowedNames {
                 common_names: flags.client_cert_allowed_cn.clone(),
                 hosts: flags.client_cert_allowed_hostname.clone(),
             },
@@ -95,10 +95,13 @@ impl Tls {
         let sources = Sources {
             own: flags.peer_cert_file.clone().zip(flags.peer_key_file.clone()),
             is_auto: flags.peer_auto_tls,
-            calling: flags.peer_client_cert_file.clone().zip(flags.peer_client_key_file.clone()),
+            dialling_pair: flags
+                .peer_client_cert_file
+                .clone()
+                .zip(flags.peer_client_key_file.clone()),
             authorities: flags.peer_trusted_ca_file.clone(),
             revoked: flags.peer_crl_file.clone(),
-            allowed: Allowed {
+            allowed: AllowedNames {
                 common_names: flags.peer_cert_allowed_cn.clone(),
                 hosts: flags.peer_cert_allowed_hostname.clone(),
             },
@@ -109,7 +112,7 @@ impl Tls {
 
     /// Loads `sources`; `None` if TLS is off. Messages name the flags that start with `prefix`.
     fn new(sources: Sources, prefix: &str) -> Result<Option<Arc<Tls>>, Failure> {
-        let restricts = sources.revoked.is_some() || !sources.allowed.is_everyone();
+        let restricts = sources.revoked.is_some() || !sources.allowed.allows_all();
         if restricts && sources.authorities.is_none() {
             let cause = "must be set, or allowed names and revocation lists would have no effect";
             return Err(Failure::input(format!("{prefix}trusted-ca-file"), cause));
@@ -175,7 +178,8 @@ fn generate() -> Option<Arc<CertifiedKey>> {
 
 impl Sources {
     fn modified(&self) -> Vec<Option<SystemTime>> {
-        let pairs = self.own.iter().chain(&self.calling).flat_map(|(chain, key)| [chain, key]);
+        let pairs =
+            self.own.iter().chain(&self.dialling_pair).flat_map(|(chain, key)| [chain, key]);
         let all = pairs.chain(&self.authorities).chain(&self.revoked);
         all.map(|path| path.metadata().ok()?.modified().ok()).collect()
     }
@@ -186,7 +190,7 @@ impl Sources {
             Vec::from_iter(certificates.iter().filter_map(der::validity)).into_iter()
         };
         // A chain ends with its first link that does. Of several authorities, one is enough.
-        let chains = self.own.iter().chain(&self.calling).map(|(chain, _)| chain);
+        let chains = self.own.iter().chain(&self.dialling_pair).map(|(chain, _)| chain);
         let chains =
             chains.map(|path| (path, periods_in(path).min_by_key(|validity| validity.until)));
         let trusted = self
@@ -207,8 +211,9 @@ impl Sources {
                 generate().ok_or_else(|| Failure::environment("--auto-tls", "no random key"))?
             }
         };
-        let calling = self.calling.as_ref().map_or(Ok(own.clone()), read)?;
-        let trust = |path| Trust::load(path, self.revoked.as_deref(), self.allowed.clone());
+        let calling = self.dialling_pair.as_ref().map_or(Ok(own.clone()), read)?;
+        let trust =
+            |path| TrustedAuthorities::load(path, self.revoked.as_deref(), self.allowed.clone());
         let verifier = Verifier::new(self.authorities.as_deref().map(trust).transpose()?);
         let client = client_config(self.provider.clone(), verifier.clone(), Some(calling))?;
         let mut server = ServerConfig::builder_with_provider(self.provider.clone())

@@ -7,7 +7,7 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 use crate::flags::{Flags, TlsVersion};
 
 /// Go knows these too, after `TLS_`. None has both forward secrecy and authenticated encryption.
-const WEAK: [&str; 16] = [
+const WEAK_SUITES: [&str; 16] = [
     "RSA_WITH_RC4_128_SHA",
     "RSA_WITH_3DES_EDE_CBC_SHA",
     "RSA_WITH_AES_128_CBC_SHA",
@@ -39,7 +39,7 @@ pub fn allowed(flags: &Flags) -> Result<CryptoProvider, Failure> {
     // Hardening guides list weak suites too. They are accepted here, and never offered.
     let is_known = |listed: &&String| {
         provider.cipher_suites.iter().any(|suite| has_go_name(suite.suite().as_str(), listed))
-            || listed.strip_prefix("TLS_").is_some_and(|rest| WEAK.contains(&rest))
+            || listed.strip_prefix("TLS_").is_some_and(|rest| WEAK_SUITES.contains(&rest))
     };
     if let Some(name) = listed.iter().find(|name| !is_known(name)) {
         return Err(Failure::input("--cipher-suites", format!("there is no suite {name}")));

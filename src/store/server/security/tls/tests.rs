@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_common::tls::files::signing_key;
-use laconic_common::tls::verify::{Allowed, Trust, Verifier, is_valid_for};
+use laconic_common::tls::verify::{AllowedNames, TrustedAuthorities, Verifier, is_valid_for};
 use laconic_common::tls::{der, files};
 use p521::pkcs8::EncodePrivateKey;
 use ring::signature::ECDSA_P256_SHA256_ASN1_SIGNING as P256;
@@ -127,8 +127,8 @@ impl Holder {
     }
 
     /// Checks the certificate of `client` in this `year`, trusting only this one.
-    fn check(&self, client: &Holder, allowed: Allowed, year: u64) -> Result<(), String> {
-        let trust = Trust::load(&self.certificate_file, None, allowed).unwrap();
+    fn check(&self, client: &Holder, allowed: AllowedNames, year: u64) -> Result<(), String> {
+        let trust = TrustedAuthorities::load(&self.certificate_file, None, allowed).unwrap();
         let now = UnixTime::since_unix_epoch(Duration::from_secs((year - 1970) * 31_556_952));
         let verified = Verifier::new(Some(trust)).verify_client_cert(&client.certificate, &[], now);
         verified.map(|_| ()).map_err(|error| error.to_string())
@@ -170,7 +170,7 @@ fn a_damaged_certificate_is_never_accepted() {
         let mut changed = whole.clone();
         changed[place] ^= 0x81;
         client.certificate = changed.into();
-        let named = Allowed { common_names: vec!["alice".into()], ..Allowed::default() };
+        let named = AllowedNames { common_names: vec!["alice".into()], ..AllowedNames::default() };
         assert!(authority.check(&client, named, 2020).is_err(), "{place}");
         let name = der::common_name(&client.certificate);
         assert_ne!(name.as_deref(), Some("authority"), "the issuer is not the subject");
@@ -208,7 +208,7 @@ fn an_automatic_certificate_belongs_to_its_key() {
 #[test]
 fn a_client_needs_a_current_certificate_of_the_authority() {
     let authority = Holder::authority();
-    let check = |client: &Holder, year| authority.check(client, Allowed::default(), year);
+    let check = |client: &Holder, year| authority.check(client, AllowedNames::default(), year);
     let client = authority.issue("alice", "a.test");
     assert_eq!(check(&client, 2020), Ok(()));
     assert!(check(&client, 1999).unwrap_err().contains("not valid yet"));
@@ -219,9 +219,9 @@ fn a_client_needs_a_current_certificate_of_the_authority() {
 #[test]
 fn a_self_signed_certificate_counts_only_if_it_is_the_trusted_one() {
     let own = Holder::authority();
-    assert_eq!(own.check(&own, Allowed::default(), 2020), Ok(()));
-    assert!(own.check(&own, Allowed::default(), 9001).is_err());
-    let refusal = own.check(&Holder::authority(), Allowed::default(), 2020).unwrap_err();
+    assert_eq!(own.check(&own, AllowedNames::default(), 2020), Ok(()));
+    assert!(own.check(&own, AllowedNames::default(), 9001).is_err());
+    let refusal = own.check(&Holder::authority(), AllowedNames::default(), 2020).unwrap_err();
     assert!(refusal.contains("is an authority's, but not a trusted one"), "{refusal}");
 }
 
@@ -230,7 +230,7 @@ fn both_lists_of_allowed_names_must_match() {
     let authority = Holder::authority();
     let client = authority.issue("alice", "a.test");
     let is_accepted = |name: &str, host: &str| {
-        let allowed = Allowed { common_names: vec![name.into()], hosts: vec![host.into()] };
+        let allowed = AllowedNames { common_names: vec![name.into()], hosts: vec![host.into()] };
         authority.check(&client, allowed, 2020).is_ok()
     };
     assert!(is_accepted("alice", "a.test"));

@@ -6,7 +6,7 @@ use laconic_instruments::metrics::family::{Family, FamilyKind, Occurs};
 use metrics::{describe_counter, describe_gauge};
 
 /// The upper bounds of the buckets of every histogram, in seconds. Each doubles the one before.
-const SECONDS: [f64; 17] = [
+const LATENCY_BUCKETS: [f64; 17] = [
     0.000_125, 0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256,
     0.512, 1.024, 2.048, 4.096, 8.192,
 ];
@@ -97,9 +97,9 @@ families! {
     WATCHERS: Gauge "etcd_debugging_mvcc_watcher_total" [""] {}
         InProcess &[], "Open watchers.";
     APPLY_SECONDS: Histogram "etcd_disk_backend_commit_duration_seconds" ["seconds"] {}
-        InProcess &SECONDS, "How long it took to apply a batch of entries.";
+        InProcess &LATENCY_BUCKETS, "How long it took to apply a batch of entries.";
     SYNC_SECONDS: Histogram "etcd_disk_wal_fsync_duration_seconds" ["seconds"] {}
-        InProcess &SECONDS, "How long synced writes to the log took.";
+        InProcess &LATENCY_BUCKETS, "How long synced writes to the log took.";
     SIZE: Gauge "etcd_mvcc_db_total_size_in_bytes" ["bytes"] {}
         InProcess &[], "The size that the quota limits.";
     SIZE_IN_USE: Gauge "etcd_mvcc_db_total_size_in_use_in_bytes" ["bytes"] {}
@@ -123,7 +123,7 @@ families! {
     PEER_BYTES_RECEIVED: Counter "etcd_network_peer_received_bytes_total" ["bytes"] {"From"}
         InProcess &[], "Bytes received from a member.";
     ROUND_TRIP_SECONDS: Histogram "etcd_network_peer_round_trip_time_seconds" ["seconds"] {"To"}
-        InProcess &SECONDS, "Round trips to a member.";
+        InProcess &LATENCY_BUCKETS, "Round trips to a member.";
     PEER_BYTES_SENT: Counter "etcd_network_peer_sent_bytes_total" ["bytes"] {"To"}
         InProcess &[], "Bytes sent to a member.";
     PEER_FAILURES: Counter "etcd_network_peer_sent_failures_total" [""] {"To"}
@@ -165,7 +165,7 @@ families! {
         InProcess &[], "Calls that have ended, by their status.";
     CALL_SECONDS: Histogram "grpc_server_handling_seconds" ["seconds"]
         {"grpc_type", "grpc_service", "grpc_method"}
-        InProcess &SECONDS, "How long calls took.";
+        InProcess &LATENCY_BUCKETS, "How long calls took.";
     CALLS_STARTED: Counter "grpc_server_started_total" [""]
         {"grpc_type", "grpc_service", "grpc_method"}
         InProcess &[], "Calls that have begun.";

@@ -9,7 +9,7 @@ use laconic_raft::Micros;
 use laconic_records::MonotonicClock;
 
 /// Shorter times get no exemplar, so that the usual request takes no lock.
-const NOTABLE: Duration = Duration::from_millis(10);
+const MIN_EXEMPLAR_LATENCY: Duration = Duration::from_millis(10);
 /// Under load, a whole batch of requests ends within this time. One exemplar of them is enough.
 const SAME_BATCH: Micros = Micros::from_millis(1);
 
@@ -32,7 +32,7 @@ impl Latency {
     /// Adds a time that has just ended.
     pub fn observe(&self, took: Duration) {
         self.0.observe(took);
-        if took < NOTABLE {
+        if took < MIN_EXEMPLAR_LATENCY {
             return;
         }
         let Some(now) = CLOCK.get().map(MonotonicClock::now) else { return };

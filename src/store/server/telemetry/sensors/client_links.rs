@@ -18,23 +18,23 @@ use super::tcp::TcpMeter;
 use crate::tasks::locked;
 
 /// A connection in use asks the kernel this often.
-const PAUSE: Duration = Duration::from_millis(500);
+const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 /// The most addresses between two calls of [`take`].
 const MAX_ADDRESSES: usize = 256;
 /// A client that ends its streams and then its connection does both within this time.
-const SILENCE: Duration = Duration::from_secs(1);
-const MAX_CUTS: usize = 4;
+const ORDERLY_CLOSE_TIME: Duration = Duration::from_secs(1);
+const MAX_ABRUPT_CLOSES: usize = 4;
 
 /// What the connections of clients have shown.
 #[derive(Default)]
 pub struct ClientLinkStats {
     pub links: BTreeMap<IpAddr, Link>,
     /// The connections that were closed with open streams, and how long they had been silent.
-    pub cuts: Vec<(IpAddr, Duration)>,
+    pub abrupt_closes: Vec<(IpAddr, Duration)>,
 }
 
 static OBSERVED: Mutex<ClientLinkStats> =
-    Mutex::new(ClientLinkStats { links: BTreeMap::new(), cuts: Vec::new() });
+    Mutex::new(ClientLinkStats { links: BTreeMap::new(), abrupt_closes: Vec::new() });
 
 /// All since the last call.
 pub fn take() -> ClientLinkStats {
@@ -109,8 +109,8 @@ impl MeasuredStream {
     fn on_closed(&self) {
         let Some(client) = self.client.as_ref().filter(|it| it.streams.count() > 0) else { return };
         let silence = client.active_at.elapsed();
-        let cuts = &mut locked(&OBSERVED).cuts;
-        if silence >= SILENCE && cuts.len() < MAX_CUTS {
+        let cuts = &mut locked(&OBSERVED).abrupt_closes;
+        if silence >= ORDERLY_CLOSE_TIME && cuts.len() < MAX_ABRUPT_CLOSES {
             cuts.push((client.address, silence));
         }
     }
@@ -133,7 +133,7 @@ impl AsyncRead for MeasuredStream {
         if has_room && buffer.filled().len() == before {
             self.on_closed();
         }
-        self.measure(PAUSE);
+        self.measure(MEASURE_INTERVAL);
         Poll::Ready(result)
     }
 }
@@ -144,7 +144,7 @@ impl AsyncWrite for MeasuredStream {
         context: &mut Context,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.measure(PAUSE);
+        self.measure(MEASURE_INTERVAL);
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -153,7 +153,7 @@ impl AsyncWrite for MeasuredStream {
         context: &mut Context,
         parts: &[IoSlice],
     ) -> Poll<io::Result<usize>> {
-        self.measure(PAUSE);
+        self.measure(MEASURE_INTERVAL);
         Pin::new(&mut self.stream).poll_write_vectored(context, parts)
     }
 

@@ -15,16 +15,16 @@ use crate::tasks::locked;
 
 const MAX_HOLDERS: usize = 3;
 /// A stream is late if it has not been up to date for this many times the latency goal.
-const LATE: u64 = 20;
+const LATE_STREAM_FACTOR: u64 = 20;
 /// A client that takes a batch of events this quickly is reading.
 const QUICK_SEND: Micros = Micros::from_millis(50);
 
 /// A stream that is not up to date.
 #[derive(Clone, Copy)]
-struct Delay {
+struct StreamDelay {
     since: Micros,
     /// How long the stream has waited for its client, without the send in progress.
-    blocked: Micros,
+    blocked_time: Micros,
     sending_since: Option<Micros>,
     /// The revision of its last event.
     revision: Revision,
@@ -37,9 +37,9 @@ struct State {
     /// The prefix that most of it has, by majority vote, and its lead over the others.
     prefix: Box<[u8]>,
     lead: u64,
-    delay: Option<Delay>,
+    delay: Option<StreamDelay>,
     /// A watcher gets no event up to this revision, and since when one has been so far ahead.
-    skipped: Option<(Revision, Micros)>,
+    future_start: Option<(Revision, Micros)>,
     certificate: Option<Validity>,
     streams: Option<OpenStreams>,
 }
@@ -47,7 +47,8 @@ struct State {
 impl State {
     /// How its stream is not up to date at `revision`, without its names.
     fn lateness(&self, now: Micros, revision: Revision) -> Option<LateStream> {
-        if let Some((skipped, since)) = self.skipped.filter(|(skipped, _)| *skipped > revision) {
+        if let Some((skipped, since)) = self.future_start.filter(|(skipped, _)| *skipped > revision)
+        {
             return Some(LateStream {
                 watchers: 1,
                 revisions: (skipped - revision) as u64,
@@ -58,7 +59,7 @@ impl State {
         }
         let delay = self.delay?;
         let late = now.since(delay.since);
-        let blocked = delay.blocked + now.since(delay.sending_since.unwrap_or(now));
+        let blocked = delay.blocked_time + now.since(delay.sending_since.unwrap_or(now));
         Some(LateStream {
             watchers: delay.watchers,
             revisions: (revision - delay.revision).max(0) as u64,
@@ -71,7 +72,7 @@ impl State {
 
 struct Entry {
     resource_kind: ResourceKind,
-    who: Arc<str>,
+    client: Arc<str>,
     state: Mutex<State>,
 }
 
@@ -92,7 +93,7 @@ pub struct ResourceGuard {
 #[derive(Default)]
 pub struct ResourceSnapshot {
     pub levels: BTreeMap<ResourceKind, Level>,
-    pub late: Vec<LateStream>,
+    pub late_streams: Vec<LateStream>,
     pub late_watchers: u64,
     /// The connection with the most open streams.
     pub most_streams: Holder,
@@ -107,7 +108,7 @@ impl ClientResources {
         resource_kind: ResourceKind,
         who: Arc<str>,
     ) -> ResourceGuard {
-        let entry = Arc::new(Entry { resource_kind, who, state: Mutex::default() });
+        let entry = Arc::new(Entry { resource_kind, client: who, state: Mutex::default() });
         locked(&self.entries).insert(Arc::as_ptr(&entry).addr(), entry.clone());
         ResourceGuard { client_resources: self.clone(), entry }
     }
@@ -124,25 +125,27 @@ impl ClientResources {
         let mut amounts = BTreeMap::<(ResourceKind, &str, Box<[u8]>), u64>::new();
         for entry in &entries {
             let state = locked(&entry.state);
-            *amounts.entry((entry.resource_kind, &entry.who, state.prefix.clone())).or_default() +=
-                state.amount;
+            *amounts
+                .entry((entry.resource_kind, &entry.client, state.prefix.clone()))
+                .or_default() += state.amount;
             let first = snapshot.client_certificate.as_ref().map(|(_, validity)| validity.until);
             if let Some(validity) =
                 state.certificate.filter(|it| first.is_none_or(|end| it.until < end))
             {
-                snapshot.client_certificate = Some((printable(entry.who.as_bytes()), validity));
+                snapshot.client_certificate = Some((printable(entry.client.as_bytes()), validity));
             }
             let amount = state.streams.as_ref().map_or(0, OpenStreams::count).into();
             if amount > snapshot.most_streams.amount {
-                let who = printable(entry.who.as_bytes());
+                let who = printable(entry.client.as_bytes());
                 snapshot.most_streams = Holder { who, amount, ..Holder::default() };
             }
             let late = state.lateness(now, revision);
-            if let Some(late) = late.filter(|it| it.late_us >= LATE * latency_goal.0) {
+            if let Some(late) = late.filter(|it| it.late_us >= LATE_STREAM_FACTOR * latency_goal.0)
+            {
                 snapshot.late_watchers += if late.is_ahead { 0 } else { late.watchers };
-                let who = printable(entry.who.as_bytes());
+                let who = printable(entry.client.as_bytes());
                 LateStream { who, what: printable(&state.prefix), ..late }
-                    .add_to(&mut snapshot.late);
+                    .add_to(&mut snapshot.late_streams);
             }
         }
         for ((resource_kind, who, prefix), amount) in amounts {
@@ -151,7 +154,7 @@ impl ClientResources {
                 Holder { who: printable(who.as_bytes()), what: printable(&prefix), amount },
             );
         }
-        let behind = snapshot.late.clone().into_iter().filter(|late| !late.is_ahead);
+        let behind = snapshot.late_streams.clone().into_iter().filter(|late| !late.is_ahead);
         for LateStream { who, what, revisions, .. } in behind {
             snapshot.add(ResourceKind::UnsentEvents, Holder { who, what, amount: revisions });
         }
@@ -208,9 +211,16 @@ impl ResourceGuard {
     /// The stream begins to send events up to `revision`. More `watchers` wait for their turn.
     pub fn begin_send(&self, now: Micros, revision: Revision, watchers: usize) {
         let delay = &mut locked(&self.entry.state).delay;
-        let (since, blocked) = delay.map_or((now, Micros(0)), |delay| (delay.since, delay.blocked));
+        let (since, blocked) =
+            delay.map_or((now, Micros(0)), |delay| (delay.since, delay.blocked_time));
         let watchers = watchers.max(1) as u64;
-        *delay = Some(Delay { since, blocked, sending_since: Some(now), revision, watchers });
+        *delay = Some(StreamDelay {
+            since,
+            blocked_time: blocked,
+            sending_since: Some(now),
+            revision,
+            watchers,
+        });
     }
 
     /// The client has taken them. The stream is up to date, unless that took long or it `has_more`.
@@ -219,8 +229,8 @@ impl ResourceGuard {
         *delay = delay.and_then(|delay| {
             let took = now.since(delay.sending_since?);
             let is_behind = has_more || took > QUICK_SEND;
-            is_behind.then_some(Delay {
-                blocked: delay.blocked + took,
+            is_behind.then_some(StreamDelay {
+                blocked_time: delay.blocked_time + took,
                 sending_since: None,
                 ..delay
             })
@@ -228,8 +238,8 @@ impl ResourceGuard {
     }
 
     /// A watcher of the stream starts after the revision `skipped`. The store is at `revision`.
-    pub fn set_skipped(&self, now: Micros, skipped: Revision, revision: Revision) {
-        let own = &mut locked(&self.entry.state).skipped;
+    pub fn set_future_start(&self, now: Micros, skipped: Revision, revision: Revision) {
+        let own = &mut locked(&self.entry.state).future_start;
         let since = own.filter(|(earlier, _)| *earlier > revision).map_or(now, |(_, since)| since);
         *own = Some((skipped, since));
     }
@@ -274,8 +284,9 @@ mod tests {
     fn a_stream_is_late_only_while_it_stays_behind() {
         let client_resources = Arc::<ClientResources>::default();
         let stream = client_resources.open(ResourceKind::Watchers, "reader".into());
-        let late =
-            |seconds| client_resources.snapshot(Micros::from_seconds(seconds), 50, GOAL).late;
+        let late = |seconds| {
+            client_resources.snapshot(Micros::from_seconds(seconds), 50, GOAL).late_streams
+        };
         stream.begin_send(Micros(0), 10, 0);
         stream.end_send(Micros(10), false);
         assert!(late(5).is_empty());

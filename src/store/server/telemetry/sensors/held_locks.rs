@@ -26,7 +26,7 @@ const MAX_ADOPTED_KEYS: usize = 4;
 const LONG_WAIT: Micros = Micros::from_seconds(5);
 
 struct Candidate {
-    who: Arc<str>,
+    client: Arc<str>,
     /// Since when the candidate holds the lock while others wait, or waits for a stray key.
     blocks_since: Option<Micros>,
 }
@@ -70,12 +70,12 @@ impl Locks {
         // Adopted candidates must leave room for those of this member's own clients.
         let room = if who.is_empty() { MAX_CANDIDATES / 2 } else { MAX_CANDIDATES };
         if candidates.len() < room {
-            candidates.entry(key).or_insert(Candidate { who, blocks_since: None });
+            candidates.entry(key).or_insert(Candidate { client: who, blocks_since: None });
         }
     }
 
     /// Adds the candidates in `state`, whose clients a restart has made unknown.
-    pub fn adopt(&self, state: &State) {
+    pub fn add_existing_candidates(&self, state: &State) {
         for lease in state.leases.iter().take(MAX_ADOPTED_LEASES) {
             for key in state.keys.keys_of_lease(lease.id, &[]).take(MAX_ADOPTED_KEYS) {
                 let is_empty = state.keys.get(key).is_some_and(|it| it.has_value(b""));
@@ -94,7 +94,7 @@ impl Locks {
         let keys = &latest();
         let mut queues = BTreeMap::new();
         let mut found = Vec::new();
-        candidates.retain(|key, Candidate { who, blocks_since }| {
+        candidates.retain(|key, Candidate { client: who, blocks_since }| {
             let Some(version) = keys.get(key) else { return false };
             let Some(name) = lock_of(key, version.lease()) else { return false };
             let queue = *queues.entry(name.to_vec()).or_insert_with(|| queue(keys, name));

@@ -117,13 +117,13 @@ impl Counters {
 }
 
 /// Reads how this process has fared.
-pub struct Kernel {
+pub struct ProcessStatsReader {
     before: Counters,
 }
 
-impl Kernel {
-    pub fn new() -> Kernel {
-        Kernel { before: Counters::read(&read("/proc/self/cgroup")) }
+impl ProcessStatsReader {
+    pub fn new() -> ProcessStatsReader {
+        ProcessStatsReader { before: Counters::read(&read("/proc/self/cgroup")) }
     }
 
     /// The figures since the last call, and the memory.

@@ -45,7 +45,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// How one attempt has ended.
 enum Outcome {
     /// The collector has taken the batch, except for this many spans.
-    Taken { rejected: u64 },
+    Accepted { rejected: u64 },
     /// A later attempt may succeed.
     Failed(String),
     /// OTLP forbids another attempt.
@@ -60,7 +60,7 @@ impl Outcome {
                 let answer =
                     ExportTraceServiceResponse::decode(body.get(FRAME_BYTES..).unwrap_or_default());
                 let partial = answer.unwrap_or_default().partial_success.unwrap_or_default();
-                Outcome::Taken { rejected: partial.rejected_spans.max(0) as u64 }
+                Outcome::Accepted { rejected: partial.rejected_spans.max(0) as u64 }
             }
             Cancelled | DeadlineExceeded | Aborted | OutOfRange | Unavailable | DataLoss => {
                 Outcome::Failed(format!("it answers {code:?}"))
@@ -202,8 +202,8 @@ impl Collector {
         let sent = sent.unwrap_or_else(|_| Err("it does not answer".into()));
         let outcome = sent.unwrap_or_else(|error| Outcome::Failed(error.to_string()));
         let failure = match &outcome {
-            Outcome::Taken { rejected: 0 } => None,
-            Outcome::Taken { rejected } => Some(format!("it rejects {rejected} of a batch")),
+            Outcome::Accepted { rejected: 0 } => None,
+            Outcome::Accepted { rejected } => Some(format!("it rejects {rejected} of a batch")),
             Outcome::Failed(cause) => Some(cause.clone()),
             Outcome::Refused(code) => Some(format!("it answers {code:?}")),
         };
@@ -225,7 +225,7 @@ impl SpanExporter for Collector {
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
         let rejected = loop {
             match self.attempt(message.clone()) {
-                Outcome::Taken { rejected } => break rejected.min(spans),
+                Outcome::Accepted { rejected } => break rejected.min(spans),
                 Outcome::Refused(_) => break spans,
                 Outcome::Failed(cause) => {
                     count("fail", spans);

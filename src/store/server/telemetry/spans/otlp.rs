@@ -24,9 +24,9 @@ use super::destination::Destination;
 use crate::flags::Flags;
 
 const MAX_QUEUED_SPANS: usize = 4_096;
-const EXPORT_PAUSE: Duration = Duration::from_secs(1);
+const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// A member that stops waits this long for the collector.
-const LAST_EXPORT: Duration = Duration::from_millis(300);
+const SHUTDOWN_EXPORT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Counts the spans that find the queue full. The library would drop them without a figure.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Provider {
         let collector = Collector::new(destination, &resource, queued.clone())?;
         let batches = BatchConfigBuilder::default()
             .with_max_queue_size(MAX_QUEUED_SPANS)
-            .with_scheduled_delay(EXPORT_PAUSE);
+            .with_scheduled_delay(EXPORT_INTERVAL);
         let processor = BatchSpanProcessor::builder(collector).with_batch_config(batches.build());
         // The member has sampled already, so that other work costs no span at all.
         let provider = SdkTracerProvider::builder()
@@ -103,6 +103,6 @@ impl Provider {
 impl Drop for Provider {
     fn drop(&mut self) {
         // The collector has logged why it fails.
-        let _ = self.0.shutdown_with_timeout(LAST_EXPORT);
+        let _ = self.0.shutdown_with_timeout(SHUTDOWN_EXPORT_TIMEOUT);
     }
 }

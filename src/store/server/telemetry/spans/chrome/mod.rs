@@ -30,7 +30,7 @@ pub use reader::MemberTrace;
 /// The library's queue has no bound. So no span is opened for it while this many events wait.
 const MAX_QUEUED_EVENTS: i64 = 20_000;
 /// A member that is killed loses the events of this time.
-const FLUSH_PAUSE: Duration = Duration::from_millis(100);
+const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 /// Such an event has 9 kB, so it fits into the smallest file.
 const MAX_RECORDS_IN_EVENT: usize = 100;
 const END: &str = "\n]\n";
@@ -48,7 +48,7 @@ struct Files {
     max_bytes_each: u64,
     /// The present file, and its length without [`END`]. Only the first event opens one, so a start
     /// that is refused leaves the files of a running member alone.
-    present: Option<(File, u64)>,
+    current_file: Option<(File, u64)>,
 }
 
 impl Files {
@@ -65,11 +65,11 @@ impl Files {
     /// Appends `events`, which each begin with a comma. If that fails, only they are lost.
     fn append(&mut self, events: &str) -> io::Result<()> {
         let text = format!("{events}{END}");
-        let present = match self.present.take() {
+        let present = match self.current_file.take() {
             Some(it) if it.1 + text.len() as u64 <= self.max_bytes_each => it,
             _ => self.begin_next()?,
         };
-        let (file, length) = self.present.insert(present);
+        let (file, length) = self.current_file.insert(present);
         if let Err(error) = file.write_all_at(text.as_bytes(), *length) {
             file.set_len(*length + END.len() as u64)?;
             file.write_all_at(END.as_bytes(), *length)?;
@@ -164,7 +164,8 @@ pub fn open(
     tempfile::tempfile_in(directory)?;
     let path = directory.join(format!("{}.json", name.replace('/', "_")));
     let head = Arc::new(OnceLock::new());
-    let files = Files { path, head: head.clone(), max_bytes_each: max_bytes / 2, present: None };
+    let files =
+        Files { path, head: head.clone(), max_bytes_each: max_bytes / 2, current_file: None };
 
     let queued = Arc::new(AtomicI64::new(0));
     let counted = queued.clone();
@@ -193,7 +194,7 @@ pub fn open(
     head.get_or_init(|| events::head(name, unix_time()));
     let (running, stopped) = channel();
     std::thread::Builder::new().name("trace".into()).spawn(move || {
-        while stopped.recv_timeout(FLUSH_PAUSE) == Err(RecvTimeoutError::Timeout) {
+        while stopped.recv_timeout(FLUSH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             guard.flush();
         }
     })?;
