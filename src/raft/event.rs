@@ -1,4 +1,4 @@
-//! What goes into the core and what comes out of it.
+//! The inputs and outputs of the consensus core.
 
 use std::sync::Arc;
 
@@ -36,11 +36,11 @@ pub enum Input {
         /// Comes back in [`Output::ReadReady`] or [`Output::Refused`].
         ticket: Ticket,
     },
-    /// Replaces the tuning from now on. Promises and leases given before keep their length (rules
-    /// R7, R31).
+    /// Replaces the tuning from now on. Earlier promises not to vote and read leases keep their
+    /// duration (rules R7, R31).
     Retune(Tuning),
-    /// A client is waiting because no leader can serve it. A follower then checks on its leader
-    /// (rule R28), and a leader asks its quorum (rule R6).
+    /// A client is waiting because no leader can serve it. A follower then checks that its leader
+    /// is alive (rule R28), and a leader checks that it still has a quorum (rule R6).
     LeaderWanted,
 }
 
@@ -106,14 +106,14 @@ pub enum Output {
 /// The immediate result of an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Handled {
-    /// What the received message led to.
+    /// The result of handling a received message.
     Message(Disposition),
     /// The put is in the leader's log at this index. It takes effect only if that entry is
     /// committed.
     Put(Index),
 }
 
-/// What a received message led to.
+/// The result of handling a received message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, VariantArray, IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -125,9 +125,10 @@ pub enum Disposition {
     Rejected = 1,
     /// The message is of an older term, round or candidacy, and has no effect.
     Stale = 2,
-    /// The message said nothing new.
+    /// The message contained nothing new.
     Duplicate = 3,
-    /// No correct replica sends this to this one now, so it is dropped.
+    /// No correct replica would send this message in the receiver's present state, so the message
+    /// is dropped.
     Implausible = 4,
 }
 
@@ -167,12 +168,12 @@ impl Deposed {
 #[serde(tag = "fact", rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Event {
-    /// A new term began here, as a follower.
+    /// This replica entered a new term as a follower.
     TermStarted {
         /// The term.
         term: Term,
     },
-    /// An append of this leader was heard for the first time in its term.
+    /// This replica received its first append from the leader of this term.
     LeaderHeard {
         /// The leader's rank.
         leader: Member,
@@ -193,14 +194,15 @@ pub enum Event {
     BecameLeader {
         /// The term of the leadership.
         term: Term,
-        /// Highest commit index heard of before. This leader answers only puts above it (R3).
+        /// The highest commit index that this member knew of before its election. The new leader
+        /// replies only to puts above that index (rule R3).
         heard_commit: Index,
         /// Index of the no-op entry that starts the term (§8).
         opened: Index,
     },
     /// This replica stopped leading.
     SteppedDown {
-        /// The term it led.
+        /// The term in which this replica was the leader.
         term: Term,
         /// Why the leader stopped.
         reason: Deposed,
@@ -235,7 +237,7 @@ pub enum Event {
     },
     /// A batch went out to its quorum.
     BatchSent {
-        /// First entry that no batch had carried before.
+        /// The first entry of the batch that had not been sent before.
         first: Index,
         /// Last entry of the batch.
         last: Index,
@@ -254,12 +256,13 @@ pub enum Event {
         /// The suspected member.
         member: Member,
     },
-    /// A suspect has answered.
+    /// A member that was suspected to be down has replied, and is used in quorums again.
     Trusted {
         /// The member that answered.
         member: Member,
     },
-    /// The leader did not answer inquiries, or said that it stepped down (rule R28).
+    /// This follower considers its leader gone: the leader did not answer the liveness checks, or
+    /// replied that it had stepped down (rule R28).
     LeaderGivenUp {
         /// The leader's rank.
         leader: Member,

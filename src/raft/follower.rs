@@ -1,4 +1,5 @@
-//! What a follower does with an append (§5.3), and what a hop of a chain does (rule R14).
+//! How a follower handles an append (§5.3), and how it relays an append to the next follower of a
+//! replication chain (rule R14).
 
 use super::event::{Disposition, Event};
 use super::message::{Append, AppendReply, Cause, Message, Refusal, Repeated, Route, Transfer};
@@ -26,16 +27,17 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
         core.term_state.last_accepted_round = append.round;
         core.promise_not_to_vote(context.now, append.promise);
     } else {
-        // The leader relies on this old round's promise, which may be longer than the newer
-        // round's. The old round began before the newer one arrived, so count from that arrival
-        // (rule R31).
+        // The leader's lease relies on the promise not to vote that this old round asks for, which
+        // may be longer than the newer round's promise. The old round began before the newer one
+        // arrived, so count from that arrival (rule R31).
         core.promise_not_to_vote(core.leader_heard_at, append.promise);
     }
     if core.counts_towards_quorum() {
         append.accepted.insert(core.me);
         record_chain_acks(core, &append);
     }
-    // Rule R11: only what this append has checked is known to agree with the leader.
+    // Commit no further than this append reaches, because later entries may differ from the
+    // leader's (rule R11).
     context.commit_through(append.commit.min(append.through()));
     let is_new = before != (context.core.log.last(), context.core.commit);
     let is_duplicate = !append.entries.is_empty() && !is_new;
@@ -43,8 +45,8 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
     if is_duplicate { Disposition::Duplicate } else { Disposition::Accepted }
 }
 
-/// Handles a leader's last append (rule R38). It releases the promise, and the successor starts an
-/// election.
+/// Handles the append that announces a leadership transfer (rule R38). The follower is released
+/// from its promise not to vote, and the successor starts an election.
 pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     let Context { core, now, .. } = context;
     core.no_vote_until = core.no_vote_until.min(*now);
@@ -60,8 +62,9 @@ pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     }
 }
 
-/// Bytes from the leader are arriving, although no whole message has (rule R53). This counts like a
-/// heartbeat. The leader relies on no promise that it did not ask for, so this one is not stored.
+/// Handles the arrival of part of a large message from the leader (rule R53), which counts like a
+/// heartbeat. The follower extends its promise not to vote, but need not persist the promise,
+/// because the leader's lease does not rely on it.
 pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
     inquiry::on_leader_alive(context, 0);
     let Context { core, now, .. } = context;
@@ -70,7 +73,7 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
     core.reset_election(*now);
 }
 
-/// Notes the leader, its timeout and its commit index. An old round does not show that the leader
+/// Records the leader, its timeout and its commit index. An old round does not show that the leader
 /// is alive, because the network may duplicate messages (rule R21).
 fn on_leader_heard(context: &mut Context<'_>, append: &Append) {
     // Another member may have named this leader already. The store still needs the event.
@@ -139,7 +142,8 @@ fn append_entries(context: &mut Context<'_>, append: &Append) -> bool {
     true
 }
 
-/// Notes who has accepted a chain before this member, in case the answer is lost (rule R32).
+/// Records which earlier followers in the chain have accepted this append, so that this member can
+/// repeat their acknowledgement if the chain's reply is lost (rule R32).
 fn record_chain_acks(core: &mut Core, append: &Append) {
     let is_newest = core.term_state.chain_ack.is_none_or(|known| known.round < append.round);
     if append.accepted.len() > 1 && is_newest {
@@ -158,8 +162,9 @@ fn repeated_ack(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
     core.term_state.chain_ack.filter(|known| is_asked && serves(known))
 }
 
-/// Relays the append to the next hop (rule R14), or answers if this was the last, or if the others
-/// need not hear it again.
+/// Relays the append to the next follower of the chain (rule R14). Replies to the leader instead if
+/// this member is the last of the chain, or if the remaining followers have already accepted the
+/// entries.
 fn relay_or_reply(context: &mut Context<'_>, append: Append) {
     let rest = append.route.rest();
     if !context.core.may_vote() && append.route.len() > 1 {
@@ -210,8 +215,8 @@ pub(super) fn acknowledge(context: &mut Context<'_>) {
     }
 }
 
-/// Refuses an append. The refusal goes to the leader and says where to look, and which hops have
-/// accepted before (rules R13, R14).
+/// Rejects an append. The reply gives the leader a hint where the logs may match, and lists the
+/// earlier followers of the chain that accepted the append (rules R13, R14).
 pub(super) fn reject_append(context: &mut Context<'_>, append: &Append) {
     let refused = append.previous.index;
     let hint = context.core.log.hint_below(refused);

@@ -23,22 +23,22 @@ pub(super) struct Candidacy {
     pub granted: MemberSet,
     /// Members that granted or refused the request.
     pub replied: MemberSet,
-    /// When the election began. The time to an answer that comes before anyone is
-    /// asked again is a round trip.
+    /// When the election began. A reply that arrives before any retry gives a round-trip sample
+    /// from this time.
     pub began_at: Micros,
-    /// When to repeat the request to the voters that have not replied; `None`: never.
+    /// When to repeat the request to the voters that have not replied. `None` means never.
     pub retry_at: Option<Micros>,
     /// How often the request was repeated.
     pub retries: u8,
     /// When the last request was sent.
     pub asked_at: Micros,
-    /// The members that were reachable in a failed election of this term. `None`: this is the first
-    /// election since a leader was heard (rule R28).
+    /// The members that were reachable in a failed election of this term. `None` means that this is
+    /// the first election since a leader was heard (rule R28).
     pub reachable_before: Option<MemberSet>,
     /// The silent previous leader. It is asked last (rule R25).
     pub silent_leader: Option<Member>,
-    /// The previous leader, unless it has replied since the inquiry. If this replica wins, it
-    /// starts as a suspect (rules R16, R28).
+    /// The previous leader, unless it has replied since it failed the liveness check. If this
+    /// replica wins, it leaves that member out of quorums until it replies (rules R16, R28).
     pub suspected_leader: Option<Member>,
 }
 

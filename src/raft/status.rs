@@ -35,15 +35,15 @@ pub struct Status {
     pub role: RoleName,
     /// The member's term.
     pub term: Term,
-    /// The leader that it names.
+    /// The leader that the member knows, if any.
     pub leader: Option<Member>,
-    /// Highest committed index that it holds.
+    /// The member's commit index.
     pub commit: Index,
-    /// Highest commit index that it has heard of.
+    /// The highest commit index that the member has heard of, even if its log lacks that entry.
     pub heard_commit: Index,
-    /// The end of its log.
+    /// The term and index of the member's last log entry.
     pub last: Position,
-    /// No vote, pre-vote or candidacy before this time.
+    /// The member has promised not to vote, grant a pre-vote or campaign before this time.
     pub promise_until: Micros,
     /// Until when a leader answers reads under its lease; `None` without one.
     pub lease_until: Option<Micros>,
@@ -64,7 +64,7 @@ pub struct FollowerStatus {
     /// Estimated loss on the way there and back, in parts per million: late or missing answers
     /// against answers in time.
     pub loss_ppm: u64,
-    /// Whether the follower did not answer a direct message. It is out of quorums until it answers
-    /// (rule R16).
+    /// Whether the follower is suspected to be down, because it did not answer a direct message. It
+    /// is left out of quorums until it answers (rule R16).
     pub suspect: bool,
 }

@@ -29,8 +29,8 @@ use crate::state::{Context, Core, TermState};
 use crate::tuning::policy::Policies;
 
 impl Raft {
-    /// A member of rank `me` of `count`, with an empty log, in term 0. `tuning` must have been
-    /// checked; equal seeds give equal runs.
+    /// Creates the member with rank `me` in a cluster of `count`, with an empty log, in term 0.
+    /// `tuning` must have been checked. Equal seeds give equal runs.
     pub fn new(me: Member, count: usize, tuning: Tuning, seed: u64, now: Micros) -> Raft {
         let mut random = Random::new(seed, me.0);
         let silent_until = now + Micros(tuning.startup_silence_us);
@@ -73,8 +73,8 @@ impl Raft {
         Raft { core, role: Role::Follower }
     }
 
-    /// Overrides the measured round trip to `member`; `None`: unknown. The model checker uses this,
-    /// because measured times would multiply its states. With fixed resend timeouts they only
+    /// Overrides the measured round trip to `member`. `None` means unknown. The model checker uses
+    /// this, because measured times would multiply its states. With fixed resend timeouts they only
     /// decide which followers are slow (rule R26).
     pub fn assume_round_trip(&mut self, member: Member, took: Option<Micros>) {
         let mut trip = RoundTrip::default();
@@ -154,7 +154,8 @@ impl Raft {
                     incarnation,
                 );
             }
-            // In a quiet cluster, only a request reveals that the leader is gone (rule R30).
+            // Without idle heartbeats (`quiet`), only a request reveals that the leader is gone
+            // (rule R30).
             (Some(PreVoteKind::Join(_)), role) if self.core.tuning.quiet => {
                 inquiry::on_leader_wanted(role, &mut Context { core: &mut self.core, now, out });
             }
@@ -229,7 +230,8 @@ impl Raft {
         self.core.term_state.leader.filter(|leader| *leader == self.core.me || fresh)
     }
 
-    /// Counts appends heard from leaders, so a change means that one was heard (rule R5).
+    /// The number of new appends that this member has received from leaders. A change shows that a
+    /// leader is alive (rule R5).
     pub fn times_heard(&self) -> u64 {
         *self.core.appends_received
     }
@@ -259,7 +261,7 @@ impl Raft {
         *self.core.marks
     }
 
-    /// The tuning in force.
+    /// The current settings.
     pub fn tuning(&self) -> &Tuning {
         &self.core.tuning
     }
@@ -314,12 +316,13 @@ impl Raft {
         self.core.may_vote()
     }
 
-    /// As in [`super::Stored`].
+    /// The incarnation in which this member joined with its present disk, or 0 for an initial
+    /// member.
     pub(super) const fn joined_in(&self) -> u32 {
         self.core.joined_in
     }
 
-    /// No vote and no candidacy before this time (rule R7).
+    /// This member has promised not to vote or campaign before this time (rule R7).
     pub(super) fn promise_until(&self) -> Micros {
         self.core.no_vote_until
     }
@@ -329,7 +332,7 @@ impl Raft {
         self.leadership().and_then(|leader| leader.lease_until(&self.core))
     }
 
-    /// The newest round of this term that this member has accepted; 0: none.
+    /// The newest round of this term that this member has accepted, or 0 if there is none.
     pub const fn promised_round(&self) -> Round {
         self.core.term_state.last_accepted_round
     }
@@ -394,8 +397,9 @@ fn on_wake(role: &mut Role, context: &mut Context<'_>) {
     }
 }
 
-/// Terms are compared here and nowhere else (§5.1), and only after the promise (rule R7). A vote
-/// request that is refused for a promise raises no term, and a pre-vote request never does.
+/// Handles a message. Terms are compared here and nowhere else (§5.1), and only after the check for
+/// a promise not to vote (rule R7). So a vote request that is refused because of a promise raises
+/// no term. A pre-vote request never raises one.
 fn on_message(
     role: &mut Role,
     context: &mut Context<'_>,

@@ -26,7 +26,8 @@ pub(crate) fn before_step(role: &Role, core: &mut Core, now: Micros, input: &Inp
     core.marks.add(mark);
 }
 
-/// `message` is about to be handled. Its term is at most this member's.
+/// Sets the coverage marks for `message` before it is handled. The message's term is at most this
+/// member's term.
 pub(crate) fn on_message(role: &Role, core: &mut Core, from: Member, message: &Message) {
     let is_old = message.term() < core.term;
     let mark = match (message, role) {
@@ -87,7 +88,8 @@ pub(crate) fn on_refused_pre_vote(core: &mut Core, now: Micros, request: PreVote
     core.marks.add_if(!by_term && !by_log, PreVoteRefusedByTurn);
 }
 
-/// `commit` is the commit index before the step.
+/// Sets the coverage marks that follow from a step's outputs. `commit` is the commit index before
+/// the step.
 pub(crate) fn after_step(role: &Role, core: &mut Core, now: Micros, commit: Index, out: &[Output]) {
     let mut marks = Marks::default();
     for output in out {

@@ -1,6 +1,7 @@
-//! What must hold in every state of a cluster (Raft paper, figure 3), checked as the cluster runs.
-//! Only what a step touched is checked, so that every virtual step can be. [`check_all`] checks
-//! everything from scratch, and a test makes sure that the two agree.
+//! The invariants that must hold in every state of a cluster (Raft paper, figure 3), checked as the
+//! cluster runs. Only the state that a step touched is checked, which is cheap enough for every
+//! simulated step. [`check_all`] checks everything from scratch, and a test makes sure that the two
+//! checks agree.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,14 +80,15 @@ pub enum Broken {
         /// How many members voted for it in this term, itself included.
         votes: usize,
     },
-    /// Rule R7: no vote and no candidacy under a promise.
+    /// A member voted or campaigned although it had promised its leader not to. That would break
+    /// the leader's read lease (rule R7).
     #[error("{member:?} votes or campaigns at {now} s and has promised not to until {until} s")]
     Promise {
         /// The member that broke its promise.
         member: Member,
         /// When the member broke its promise, by its own clock.
         now: Micros,
-        /// Until when the member has promised not to vote.
+        /// The time until which the member has promised not to vote.
         until: Micros,
     },
     /// A leader commits entries of earlier terms only with one of its own (§5.4.2).
@@ -97,7 +99,8 @@ pub enum Broken {
         /// The last index that it committed.
         index: Index,
     },
-    /// Rule R13: a leader counts only what a follower holds.
+    /// A leader's match index for a follower covers entries that the follower does not hold
+    /// (rule R13).
     #[error(
         "{leader:?} counts {member:?} for entries through {matched}, and it does not hold them"
     )]
@@ -109,7 +112,8 @@ pub enum Broken {
         /// The match index that the leader has recorded for the follower.
         matched: Index,
     },
-    /// Rules R9 and R32: a leader credits a follower only with rounds that it accepted.
+    /// A leader counts a follower as having acknowledged a round of appends that the follower never
+    /// accepted (rules R9 and R32).
     #[error("{leader:?} credits {member:?} with round {round}, which it has not accepted")]
     RoundNotAccepted {
         /// The leader.
@@ -119,14 +123,15 @@ pub enum Broken {
         /// The round.
         round: Round,
     },
-    /// Rules R7 to R9 and R31: a lease needs the promises of a majority.
+    /// A leader holds a read lease although no majority has promised not to vote for another member
+    /// (rules R7 to R9 and R31).
     #[error("{leader:?} may read until {until} s, and at {now} s only {bound} members are bound")]
     LeaseWithoutPromises {
         /// The leader.
         leader: Member,
         /// Until when the leader's lease lasts.
         until: Micros,
-        /// When this was seen.
+        /// The time at which the violation was detected.
         now: Micros,
         /// How many members are bound by a promise, the leader included.
         bound: usize,
@@ -136,27 +141,28 @@ pub enum Broken {
 /// An entry when it was first seen: its term, the term before it, and its command.
 type FirstSeenEntry = (Term, Term, Arc<[u8]>);
 
-/// What the invariants need to remember of the cluster's past.
+/// Checks Raft's safety properties, and keeps the history of the cluster that the checks need.
 #[derive(Debug, Default)]
 pub struct Invariants {
     leaders: BTreeMap<Term, Member>,
-    /// By index: every entry that was ever there, usually one.
+    /// For each log index, every entry that any member has ever had there. Usually there is only
+    /// one.
     entries_by_index: Vec<Vec<FirstSeenEntry>>,
     /// The committed entries, by index.
     committed: Vec<Entry>,
-    /// The term in which each of them was committed: that of the leader, which commits first.
+    /// For each entry of `committed`, the term of the leader that committed the entry.
     committed_in: Vec<Term>,
     /// Commit index of each member.
     commit_indexes: Vec<Index>,
 }
 
 impl Invariants {
-    /// For a cluster of `count` members that has done nothing yet.
+    /// Creates the checker for a new cluster of `count` members.
     pub fn new(count: usize) -> Invariants {
         Invariants { commit_indexes: vec![0; count], ..Invariants::default() }
     }
 
-    /// Checks what `event`, just reported by `raft`, touched.
+    /// Checks the invariants that `event` can affect. `raft` has just reported the event.
     ///
     /// # Errors
     /// The broken invariant.
@@ -180,8 +186,8 @@ impl Invariants {
         if one != leader {
             return Err(Broken::TwoLeaders { term, one, other: leader });
         }
-        // Only entries that were committed in an earlier term: a leader can learn late that it was
-        // elected.
+        // Only entries that were committed in an earlier term are required, because a leader can
+        // learn late that it was elected.
         let lacks = |entry: &Entry, index| log.term_at(index) != Some(entry.term);
         let earlier = self.committed_in.iter().map(|committed_in| *committed_in < term);
         let committed = self.committed.iter().zip(earlier).zip(1..);
@@ -240,7 +246,7 @@ impl Invariants {
         Ok(())
     }
 
-    /// `raft` restarted from its disk. Its commit index may be lower than before.
+    /// Records that `raft` has restarted from its disk. Its commit index may be lower than before.
     pub fn note_begin(&mut self, raft: &Raft) {
         self.commit_indexes[raft.member().rank()] = raft.commit();
     }
@@ -251,7 +257,8 @@ impl Invariants {
     }
 }
 
-/// Whether a member's log has `command` at `index`, or had it before cleaning (rule R37).
+/// Whether a member's log has `command` at `index`, or had it before log compaction emptied the
+/// entry (rule R37).
 fn has_command(command: &Arc<[u8]>, raft: &Raft, index: Index) -> bool {
     let is_cleaned = |found: &Arc<[u8]>| found.is_empty() && index <= raft.commit();
     let found = raft.log().entry(index).map(|entry| &entry.command);

@@ -1,4 +1,5 @@
-//! What the simulators and the model checker observe. Nothing here affects a decision.
+//! Checks and coverage marks for the simulators and the model checker. Nothing here affects a
+//! decision.
 //!
 //! - `invariants`: the safety properties of the Raft paper;
 //! - `safety_checks`: each vote, commit and lease is justified by what the other members did;

@@ -9,16 +9,17 @@ use crate::event::{Deposed, Event};
 use crate::node::Raft;
 use crate::types::{Index, Member, MemberSet, Micros, Round, Term};
 
-/// What must be remembered of the cluster's past.
+/// Checks the members' votes, commits and read leases, and keeps the history that these checks
+/// need.
 #[derive(Clone, Debug, Default)]
 pub struct SafetyChecks {
     /// Each member's vote in each term. A readmitted member counts as a new voter (rule R39), so
     /// the key includes the incarnation in which it joined.
     votes: BTreeMap<(Term, Member, u32), Member>,
-    /// Until when each member has ever promised not to vote, by its own clock.
+    /// For each member, the latest time until which it has promised not to vote, by its own clock.
     promised_until: Vec<Micros>,
-    /// Each member's promise, term and newest round at its last complete sync. It may never have
-    /// sent anything later (rule R34).
+    /// Each member's promise not to vote, term and newest round at its last complete fsync. Later
+    /// state may never have reached another member, because messages wait for the sync (rule R34).
     synced_states: Vec<(Micros, Term, Round)>,
     /// The newest round of each term that each member had accepted before a restart.
     accepted_rounds: BTreeMap<(Member, Term), Round>,
@@ -31,7 +32,7 @@ pub struct SafetyChecks {
 }
 
 impl SafetyChecks {
-    /// For a cluster of `count` members that has done nothing yet.
+    /// Creates the checker for a new cluster of `count` members.
     pub fn new(count: usize) -> SafetyChecks {
         SafetyChecks {
             votes: BTreeMap::new(),
@@ -44,8 +45,8 @@ impl SafetyChecks {
         }
     }
 
-    /// `before` crashed and will restart from its disk. Its actions still count, except an unsynced
-    /// vote or promise (rule R34).
+    /// Records that the member `before` has crashed and will restart from its disk. Its earlier
+    /// actions still count, except for a vote or promise that was not synced (rule R34).
     pub fn note_end(&mut self, before: &Raft) {
         let member = before.member();
         let (promised, term, round) = self.synced_states[member.rank()];
@@ -61,13 +62,13 @@ impl SafetyChecks {
         }
     }
 
-    /// `member` restarted from an old copy of its disk. Call this after
+    /// Records that `member` has restarted from an old copy of its disk. Call this after
     /// [`SafetyChecks::note_begin`].
     pub fn note_outdated(&mut self, member: Member) {
         self.with_outdated_disk.insert(member);
     }
 
-    /// `after` restarted from its disk.
+    /// Records that the member `after` has restarted from its disk.
     pub fn note_begin(&mut self, after: &Raft) {
         let member = after.member();
         self.with_outdated_disk.remove(member);
@@ -140,8 +141,8 @@ impl SafetyChecks {
         now.map_or(Ok(()), |now| self.check_lease(raft, now, other))
     }
 
-    /// While a leader may answer reads under its lease, a majority is bound by a promise, itself
-    /// included (rules R7 to R9, R31).
+    /// Checks that a majority, including the leader, has promised not to vote for as long as the
+    /// leader may answer reads under its lease (rules R7 to R9, R31).
     fn check_lease<'a>(
         &self,
         leader: &Raft,
@@ -163,7 +164,8 @@ impl SafetyChecks {
         Err(Broken::LeaseWithoutPromises { leader: leader.member(), until, now, bound })
     }
 
-    /// Rule R7: no vote and no candidacy while a promise is in force, even after a restart.
+    /// Checks that `member` neither votes nor campaigns while its promise not to do so is in force,
+    /// even after a restart (rule R7).
     fn check_promise(&self, member: Member, now: Micros) -> Result<(), Broken> {
         let until = self.promised_until[member.rank()];
         if now < until { Err(Broken::Promise { member, now, until }) } else { Ok(()) }
@@ -223,7 +225,7 @@ impl SafetyChecks {
     }
 }
 
-/// What a leader commits ends in an entry of its own term (§5.4.2, figure 8).
+/// Checks that the last entry that a leader commits is of the leader's own term (§5.4.2, figure 8).
 fn on_leaders_commit(leader: &Raft, through: Index) -> Result<(), Broken> {
     if leader.log().term_at(through) == Some(leader.term()) {
         return Ok(());

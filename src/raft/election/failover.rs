@@ -5,11 +5,13 @@ use crate::event::Event;
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
 
-/// The connection to the leader has closed. The leader may be alive, and a new connection takes
-/// longer than an inquiry. So the follower supports no election for the length of a promise.
+/// Handles the closing of the connection to the leader. The leader may be alive, and reconnecting
+/// takes longer than a liveness check (an inquiry). So the follower supports no election for the
+/// duration of one promise not to vote.
 pub(crate) fn on_connection_closed(context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
-    // The failover goal still holds, however often a connection closes.
+    // The election timeout is never extended, so the failover time stays within its goal however
+    // often a connection closes.
     let reconnected_by = (*now + core.tuning.promise()).min(core.election_at);
     core.no_vote_until = core.no_vote_until.max(reconnected_by);
     inquiry::begin_leader_check(context);
@@ -46,7 +48,8 @@ pub(crate) fn on_connection_refused(
 }
 
 impl Core {
-    /// How many followers have their turn before this one, if the turns begin after `first`.
+    /// How many followers may campaign before this member. The followers take turns in the order of
+    /// their ranks, beginning after `first`.
     pub fn voters_ahead(&self, first: Member) -> u64 {
         let place = |member: Member| {
             (member.rank() + self.member_count - first.rank() - 1) % self.member_count
@@ -55,7 +58,7 @@ impl Core {
             return place(self.me) as u64;
         }
 
-        // Most ranks of the store have no member.
+        // In the store, most ranks are unused, so count only the ranks that have a member.
         let followers =
             self.other_voters().iter().filter(|member| Some(*member) != self.term_state.leader);
         followers.filter(|member| place(*member) < place(self.me)).count() as u64

@@ -29,14 +29,15 @@ pub(crate) fn on_pre_vote(
     if let Some(PreVoteKind::Started(new)) = request.asks()
         && new != core.incarnations.of(from)
     {
-        // The sender was already told that its disk is outdated (rule R43). A second reply would
-        // look like an approval.
+        // An earlier reply has told the sender that its disk is an outdated copy (rule R43). A
+        // second reply would look like an approval.
         return Disposition::Rejected;
     }
     let leader_is_asked_first = core.leader_check_attempts() > 0;
     // A removed member gets no appends, so only an answer tells it of its removal (rule R41).
     let is_outside = core.is_non_member(from);
-    // Where probes are rare, a suspect that campaigns must not wait for the next (rule R16).
+    // If probes are rare, an unresponsive follower that now campaigns must be answered at once, and
+    // not wait for the leader's next probe (rule R16).
     let awaits_probe = core.tuning.probe_interval_us > 0
         && matches!(role, Role::Leader(leader) if leader.progress[from.rank()].is_suspected);
     if let Role::Leader(leader) = role
@@ -66,8 +67,8 @@ fn must_check_leader_first(
         && (!core.term_state.leader_timed_out || core.is_vote_blocked(context.now))
 }
 
-/// Starts an inquiry and replies when it ends. A request that cannot be granted anyway is refused
-/// at once.
+/// Starts to check that the leader is alive, and delays the reply to the pre-vote until that
+/// inquiry ends. A request that cannot be granted anyway is refused at once.
 fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> Disposition {
     let is_late = request.term <= context.core.term;
     if is_late || voting::is_behind(context.core, request.last) {
@@ -85,7 +86,8 @@ fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> 
     Disposition::Accepted
 }
 
-/// The inquiry in progress, or a new one.
+/// Returns the inquiry (the check that the leader is alive) in progress, and starts one if there is
+/// none.
 pub(crate) fn begin_leader_check<'a>(context: &'a mut Context<'_>) -> &'a mut LeaderCheck {
     let Context { core, now, .. } = context;
     // After giving up on the leader, only wait for the promise to expire.
@@ -102,7 +104,7 @@ pub(crate) fn begin_leader_check<'a>(context: &'a mut Context<'_>) -> &'a mut Le
     })
 }
 
-/// A refused pre-vote names the leader of this term.
+/// Learns the leader of this term from a refused pre-vote that names the leader.
 pub(crate) fn on_leader_hint(context: &mut Context<'_>, refusal: PreVoteReply) {
     let is_of_term = !refusal.granted && refusal.term == context.core.term;
     if let Some(leader) =
@@ -129,8 +131,8 @@ pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
     }
 }
 
-/// A client waits for a leader. If the leader has been silent for longer than a reply takes, this
-/// starts an inquiry.
+/// Handles a client that waits for a leader. If the leader has been silent for longer than a reply
+/// takes, this member starts to check that the leader is alive.
 pub(crate) fn on_leader_wanted(role: &Role, context: &mut Context<'_>) {
     let core = &context.core;
     let is_silent = context.now >= core.leader_heard_at + core.usual_timeout();
@@ -172,7 +174,7 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     }
 }
 
-/// Whether the inquiry in progress has something to do.
+/// Whether it is time for the next step of the check that the leader is alive (the inquiry).
 pub(crate) fn is_retry_due(context: &Context<'_>) -> bool {
     context
         .core
@@ -182,7 +184,7 @@ pub(crate) fn is_retry_due(context: &Context<'_>) -> bool {
         .is_some_and(|inquiry| context.now >= inquiry.next_at)
 }
 
-/// Asks the leader again, or gives up on it.
+/// Asks the silent leader again whether it is alive, or considers it dead after the last attempt.
 pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     let (Some(leader), Some(mut inquiry)) =
@@ -225,7 +227,8 @@ pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
         return voting::start_election(role, context);
     }
     if core.is_vote_blocked(*now) {
-        // Rule R7: only time ends a promise, so the answer waits for that.
+        // This member has promised not to vote, and only time ends a promise (rule R7). So the
+        // reply waits until the promise expires.
         core.marks.add(Mark::PreVoteHeldByPromise);
         inquiry.next_at = core.vote_blocked_until();
         core.term_state.leader_check = Some(inquiry);
@@ -244,13 +247,14 @@ pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
     }
 }
 
-/// The leader sent a new round, perhaps in reply to inquiry number `question`. Ends the inquiry and
-/// refuses the waiting pre-votes.
+/// Handles a new round of appends from the leader, perhaps in reply to the liveness check number
+/// `question`. The leader is alive, so this ends the inquiry and refuses the deferred pre-votes.
 pub(crate) fn on_leader_alive(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
     core.term_state.leader_timed_out = false;
     core.term_state.reachable = None;
-    // A reply after giving up is still a sample. It makes the next inquiry wait longer.
+    // A reply that arrives after the follower gave up is still a round-trip sample. The sample
+    // makes the next inquiry wait longer.
     let place = (question as usize).checked_sub(1);
     if let Some(began) =
         place.and_then(|place| core.term_state.leader_checks_sent_at.get(place).copied())
@@ -269,7 +273,7 @@ pub(crate) fn on_leader_alive(context: &mut Context<'_>, question: u64) {
     }
 }
 
-/// The presumed leader replied that it does not lead.
+/// Handles the presumed leader's reply that it is not the leader.
 pub(crate) fn on_refusal(
     context: &mut Context<'_>,
     from: Member,
@@ -291,9 +295,9 @@ pub(crate) fn on_refusal(
 }
 
 impl Core {
-    /// The number of questions in an inquiry: this member's setting or the leader's, whichever is
-    /// higher. With the setting 0, a member asks only if it is not a watcher, because its leader is
-    /// then silent on purpose.
+    /// How many times a follower asks its silent leader whether it is alive: this member's setting
+    /// or the leader's, whichever is higher. With the setting 0, a member asks once if the idle
+    /// leader sends it no heartbeats on purpose, and otherwise not at all.
     pub fn leader_check_attempts(&self) -> u64 {
         match self.tuning.inquiries {
             0 => u64::from(self.term_state.advised_timeout >= NO_HEARTBEAT_ELECTION_TIMEOUT),
@@ -301,13 +305,15 @@ impl Core {
         }
     }
 
-    /// The number of inquiries that this leader sets for its followers. It sets one only under
-    /// adaptive control, where only the leader measures loss.
+    /// The number of liveness checks that this leader tells its followers to make before an
+    /// election. The leader advises a number only under adaptive control, where only the leader
+    /// measures loss.
     pub fn leader_checks_to_advise(&self) -> u64 {
         if self.tuning.control == Control::Adaptive { self.tuning.inquiries } else { 0 }
     }
 
-    /// The duration of an inquiry over the slowest link; zero without inquiries.
+    /// How long a follower's check that its leader is alive takes over the slowest link. Zero if
+    /// such checks are off.
     pub fn longest_leader_check(&self) -> Micros {
         let inquiries = self.leader_check_attempts();
         if inquiries == 0 {
@@ -316,12 +322,14 @@ impl Core {
         inquiries_take(self.slowest_leader_check_timeout(), inquiries)
     }
 
-    /// How often this leader asks all followers before it steps down.
+    /// How many times this leader asks all followers for a reply before it steps down
+    /// (check-quorum).
     pub fn quorum_check_attempts(&self) -> u64 {
         self.leader_checks_to_advise().max(1)
     }
 
-    /// The pause between two questions to all followers: half the timeout of the slowest link.
+    /// The pause between two check-quorum requests to all followers: half the timeout of the
+    /// slowest link.
     pub fn quorum_check_interval(&self) -> Micros {
         Micros(self.slowest_leader_check_timeout().0 / 2)
     }
@@ -343,14 +351,14 @@ impl Core {
         }
     }
 
-    /// The duration of an inquiry over this member's link to `leader`.
+    /// How long this member's check that `leader` is alive takes, with all its retries.
     pub fn leader_check_duration(&self, leader: Member) -> Micros {
         inquiries_take(self.leader_check_timeout(leader), self.leader_check_attempts())
     }
 
-    /// How long one question waits for the leader: the measured round trip plus a margin, or the
-    /// usual timeout. With few samples the margin is one round trip, not the two of RFC 6298. An
-    /// early question is cheap, and a crash should be noticed quickly anyway.
+    /// How long a follower waits for the leader's reply to one liveness check: the measured round
+    /// trip plus a margin, or the usual timeout. With few samples the margin is one round trip, not
+    /// the two of RFC 6298. An early retry is cheap, and a crash should be noticed quickly anyway.
     fn leader_check_timeout(&self, leader: Member) -> Micros {
         let fixed = self.tuning.resend_timeout();
         let trip = &self.round_trips[leader.rank()];

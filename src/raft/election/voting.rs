@@ -1,5 +1,5 @@
-//! Pre-votes and votes, until a candidate becomes the leader (§5.2, §5.4.1). A promise takes
-//! precedence over both (rule R7).
+//! Pre-votes and votes, until a candidate becomes the leader (§5.2, §5.4.1). A member that has
+//! promised its leader not to vote grants neither (rule R7).
 
 use crate::checks::coverage;
 use crate::event::{Disposition, Event, Output, To};
@@ -15,11 +15,14 @@ use crate::state::{Context, Core};
 use crate::tuning::ResendFrom;
 use crate::types::{Member, MemberSet, Micros};
 
-/// The most retries while no member has replied. All of them may be down.
+/// The most times that a candidate repeats its vote request while no member has replied. The limit
+/// is low because all other members may be down.
 const MAX_RETRIES_WITHOUT_REPLY: u8 = 3;
-/// The most retries after some member has replied. Loss may then explain the other silences.
+/// The most times that a candidate repeats its vote request after some member has replied. The
+/// other members' silence may then be due to message loss.
 const MAX_RETRIES: u8 = 4;
-/// How long a candidate waits at most for members that ask their leader first, in resend timeouts.
+/// The longest time that a candidate waits for voters that first check whether their leader is
+/// alive, in resend timeouts.
 const MAX_LEADER_CHECK_RESEND_TIMEOUTS: u64 = 4;
 
 /// Postpones the election until this member's promise (rule R7) and startup silence have ended.
@@ -33,12 +36,13 @@ fn postpone_election(core: &mut Core, now: Micros) -> bool {
     now < earliest
 }
 
-/// The election timeout has run out: asks for pre-votes, or for votes. This replica's own promise
-/// can forbid its candidacy too (rule R7).
+/// Starts an election after the election timeout: asks for pre-votes, or for votes. The election is
+/// postponed while this replica's promise not to vote is in force (rule R7).
 pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     if core.loss().is_some() {
-        // As the leader, this member could not send the entries that it has lost (rule R67).
+        // This member must not campaign: as the leader, it could not send the entries that its disk
+        // has lost (rule R67).
         return core.reset_election(*now);
     }
     if !core.may_lead() {
@@ -111,10 +115,10 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
     }
 }
 
-/// The members to ask first. If batches go to all followers, all are asked, as in the paper.
-/// Otherwise f are asked, and the rest only on a retry: 2f messages instead of 2(n-1). Members
-/// known to be reachable come first, then the next in rank. `silent_leader`, the silent leader, is
-/// left out.
+/// The members that a candidate asks for votes first. If batches go to all followers, all are
+/// asked, as in the paper. Otherwise only the f members that a quorum needs are asked, and the rest
+/// only on a retry: 2f messages instead of 2(n-1). Members known to be reachable come first, then
+/// the next in rank. `silent_leader`, the silent leader, is left out.
 fn first_voters_to_ask(core: &Core, silent_leader: Option<Member>) -> MemberSet {
     if !core.tuning.fan_out.is_to_a_quorum() {
         return core.other_voters();
@@ -232,8 +236,8 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     send_vote_requests(role, context, silent, Cause::Retry);
 }
 
-/// Replies whether this replica would vote for the sender. This changes nothing here except the
-/// time of its own election (rules R18 and R25).
+/// Replies whether this replica would vote for the sender. A pre-vote changes no state except the
+/// time of this replica's own election (rules R18 and R25).
 pub(crate) fn on_pre_vote(
     role: &mut Role,
     context: &mut Context<'_>,
@@ -243,7 +247,7 @@ pub(crate) fn on_pre_vote(
     let seems_not_to_know = request.takes_in().is_none() && context.core.is_non_member(from);
     // Two removed members would otherwise report each other without end.
     let is_report = request.takes_out().is_some_and(|member| member != from);
-    // A caller that decides about members also tells the removed ones.
+    // If the caller manages the membership, the caller also notifies the removed members.
     let can_ask_leader =
         context.core.term_state.leader.is_some() && !context.core.policies.caller_decides_members();
     if seems_not_to_know && !is_report && can_ask_leader {
@@ -281,7 +285,7 @@ pub(crate) fn on_pre_vote(
     Disposition::Rejected
 }
 
-/// Whether a log that ends in `last` is less up to date than the own (§5.4.1).
+/// Whether a log that ends in `last` is less up to date than this member's log (§5.4.1).
 pub(crate) fn is_behind(core: &Core, last: Position) -> bool {
     last < core.log.last()
 }
@@ -294,8 +298,9 @@ pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: 
     answer_pre_vote(context, from, request, false);
 }
 
-/// The leader has transferred its role. Its successor's pre-vote may have overtaken that append,
-/// and would not be repeated before the next election timeout (rule R38).
+/// Handles the last refused pre-vote again after a leadership transfer. The successor's pre-vote
+/// may have overtaken the append that announced the transfer, and would not be repeated before the
+/// next election timeout (rule R38).
 pub(crate) fn reconsider_pre_vote(role: &mut Role, context: &mut Context<'_>) {
     let refused = context.core.term_state.refused_pre_vote.take();
     if let Some((from, request)) = refused.filter(|(_, it)| !is_behind(context.core, it.last)) {
@@ -344,8 +349,9 @@ fn yield_to_candidate(role: &mut Role, context: &mut Context<'_>, other: Member)
     context.core.defer_election(context.now);
 }
 
-/// `from` cannot win and no promise is active, so members with longer logs start an election (rule
-/// R18). They start in the order of rank (rule R25).
+/// Schedules an early election, because the log of the pre-candidate `from` is too short to win and
+/// no promise forbids voting (rule R18). Members with longer logs campaign in the order of their
+/// ranks, to avoid split votes (rule R25).
 pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Member) {
     let is_free = match role {
         Role::Follower => true,
@@ -444,15 +450,16 @@ pub(crate) fn on_pre_vote_reply(
         candidacy.retry_at = Some(context.now + context.core.usual_timeout());
     }
     if candidacy.granted.len() > context.core.followers_for_quorum() {
-        // An append of an old round may have come meanwhile. It ends no candidacy (rule R21), but
-        // its leader was given a promise (rule R7).
+        // An append of an old round may have arrived meanwhile. Such an append ends no candidacy
+        // (rule R21), but this member has promised its sender not to campaign (rule R7).
         if postpone_election(context.core, context.now) {
             *role = Role::Follower;
             return Disposition::Accepted;
         }
         let mut asked = candidacy.granted;
         asked.remove(context.core.me);
-        // A vote needs a sync, and a member with a stalled disk still grants pre-votes (rule R54).
+        // Ask all voters: a vote needs an fsync, so a member with a stalled disk grants pre-votes
+        // but no votes (rule R54).
         if !context.core.tuning.fan_out.is_to_a_quorum() || context.core.policies.has_streams() {
             asked = context.core.other_voters();
         }
@@ -461,7 +468,7 @@ pub(crate) fn on_pre_vote_reply(
     Disposition::Accepted
 }
 
-/// An answer to a request for a vote.
+/// Handles a reply to RequestVote.
 pub(crate) fn on_vote_reply(
     role: &mut Role,
     context: &mut Context<'_>,
@@ -475,7 +482,7 @@ pub(crate) fn on_vote_reply(
     record_vote_reply(context, candidacy, from, reply.granted, reply.cause);
     let core = &mut context.core;
     core.highest_known_commit = core.highest_known_commit.max(reply.heard_commit);
-    // A stream loses no request, so a former leader that has stayed silent will not vote.
+    // A stream transport loses no request, so a former leader that has stayed silent will not vote.
     let is_one_gone = core.policies.has_streams()
         && candidacy.suspected_leader.is_some_and(|leader| core.other_voters().contains(leader));
     let refused = candidacy.replied.without(candidacy.granted).len() + usize::from(is_one_gone);
@@ -494,7 +501,8 @@ pub(crate) fn on_vote_reply(
     Disposition::Accepted
 }
 
-/// Notes an answer, and its round trip if it certainly answers the first request.
+/// Records a voter's reply. Also samples the round-trip time, if the reply certainly answers the
+/// first request and not a retry.
 fn record_vote_reply(
     context: &mut Context<'_>,
     candidacy: &mut Candidacy,
@@ -508,7 +516,8 @@ fn record_vote_reply(
     if cause == Cause::Campaign && !candidacy.replied.contains(from) {
         let core = &mut context.core;
         core.round_trips[from.rank()].sample(candidacy.began_at, context.now, 2);
-        // There are no promises before the first leader, so the reply was not delayed.
+        // Before the first leader no member has promised not to vote, so no voter delayed its
+        // reply.
         let trip = context.now.since(candidacy.began_at);
         let is_new = core.reported_loss_ppm.is_none() && trip > core.usual_timeout();
         if is_new && core.tuning.resend_from == ResendFrom::RoundTrip {

@@ -71,7 +71,8 @@ impl Configuration {
         Event::MembersChanged { voters: self.voters, learner: self.learner }
     }
 
-    /// The first valid incarnation of `member`; 0: all are valid.
+    /// The first incarnation (numbered start) of `member` whose messages are accepted. 0 means that
+    /// all are.
     pub fn since(&self, member: Member) -> u32 {
         self.since.get(member.rank()).copied().unwrap_or(0)
     }
@@ -86,8 +87,8 @@ impl Configuration {
         self.voters.contains(member) || self.learner == Some(member)
     }
 
-    /// Whether `member` was removed while it had the disk from incarnation `joined_in` (0: its
-    /// first disk). With a newer disk it may join again.
+    /// Whether `member` has been removed from the cluster with its present disk, which it first
+    /// used in incarnation `joined_in` (0 for its first disk). With a newer disk it may join again.
     pub fn has_let_go(&self, member: Member, joined_in: u32) -> bool {
         self.gone.contains(member) && (joined_in == 0 || self.since(member) == joined_in)
     }
@@ -110,7 +111,8 @@ impl Configuration {
         next
     }
 
-    /// Without `member`; `None` if it does not belong to the cluster.
+    /// The next configuration, from which `member` is removed. `None` if `member` does not belong
+    /// to the cluster.
     pub fn without(&self, member: Member) -> Option<Configuration> {
         let mut next = self.clone();
         next.learner.take_if(|learner| *learner == member);

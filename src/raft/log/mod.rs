@@ -13,32 +13,34 @@ use crate::types::{Entry, Index, Term};
 pub const ENTRY_FRAMING_BYTES: usize = 28;
 
 /// The longest run of empty entries that an encoding may write as a count. The count then fits into
-/// [`ENTRY_FRAMING_BYTES`]. An append with cleaned entries has at most this many.
+/// [`ENTRY_FRAMING_BYTES`]. An append with compacted entries has at most this many.
 pub const MAX_IN_ROW: usize = 9_999;
 
-/// The log, with entries from index 1 on. Cleaning (rule R37) empties obsolete entries at its
-/// front. A run of empty entries of one term is then stored as one *row*.
+/// The log, with entries from index 1 on. Compaction, here called *cleaning* (rule R37), empties
+/// obsolete entries at its front. A run of empty entries of one term is then stored as one *row*.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Log {
     entries: Vec<Entry>,
-    /// Encoded bytes of all entries up to this one, for each entry; for cuts by size (rule R19).
+    /// For each entry, the encoded size of the log up to and including that entry. Used to limit
+    /// the size of an append (rule R19).
     bytes_through: Vec<u64>,
-    /// The last index of each cleaned row. These rows come first in `entries`.
+    /// The last index of each row, which is a run of compacted entries that is stored as one. These
+    /// rows come first in `entries`.
     compacted_row_ends: Vec<Index>,
-    /// The configuration entries that were not cleaned away.
+    /// The configuration entries that compaction has kept, each with its index.
     configurations: Vec<(Index, Configuration)>,
 }
 
 impl Log {
-    /// Reserves memory for `rows` rows.
+    /// Reserves memory for `rows` entries or runs of compacted entries.
     pub fn make_room(&mut self, rows: usize) {
         self.entries.reserve(rows);
         self.bytes_through.reserve(rows);
         self.compacted_row_ends.reserve(rows);
     }
 
-    /// Adds a row to a fully cleaned log. `entry` fills all indices after the previous row, up to
-    /// `through`.
+    /// Appends a run of compacted entries (a row) to a log that is fully compacted. `entry` fills
+    /// all indices after the previous row, up to `through`.
     pub fn push_row(&mut self, through: Index, entry: Entry) {
         assert_eq!(
             self.entries.len(),
@@ -55,7 +57,7 @@ impl Log {
         self.cleaned_through() + (self.entries.len() - self.compacted_row_ends.len()) as Index
     }
 
-    /// The last index that was cleaned; 0: none was.
+    /// The last index that compaction has processed, or 0 if the log was never compacted.
     pub fn cleaned_through(&self) -> Index {
         self.compacted_row_ends.last().copied().unwrap_or(0)
     }
@@ -119,7 +121,7 @@ impl Log {
         if index == 0 { 0 } else { self.bytes_through[self.offset_of(index)] }
     }
 
-    /// The extra bytes for a row that may start before `first`.
+    /// The extra encoded bytes for a run of compacted entries that may start before `first`.
     fn partial_row_bytes(&self, first: Index) -> u64 {
         if first <= self.cleaned_through() { ENTRY_FRAMING_BYTES as u64 } else { 0 }
     }
@@ -137,7 +139,7 @@ impl Log {
     }
 
     /// The largest index up to `last` such that the entries from `first` to it fit in `max_bytes`.
-    /// It is at least `first`, so that a single large entry passes.
+    /// The result is at least `first`, so that a single large entry passes.
     pub fn cut(&self, first: Index, last: Index, max_bytes: u64) -> Index {
         let is_cleaned = first <= self.cleaned_through();
         let last = if is_cleaned { last.min(first + MAX_IN_ROW as Index - 1) } else { last };
@@ -171,12 +173,13 @@ impl Log {
         self.configurations.extend(found.map(|found| (index, found)));
     }
 
-    /// The latest configuration up to `last`, with its index. `None`: the initial members apply.
+    /// The latest configuration up to `last`, with its index. `None` means that the initial members
+    /// apply.
     pub fn configuration(&self, last: Index) -> Option<&(Index, Configuration)> {
         self.configurations.iter().rfind(|(index, _)| *index <= last)
     }
 
-    /// The latest configuration, committed or not. `None`: the initial members apply.
+    /// The latest configuration, committed or not. `None` means that the initial members apply.
     pub fn members(&self) -> Option<&Configuration> {
         self.configurations.last().map(|(_, members)| members)
     }
@@ -233,12 +236,14 @@ impl Log {
         rest.into_iter().for_each(|entry| self.add(entry));
     }
 
-    /// The cleaned rows, each with its last index.
+    /// The compacted front of the log as rows, each with its last index. A row is one entry or a
+    /// run of emptied entries.
     pub fn cleaned(&self) -> impl ExactSizeIterator<Item = (Index, &Entry)> {
         self.compacted_row_ends.iter().copied().zip(&self.entries)
     }
 
-    /// The rows and entries up to `last`, each with its last index.
+    /// The entries up to `last`, each with its index. A run of compacted entries appears once, with
+    /// its last index.
     pub fn rows(&self, last: Index) -> impl Iterator<Item = (Index, &Entry)> {
         let further = self.cleaned_through() + 1..=self.last_index();
         let ends = self.compacted_row_ends.iter().copied().chain(further);
@@ -264,7 +269,7 @@ impl Log {
         (agrees || hint.last == 0).then_some(index)
     }
 
-    /// All entries. Each cleaned row appears once.
+    /// All entries. Each run of compacted entries appears once.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }

@@ -25,7 +25,8 @@ impl Raft {
             && leader.committed_configuration(&self.core).is_some()
     }
 
-    /// Whether this member may call [`Raft::announce`].
+    /// Whether this member may tell followers how far its log is synced ([`Raft::announce`]), so
+    /// that they can commit before it does.
     #[doc(hidden)]
     pub fn may_announce(&self) -> bool {
         // A read under a lease would have to wait for the announced entries, and so be slower.
@@ -33,8 +34,9 @@ impl Raft {
         self.core.voters().len() == VOTERS && confirms_reads && self.leads_healthy_cluster()
     }
 
-    /// Decides whether this leader sends each batch to all healthy followers. Each then syncs the
-    /// entries while the leader does, and an entry that one has served has a third copy.
+    /// Sets whether this leader sends each batch to all healthy followers, and not only to a
+    /// quorum. Each follower then syncs the entries while the leader does, so an entry that one
+    /// follower has served early has a third copy.
     #[doc(hidden)]
     pub fn set_third_copy(&mut self, is_sent: bool) {
         if let Some(leader) = self.leadership_mut() {
@@ -42,8 +44,9 @@ impl Raft {
         }
     }
 
-    /// Announces the synced `index` to `member`, with the entries that it lacks. Does nothing if
-    /// that member is catching up.
+    /// Tells `member` that the leader's log is synced up to `index`, and sends the entries that the
+    /// member lacks, so that it can commit early (rule R93). Does nothing if that member is
+    /// catching up.
     #[doc(hidden)]
     pub fn announce(&mut self, now: Micros, member: Member, index: Index, out: &mut Vec<Output>) {
         self.as_leader(now, out, |leader, context| {
@@ -55,7 +58,8 @@ impl Raft {
         });
     }
 
-    /// The last index that this leader has announced to `member`; 0: none.
+    /// The last index that this leader has reported to `member` as synced on the leader's disk, or
+    /// 0 if there is none.
     #[doc(hidden)]
     pub fn announced_to(&self, member: Member) -> Index {
         self.leadership()
@@ -72,7 +76,8 @@ impl Raft {
             && !core.has_diverged
     }
 
-    /// Commits the synced entries up to `announced`, which the leader of this term has named.
+    /// Commits this follower's synced entries up to `announced`, the index that the leader of this
+    /// term has reported as synced. The two copies are a majority of three (rule R93).
     #[doc(hidden)]
     pub fn commit_announced(&mut self, now: Micros, announced: Index, out: &mut Vec<Output>) {
         let Some(synced) = self.synced_through() else { return };

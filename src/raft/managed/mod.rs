@@ -1,8 +1,9 @@
-//! The calls of a *managed* member. Its caller has streams and snapshots, and decides who the
-//! members are (see `tuning::policy`, and rules R45 to R48 and R52 to R54).
+//! The methods for a *managed* member, such as the store's. Its caller provides reliable streams
+//! and snapshots, and decides who the members are (see `tuning::policy`, and rules R45 to R48
+//! and R52 to R54).
 //!
-//! Such a member never sends a cleaned entry. A follower that needs one gets the caller's snapshot.
-//! Its cluster may have a single voter, and ranks that no member uses.
+//! Such a member never sends a compacted entry. A follower that needs such an entry gets the
+//! caller's snapshot. Its cluster may have a single voter, and ranks that no member uses.
 
 mod early_commit;
 
@@ -27,7 +28,8 @@ impl Raft {
     pub fn manage(&mut self) {
         let core = &mut self.core;
         core.policies = Policies::MANAGED;
-        // Only the ranks that members use can answer the check of the disk.
+        // Only ranks that have a member can answer the check whether this member's disk is
+        // outdated.
         core.incarnations.unasked = core.incarnations.unconfirmed.without(core.other_voters());
         core.incarnations.unconfirmed =
             MemberSet(core.incarnations.unconfirmed.0 & core.other_voters().0);
@@ -37,7 +39,8 @@ impl Raft {
         core.election_at = earliest + Micros(spread);
     }
 
-    /// Begins the vote restriction (rule R79). Call this after [`Raft::manage`], before any step.
+    /// Restricts this member's votes until it has caught up with a leader, because its disk may
+    /// have lost entries unnoticed (rule R79). Call this after [`Raft::manage`], before any step.
     #[doc(hidden)]
     pub fn begin_vote_restriction(&mut self, now: Micros, is_in_doubt: bool) {
         let core = &mut self.core;
@@ -56,7 +59,7 @@ impl Raft {
         self.core.vote_restriction.is_none()
     }
 
-    /// The members whose directories this one has just found outdated.
+    /// The members whose data directories this member has recently found to be outdated copies.
     #[doc(hidden)]
     pub fn members_with_outdated_disk(&self, now: Micros) -> MemberSet {
         self.core.incarnations.ignored_members(now)
@@ -69,21 +72,23 @@ impl Raft {
         self.core.begin_recovery(loss);
     }
 
-    /// Whether the leader lacks entries that are committed here. This member then takes none of the
-    /// leader's (rule R81).
+    /// Whether the leader lacks entries that this member has committed. This member then accepts no
+    /// entries from that leader (rule R81).
     #[doc(hidden)]
     pub const fn has_diverged(&self) -> bool {
         self.core.has_diverged
     }
 
-    /// What the log has lost, until it has recovered.
+    /// The entries that this member's log has lost through disk damage. `None` if the log is intact
+    /// or has recovered.
     #[doc(hidden)]
     pub const fn loss(&self) -> Option<&Loss> {
         self.core.loss()
     }
 
-    /// Appends the readable entries that the log has reached, and notes when the member has caught
-    /// up. Call this after each series of inputs.
+    /// Continues the recovery of a damaged log: appends the entries that survived behind a gap,
+    /// once the gap is filled. Also ends the vote restriction when the member has caught up. Call
+    /// this after each series of inputs.
     #[doc(hidden)]
     pub fn continue_recovery(&mut self, now: Micros, out: &mut Vec<Output>) {
         lost_entries::on_log_grown(&mut Context { core: &mut self.core, now, out });
@@ -175,7 +180,8 @@ impl Raft {
         self.as_leader(now, out, |leader, context| {
             let progress = &mut leader.progress[member.rank()];
             if progress.probing && index <= context.core.commit {
-                // Earlier refusals are from before the snapshot arrived.
+                // Ignore rejections of earlier appends, because they were sent before the snapshot
+                // arrived.
                 progress.ignore_rejections_before = leader.rounds.newest + 1;
                 progress.next = progress.next.max(index + 1);
             }
@@ -200,7 +206,8 @@ impl Raft {
         }
     }
 
-    /// Reports that a leader's write is overdue. Until it ends, one more follower gets each batch.
+    /// Reports that the leader's own log write is taking too long. Until the write ends, one more
+    /// follower gets each batch, so that a quorum does not need the leader's disk.
     #[doc(hidden)]
     pub fn on_write_overdue(&mut self, now: Micros, out: &mut Vec<Output>) {
         self.as_leader(now, out, |leader, context| {
@@ -232,8 +239,9 @@ impl Raft {
         });
     }
 
-    /// Reports that the connection to `member` has closed. A leader suspects it, and a follower
-    /// checks on its leader, without waiting for a timeout.
+    /// Reports that the connection to `member` has closed. Without waiting for a timeout, a leader
+    /// stops using that member for quorums, and a follower of that member checks whether it is
+    /// alive.
     pub fn on_unreachable(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
         let is_leader = self.trusted_leader() == Some(member);
         let context = &mut Context { core: &mut self.core, now, out };
@@ -249,7 +257,7 @@ impl Raft {
     }
 
     /// Reports that the machine of `member` has refused a connection. A follower of that member
-    /// keeps its promise only until `leased_until`, and then campaigns (rule R91).
+    /// keeps its promise not to vote only until `leased_until`, and then campaigns (rule R91).
     #[doc(hidden)]
     pub fn on_connection_refused(
         &mut self,
@@ -265,12 +273,12 @@ impl Raft {
         }
     }
 
-    /// The leader, unless it has failed to answer an inquiry.
+    /// The known leader, unless it has failed to answer this follower's liveness checks.
     pub fn trusted_leader(&self) -> Option<Member> {
         self.core.term_state.leader.filter(|_| !self.core.term_state.leader_timed_out)
     }
 
-    /// The healthy voters that were not sent all that this leader has committed.
+    /// The healthy voters to which this leader has not yet sent its current commit index.
     pub fn lacks_commit(&self) -> MemberSet {
         let Some(leader) = self.leadership() else { return MemberSet::EMPTY };
         let core = &self.core;
@@ -292,8 +300,8 @@ impl Raft {
         })
     }
 
-    /// Sends `member` the commit index and the committed entries it lacks. It does not reply, so it
-    /// need not sync them yet (rule R47).
+    /// Sends `member` the commit index and the committed entries it lacks. The member does not
+    /// reply, so it need not sync them yet (rule R47).
     pub fn send_commit(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
         let commit = self.core.commit;
         self.as_leader(now, out, |leader, context| {

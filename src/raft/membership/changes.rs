@@ -65,8 +65,8 @@ impl Leader {
         Disposition::Accepted
     }
 
-    /// The latest configuration and its index, if it may be changed now. The term's first entry and
-    /// the previous change must be committed (rule R40).
+    /// The latest configuration and its index, if a membership change is allowed now. The term's
+    /// first entry and the previous change must be committed (rule R40).
     pub fn committed_configuration(&self, core: &Core) -> Option<(Index, Configuration)> {
         let found = core.configuration(Index::MAX);
         (core.commit >= self.noop_index.max(found.0)).then_some(found)
@@ -87,7 +87,8 @@ impl Leader {
         self.limit_lease(core);
     }
 
-    /// `from` accepted `round` up to `through`, but reports that its copy does not count yet.
+    /// Handles an acknowledgement from a member that is not a voter: `from` has accepted `round` up
+    /// to `through`, but its copy does not count towards a quorum yet.
     pub fn on_non_voter_ack(
         &mut self,
         context: &mut Context<'_>,
@@ -123,12 +124,13 @@ impl Leader {
         Some((overdue.or(idle_until).unwrap_or_default(), member))
     }
 
-    /// When that non-voter needs its next append.
+    /// When the learner, or a removed member that must be notified, needs its next append.
     pub fn non_voter_due_at(&self, core: &Core) -> Micros {
         self.next_non_voter(core).map_or(Micros::NEVER, |(at, _)| at)
     }
 
-    /// Sends that non-voter its missing entries. Promotes a learner that has nearly caught up.
+    /// Sends missing entries to the learner, or to a removed member that must be notified. Promotes
+    /// a learner that has nearly caught up.
     pub fn update_non_voter(&mut self, context: &mut Context<'_>) {
         if context.core.policies.has_streams() {
             self.stream_to_learner(context);
@@ -180,8 +182,9 @@ impl Leader {
         self.append_configuration(context, next);
     }
 
-    /// Keeps the learner's window full. Under load a distant learner always owes an answer, so it
-    /// is promoted as soon as nearly all entries are on their way to it.
+    /// Keeps the learner's window of in-flight appends full. Under load a distant learner always
+    /// has unacknowledged appends, so it is promoted as soon as nearly all entries have been sent
+    /// to it.
     fn stream_to_learner(&mut self, context: &mut Context<'_>) {
         let learner = context.core.log.members().and_then(|members| members.learner);
         let Some(member) = learner.filter(|member| self.progress[member.rank()].is_healthy())
@@ -200,8 +203,9 @@ impl Leader {
         }
     }
 
-    /// Appends the removal of `member`, or notifies it again. The requester's log ends at `known`.
-    /// This exposes a duplicate of an old request that arrives after the member has rejoined.
+    /// Appends a configuration without `member`, or notifies the member again if it is already
+    /// removed. The requester's log ends at `known`, which exposes a duplicate of an old request
+    /// that arrives after the member has rejoined.
     pub fn remove_member(&mut self, context: &mut Context<'_>, member: Member, known: Position) {
         let core = &context.core;
         let Some((index, members)) = self.committed_configuration(core) else {
@@ -218,7 +222,8 @@ impl Leader {
         }
     }
 
-    /// Schedules a notice to `member` that it was removed. It may have lost an earlier one.
+    /// Schedules a message that tells `member` of its removal. The member may have missed an
+    /// earlier such message.
     pub fn schedule_removal_notice(&mut self, member: Member) {
         self.removed_member = Some(member);
         self.progress[member.rank()].sent_commit = 0;
@@ -234,9 +239,9 @@ impl Leader {
         }
     }
 
-    /// Sends each follower this leader's last append, which releases its promise (rule R38). The
-    /// most up-to-date of `members` becomes the successor. The caller must then step down. Returns
-    /// false, and sends nothing, if `members` is empty.
+    /// Transfers leadership: sends each follower a last append, which releases the follower from
+    /// its promise not to vote (rule R38). The most up-to-date of `members` becomes the successor.
+    /// The caller must then step down. Returns false, and sends nothing, if `members` is empty.
     pub fn transfer_leadership(&mut self, context: &mut Context<'_>, members: MemberSet) -> bool {
         let matched = |member: &Member| self.progress[member.rank()].matched;
         let Some(successor) = members.iter().max_by_key(matched) else {

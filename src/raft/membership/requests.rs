@@ -47,7 +47,7 @@ impl Raft {
     }
 }
 
-/// Join requests in one minimum election timeout.
+/// How many times a joining member repeats its request during one minimum election timeout.
 const REQUESTS_PER_TIMEOUT: u64 = 4;
 
 /// Sends a request to join.

@@ -1,5 +1,6 @@
-//! The incarnations of a member, and their encoding in messages (rule R43). They reuse existing
-//! fields, so that earlier versions can read these messages.
+//! The incarnations (numbered starts) of a member, which expose a restart from an outdated disk
+//! (rule R43), and their encoding in messages. The encoding reuses existing fields, so that earlier
+//! versions can read these messages.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ const ANNOUNCED_TERM_OFFSET: Term = HELD_TERM_OFFSET + (1 << 60);
 /// One run of a member's process on its disk, from a start to an exit or crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Incarnation {
-    /// How often the member has started, including this time; 0: unknown.
+    /// How often the member has started, including this time. 0 means unknown.
     pub number: u32,
     /// A random number below 2^30. A member restored from a backup reuses an incarnation's number,
     /// but with a different mark.
@@ -25,8 +26,8 @@ pub struct Incarnation {
 /// Evidence that a member's disk is outdated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StaleDiskEvidence {
-    /// The member has used this incarnation already. `asked` is the mark in the request, which may
-    /// be a late one from an earlier process.
+    /// The member has used this incarnation already. `asked` is the random mark in the request,
+    /// because the request may be a delayed message of an earlier process.
     IncarnationReused {
         /// The incarnation.
         incarnation: u32,
@@ -35,12 +36,13 @@ pub enum StaleDiskEvidence {
     },
     /// The member acknowledged the log up to this committed index.
     LacksAcknowledged(Index),
-    /// The member has all that it acknowledged, but may have committed up to this index (rule R93).
+    /// The member has all entries that it acknowledged, but may have committed further entries
+    /// early, up to this index (rule R93).
     LacksEarlyCommit(Index),
 }
 
 impl StaleDiskEvidence {
-    /// Encodes the objection as a term.
+    /// Encodes the evidence as a value for a message's term field.
     pub const fn to_term(self) -> Term {
         match self {
             StaleDiskEvidence::IncarnationReused { incarnation, request_mark: asked } => {
@@ -51,7 +53,7 @@ impl StaleDiskEvidence {
         }
     }
 
-    /// Decodes an objection; `None` if `term` is a real term.
+    /// Decodes the evidence from a term field. Returns `None` if `term` is a real term.
     pub fn from_term(term: Term) -> Option<StaleDiskEvidence> {
         match term.checked_sub(REUSED_TERM_OFFSET) {
             Some(found) => {
@@ -75,18 +77,21 @@ pub struct Incarnations {
     pub own: Incarnation,
     /// The incarnation of this process. A managed member may announce an earlier one (rule R80).
     pub process: Incarnation,
-    /// By rank, what a managed member announces in place of `own`.
+    /// The incarnation that a managed member announces to each peer in place of `own`, by rank.
     pub announced: Vec<Incarnation>,
-    /// The members whose latest announcement was refused, and until when they are ignored.
+    /// The members whose latest start showed an outdated disk, and until when their messages are
+    /// ignored.
     ignored_members: MemberSet,
     ignored_until: Micros,
-    /// By rank, the latest incarnation heard of each member.
+    /// The latest known incarnation of each member, by rank.
     pub known: Arc<[Incarnation]>,
     /// The members that have not confirmed this incarnation yet.
     pub unconfirmed: MemberSet,
-    /// The ranks that no voter had at the start. Each is asked when it is first heard.
+    /// The ranks that had no voter when this member started. A member of such a rank is asked to
+    /// confirm this incarnation when its first message arrives.
     pub unasked: MemberSet,
-    /// How often the others were asked, and when last.
+    /// How many times the peers were asked to confirm this incarnation, and when they were last
+    /// asked.
     pub times_asked: u8,
     pub asked_at: Micros,
     /// When this member may vote even without all confirmations.
@@ -116,7 +121,7 @@ impl Incarnations {
         }
     }
 
-    /// Until when this member waits for objections to its disk.
+    /// Until when this member waits for a peer to report that its disk is outdated.
     pub fn unconfirmed_until(&self) -> Micros {
         if self.unconfirmed.is_empty() { Micros(0) } else { self.may_vote_at }
     }
@@ -131,7 +136,8 @@ impl Incarnations {
         if now < self.ignored_until { self.ignored_members } else { MemberSet::EMPTY }
     }
 
-    /// Ignores `member`, but only for a `span`: an earlier process may have made the announcement.
+    /// Ignores the messages of `member`, whose disk seems outdated. This lasts only for `span`,
+    /// because the evidence may come from a delayed message of an earlier process.
     pub fn ignore_for(&mut self, member: Member, now: Micros, span: Micros) {
         self.ignored_members = self.ignored_members(now);
         self.ignored_members.insert(member);
@@ -143,7 +149,7 @@ impl Incarnations {
         self.ignored_members.remove(member);
     }
 
-    /// The latest incarnation heard of `member`.
+    /// The latest known incarnation of `member`.
     pub fn of(&self, member: Member) -> Incarnation {
         self.known.get(member.rank()).copied().unwrap_or_default()
     }

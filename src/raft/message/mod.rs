@@ -12,7 +12,7 @@ use strum::{EnumString, IntoStaticStr, VariantArray};
 
 use crate::types::{Entry, Index, Member, MemberSet, Micros, Round, Term};
 pub use pre_vote_kind::PreVoteKind;
-// The released name.
+// `Question` is the released name of `PreVoteKind`.
 #[doc(hidden)]
 pub use pre_vote_kind::PreVoteKind as Question;
 pub use route::{MAX_HOPS, Route};
@@ -36,7 +36,7 @@ pub use route::{MAX_HOPS, Route};
 #[strum(serialize_all = "snake_case")]
 #[repr(u8)]
 pub enum Cause {
-    /// A batch for its quorum: its newest entries go to this receiver for the first time.
+    /// The first transmission of a batch of new entries to a member of its quorum.
     Replicate = 0,
     /// Entries that were sent before and not acknowledged within the resend timeout.
     Resend = 1,
@@ -68,20 +68,22 @@ impl Cause {
     }
 }
 
-/// What a message was for. An answer names the cause of what it answers and is charged to it.
+/// The purpose of a message, for accounting. A reply is charged to the cause of the message that it
+/// answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Why {
-    /// Sent by its sender for this cause; neither an answer nor a relay.
+    /// An original message that was sent for this cause, and is neither a reply nor a relay.
     Own(Cause),
-    /// Passed on along a chain; the append was sent for this cause.
+    /// An append that a follower relayed along a chain. The leader sent it for this cause.
     Relay(Cause),
-    /// An answer that says yes to a message sent for this cause.
+    /// A positive reply to a message that was sent for this cause.
     Ack(Cause),
-    /// An answer that says no to a message sent for this cause.
+    /// A rejection of a message that was sent for this cause.
     Reject(Cause),
 }
 
-/// How a message serves its cause.
+/// Whether a message is an original, a relay, an acknowledgement or a rejection: a [`Why`] without
+/// its cause.
 #[derive(
     Clone,
     Copy,
@@ -100,13 +102,13 @@ pub enum Why {
 #[strum(serialize_all = "snake_case")]
 #[repr(u8)]
 pub enum Form {
-    /// As [`Why::Own`].
+    /// An original message, as in [`Why::Own`].
     Own = 0,
-    /// As [`Why::Relay`].
+    /// An append that is relayed along a chain, as in [`Why::Relay`].
     Relay = 1,
-    /// As [`Why::Ack`].
+    /// A positive reply, as in [`Why::Ack`].
     Ack = 2,
-    /// As [`Why::Reject`].
+    /// A rejection, as in [`Why::Reject`].
     Reject = 3,
 }
 
@@ -159,7 +161,7 @@ impl Why {
         format!("{form}{}", self.cause().name().replace('_', " "))
     }
 
-    /// The form in which the message serves its cause.
+    /// Whether the message is an original, a relay, an acknowledgement or a rejection.
     pub const fn form(self) -> Form {
         match self {
             Why::Own(_) => Form::Own,
@@ -231,8 +233,8 @@ pub struct Append {
     pub term: Term,
     /// The leader. In a chain the sender can be another member (rule R14).
     pub leader: Member,
-    /// The leader's round. Answers repeat it, and the leader knows when it began by its own clock
-    /// (rule R9).
+    /// The sequence number of this sending of appends. Replies repeat the number, so the leader
+    /// knows by its own clock when the acknowledged append was sent (rule R9).
     pub round: Round,
     /// The leader's reason for the append. Answers are charged to this cause.
     pub cause: Cause,
@@ -247,8 +249,8 @@ pub struct Append {
     pub promise: Micros,
     /// The minimum election timeout that the receiver should use (rule R29). Zero: its own.
     pub election_timeout: Micros,
-    /// The minimum number of inquiries before the receiver gives up on the leader (rule R29). Zero:
-    /// the receiver's own setting.
+    /// How many times at least the receiver should ask a silent leader whether it is alive, before
+    /// it starts an election (rule R29). Zero means the receiver's own setting.
     pub inquiries: u64,
     /// The loss that the leader measures, in parts per million. It is 0 unless the network counts
     /// as lossy (rule R29).
@@ -256,24 +258,28 @@ pub struct Append {
     /// The longest round trip from the leader to a healthy follower. It is zero if every resend
     /// timeout covers it (rule R29).
     pub round_trip: Micros,
-    /// The number of the inquiry that this append answers (rule R28), from 1; 0: none.
+    /// The number of the follower's liveness check that this append answers (rule R28), counted
+    /// from 1. 0 if it answers none.
     pub question: u64,
-    /// Whether the last hop replies. A refusal is always sent (rule R15). In a leader's last append
-    /// this flag has another meaning: read it with [`Append::transfer`].
+    /// Whether the last follower on the route must acknowledge the append. A refusal is always sent
+    /// (rule R15). In the append that announces a leadership transfer, this flag has another
+    /// meaning: read it with [`Append::transfer`].
     pub wants_answer: bool,
-    /// The receiver and the hops after it; empty in a datagram to everyone.
+    /// The receiver, and the followers to which the append is relayed after it. Empty in a
+    /// broadcast.
     pub route: Route,
-    /// The hops that have accepted the append before this receiver (rule R14). Empty at the first
-    /// hop.
+    /// The followers that have accepted the append and relayed it to this receiver (rule R14).
+    /// Empty for the first receiver.
     pub accepted: MemberSet,
 }
 
-/// What a leader's last append asks of its receiver (rule R38).
+/// What a leadership transfer asks of the follower that receives it (rule R38).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transfer {
-    /// Release the promise to this leader.
+    /// The follower is released from its promise not to vote for another member.
     Release,
-    /// Release the promise, and start an election at once.
+    /// The follower is the successor: it is released from its promise not to vote, and starts an
+    /// election at once.
     StartElection,
 }
 
@@ -294,15 +300,15 @@ impl Append {
     }
 }
 
-/// Where a refusing log may agree: all its entries from `first` to `last` are of `term` (§5.3, the
-/// conflict hint).
+/// The conflict hint in a rejected append (§5.3): all entries of the follower's log from `first` to
+/// `last` are of `term`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Hint {
     /// Term of the entry at `last`; 0 in an empty log.
     pub term: Term,
     /// The first index of `term`.
     pub first: Index,
-    /// The index refused, or the log's last if it is shorter.
+    /// The rejected index, or the follower's last index if its log is shorter.
     pub last: Index,
 }
 
@@ -311,18 +317,19 @@ pub struct Hint {
 pub struct Refusal {
     /// `previous.index` of the append refused.
     pub refused: Index,
-    /// Where to look instead.
+    /// The hint from which the leader finds an index where the logs may match.
     pub hint: Hint,
 }
 
-/// A hop's acknowledgement of another round, repeated because it may have been lost (rule R32).
+/// An acknowledgement of another round by a follower in a chain, repeated because the original may
+/// have been lost (rule R32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Repeated {
     /// The acknowledged round. It is older than the resend, unless it has overtaken the resend.
     pub round: Round,
     /// The last index of the acknowledged append.
     pub through: Index,
-    /// The members that accepted the round: the sender, and the hops before it.
+    /// The members that accepted the round: the sender, and the followers before it in the chain.
     pub members: MemberSet,
 }
 
@@ -340,14 +347,16 @@ pub struct AppendReply {
     /// The members that accepted the append. If this is empty and there is no refusal, the sender
     /// has the entries but is still a learner (rule R39).
     pub members: MemberSet,
-    /// Set if the sender refused; `members` are then the hops before it.
+    /// Set if the sender rejected the append. `members` then lists the followers before it in the
+    /// chain.
     pub refusal: Option<Refusal>,
     /// The acknowledgement of another round, if that shows that the rest of the route holds the
     /// entries already (rule R32).
     pub repeated: Option<Repeated>,
 }
 
-/// PreVote asks: would you vote for me? It raises no term (rule R7).
+/// A pre-vote request: asks whether the receiver would vote for the sender, without raising any
+/// term (rule R7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PreVote {
     /// The term of the sender's election: its own term plus one.
@@ -383,10 +392,10 @@ impl PreVote {
 pub struct PreVoteReply {
     /// The sender's own term.
     pub term: Term,
-    /// The term of the request. A reply to a member with an outdated disk encodes the objection
-    /// here instead (rule R43).
+    /// The term of the request. A reply to a member with an outdated disk encodes the evidence for
+    /// that here instead (rule R43).
     pub campaign_term: Term,
-    /// Whether the sender would vote for the sender in that term.
+    /// Whether the sender would vote for the requester in that term.
     pub granted: bool,
     /// Cause of the request.
     pub cause: Cause,

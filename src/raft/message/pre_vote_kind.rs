@@ -17,15 +17,17 @@ const MARK_RANGE: u64 = 1 << 30;
 /// What the sender of a pre-vote message asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PreVoteKind {
-    /// Would you vote for me?
+    /// The sender asks whether the receiver would vote for it.
     Vote,
-    /// Are you still the leader? The questions of one inquiry are numbered from 1 (rule R28).
+    /// The sender asks whether the receiver is still the leader. The attempts of one such check are
+    /// numbered from 1 (rule R28).
     Inquiry(u32),
-    /// Readmit me. I got a new disk in this incarnation (rule R39).
+    /// The sender got a new disk in this incarnation, and asks to be readmitted (rule R39).
     Join(u32),
-    /// Remove this member (rule R41).
+    /// The sender asks for the removal of this member (rule R41).
     Remove(Member),
-    /// I started this incarnation. Is my disk up to date (rule R43)?
+    /// The sender has started as this incarnation, and asks whether its disk is up to date
+    /// (rule R43).
     Started(Incarnation),
 }
 
@@ -66,13 +68,14 @@ impl PreVoteKind {
     }
 }
 
-/// My log has lost entries. Forget what I have acknowledged (rule R67). It is not a
-/// [`PreVoteKind`], because the library promises that type's variants.
+/// A follower's report that its log has lost entries, so that the leader must forget the follower's
+/// acknowledgements (rule R67). This is not a [`PreVoteKind`], because that type is released and
+/// must not get new variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LossReport {
     /// The incarnation in which the sender joined.
     pub joined_in: u32,
-    /// Tells the answer from one that was meant for an earlier process.
+    /// A random number that distinguishes the leader's answer from an answer to an earlier process.
     mark: u64,
 }
 
@@ -87,8 +90,8 @@ impl LossReport {
         LOSS_REPORT_BASE + self.joined_in as u64 * LOSS_MARK_RANGE + self.mark
     }
 
-    /// The value of that field in the leader's answer. It differs from the report, which a leader
-    /// of an earlier version echoes without understanding it.
+    /// The value of the `question` field in the leader's answer. The value differs from the
+    /// report's, because a leader of an earlier version echoes the report without understanding it.
     pub const fn encode_answer(self) -> u64 {
         self.encode() - LOSS_REPORT_BASE + LOSS_ANSWER_BASE
     }

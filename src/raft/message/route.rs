@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::types::{MAX_RANKS, Member, MemberSet};
 
-/// Most hops of a route: the others of a quorum of 21 replicas.
+/// The most followers on a route: enough for a quorum of 21 replicas.
 pub const MAX_HOPS: usize = 10;
 
 /// How many bits a hop takes up in a route.
@@ -13,18 +13,18 @@ const HOP_BITS: usize = 6;
 /// The members that an append still has to visit, its receiver first (rule R14). It is empty only
 /// in a datagram to everyone.
 ///
-/// It is packed into one number because every append copies it. Each hop is its rank plus one,
-/// starting at the lowest bits.
+/// The route is packed into one number because every append copies it. Each hop is its rank plus
+/// one, starting at the lowest bits.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Route(u64);
 
 const _: () = assert!(MAX_HOPS * HOP_BITS <= 64 && MAX_RANKS < 1 << HOP_BITS);
 
 impl Route {
-    /// To everyone at once: no hops.
+    /// The empty route of a broadcast.
     pub const EVERYONE: Route = Route(0);
 
-    /// Straight to `member`.
+    /// The route straight to `member`, without a relay.
     pub fn direct(member: Member) -> Route {
         Route::through(&[member]).unwrap_or(Route::EVERYONE)
     }
@@ -54,7 +54,7 @@ impl Route {
         })
     }
 
-    /// The member that it visits first.
+    /// The first member on the route.
     pub fn first(self) -> Option<Member> {
         self.iter().next()
     }

@@ -22,11 +22,12 @@ use crate::types::{Index, Member, Micros, Term};
 /// may vote. A member that has not replied is asked again when it sends something.
 const REQUESTS_PER_TIMEOUT: u8 = 4;
 
-/// Replaces the mark of an announcement that its receiver has confirmed. No mark is this high.
+/// The value that replaces the random mark of an announced incarnation once the peer has confirmed
+/// it. No real mark is this high.
 const CONFIRMED: u32 = u32::MAX;
 
 impl Core {
-    /// When to ask the others again.
+    /// When to ask the peers again whether this member's disk is outdated.
     pub fn disk_check_at(&self) -> Micros {
         let Incarnations { unconfirmed: silent, times_asked: asked, asked_at, .. } =
             &self.incarnations;
@@ -40,12 +41,14 @@ impl Core {
         }
     }
 
-    /// The index of the announcement to `member` in the stored list.
+    /// The position, in the stored list of incarnations, of the incarnation that is announced to
+    /// `member`.
     const fn slot_for(&self, member: Member) -> Member {
         Member(self.member_count as u8 + member.0)
     }
 
-    /// Chooses the announcements of this start. They are stored before any is sent.
+    /// Chooses the incarnation that this start announces to each peer. The choices are persisted
+    /// before any is sent.
     pub fn choose_announcements(&mut self) {
         let Incarnation { mark, .. } = self.incarnations.process;
         let first = self.incarnations.of(self.me);
@@ -78,14 +81,16 @@ impl Core {
         }
     }
 
-    /// Stores what this member announces to the peers that have had no announcement.
+    /// Persists the incarnation that this member announces to peers that have not received one
+    /// before.
     pub fn store_first_announcement(&mut self) {
         self.store_announcement(self.me, self.incarnations.own);
     }
 
-    /// `member` has confirmed this start, so it will hear a higher number from the next. Returns
-    /// whether it must hear one now: a repeated announcement does not tell this start from a copy
-    /// of the directory that was made before it.
+    /// Records that `member` has confirmed this start, so the next start announces a higher
+    /// incarnation to it. Returns whether a higher incarnation must be announced now. That is so if
+    /// the confirmed one was a repeat, which cannot distinguish this start from that of an earlier
+    /// copy of the data directory.
     pub fn on_start_confirmed(&mut self, member: Member) -> bool {
         let Incarnation { mark, .. } = self.incarnations.process;
         let mut announced = self.incarnations.announced_to(member);
@@ -142,7 +147,8 @@ pub(crate) fn start_announcement(core: &Core, member: Member) -> Message {
     })
 }
 
-/// Notes a confirmation from `from`. Any other message shows that it is reachable now, so it is
+/// Handles a message from a peer that has not yet confirmed this member's disk. A reply to the
+/// check is the confirmation. Any other message shows that the peer is reachable now, so it is
 /// asked again.
 pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: &Message) {
     let Context { core, now, .. } = context;
@@ -180,8 +186,8 @@ pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: 
     }
 }
 
-/// Handles an objection to this member's disk from a member in `term`. A joining member expects to
-/// lack the log until it is readmitted (rule R39).
+/// Handles a report by a member in `term` that this member's disk is outdated. A joining member
+/// ignores missing entries, because it expects to lack the log until it is readmitted (rule R39).
 pub(crate) fn on_stale_disk_evidence(
     role: &mut Role,
     context: &mut Context<'_>,
@@ -214,7 +220,8 @@ pub(crate) fn on_stale_disk_evidence(
 /// it recovers as it does after damage (rule R67).
 fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
     let last = core.log.last();
-    // The objection may answer a question from before those acknowledgements.
+    // The leader's report may answer a check that this member sent before it acknowledged those
+    // entries.
     let has_same_log =
         last.term == term || (core.term == term && core.term_state.last_accepted_round > 0);
     let is_late = term < core.term || (has_same_log && last.index >= held);

@@ -19,7 +19,8 @@ use crate::types::{Index, Micros};
 const REPORTS_PER_TIMEOUT: u64 = 4;
 
 impl Core {
-    /// What the log has lost, until it has recovered.
+    /// The entries that this member's log has lost through disk damage. `None` if the log is intact
+    /// or has recovered.
     pub const fn loss(&self) -> Option<&Loss> {
         match &self.integrity {
             LogIntegrity::Lost { loss, .. } => Some(loss),
@@ -55,8 +56,9 @@ impl Core {
     }
 }
 
-/// Reports a loss to the leader that has sent `append`, or takes its answer. That answer follows
-/// the last entry which the leader has sent to any member, so no later one was acknowledged.
+/// Reports this member's lost entries to the leader that has sent `append`, or handles that
+/// leader's answer. The answer names the last entry that the leader has sent to any member, so this
+/// member cannot have acknowledged a later one.
 pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
     let Context { core, now, .. } = context;
     let report = LossReport::new(core.joined_in, core.incarnations.process);
@@ -82,7 +84,7 @@ pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
     }
 }
 
-/// Notes whether the leader's log, which an append has shown up to `through`, has all that is
+/// Records whether the leader's log, which an append has shown up to `through`, has all that is
 /// committed here (rule R81).
 pub(crate) fn check_divergence(core: &mut Core, through: Index, disposition: Disposition) {
     match disposition {
@@ -92,7 +94,8 @@ pub(crate) fn check_divergence(core: &mut Core, through: Index, disposition: Dis
     }
 }
 
-/// Appends the fragments that the log has reached, and ends the recovery if nothing is missing.
+/// Appends the entries that survived behind a gap, once the log has reached them. Ends the recovery
+/// if no entry is missing any more.
 pub(crate) fn on_log_grown(context: &mut Context<'_>) {
     let LogIntegrity::Lost { loss, .. } = &mut context.core.integrity else { return };
     let through = loss.through;

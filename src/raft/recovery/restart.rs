@@ -19,8 +19,8 @@ impl Raft {
     /// [`Raft::take_unstored`] returns. Until it calls [`Raft::on_stored`], it may send only this
     /// member's own appends.
     ///
-    /// The member may have crashed right after its longest promise. It waits that long before it
-    /// votes or starts an election (rule R36).
+    /// The member may have crashed right after its longest promise not to vote. It waits that long
+    /// before it votes or starts an election (rule R36).
     pub fn restore(
         me: Member,
         count: usize,
@@ -55,8 +55,8 @@ impl Raft {
         raft
     }
 
-    /// The first valid incarnation of `member` (rule R39); 0: all are valid. The caller must drop
-    /// messages from earlier incarnations.
+    /// The first valid incarnation of `member` (rule R39). 0 means that all are valid. The caller
+    /// must drop messages from earlier incarnations.
     pub fn counts_since(&self, member: Member) -> u32 {
         self.core.log.members().map_or(0, |members| members.since(member))
     }
@@ -100,8 +100,9 @@ impl Raft {
         Some(Unstored { term, voted_for, longest_promise, commit, after: first - 1, entries })
     }
 
-    /// Cleans the log up to `through`: entries that are not `needed` any more become empty (rule
-    /// R37). Only what is committed and stored can be cleaned. Returns up to where that was done.
+    /// Compacts the log up to `through`: entries that are not `needed` any more become empty
+    /// (rule R37). Only committed and synced entries can be compacted. Returns the last compacted
+    /// index.
     pub fn clean(&mut self, through: Index, needed: impl Fn(&Entry) -> bool) -> Index {
         let core = &mut self.core;
         let through = through.min(core.commit).min(core.own_match_index());
@@ -139,8 +140,8 @@ impl Raft {
         &self.core.incarnations.known
     }
 
-    /// Checks the incarnation and log position that a restarted `member` reports. Sends an
-    /// objection if this member knows a later state.
+    /// Checks the incarnation and log position that a restarted `member` reports. Replies that its
+    /// disk is outdated if this member knows a later state.
     pub(crate) fn check_disk_of(
         &mut self,
         now: Micros,
@@ -167,7 +168,8 @@ impl Raft {
         let has_older_log = must_have_all && asked.last < core.log.position(held);
         let lacks_held = asked.last.index < held || has_older_log;
 
-        // Until this leader commits an announced entry, the member's copy may be half its majority.
+        // Until this leader commits an entry that the member may have committed early (rule R93),
+        // the member's copy may be one of the two that made the majority.
         let is_relied_on = must_have_all && announced > core.commit;
         let lacks_announced = is_relied_on && asked.last < core.log.position(announced);
 
@@ -198,7 +200,8 @@ impl Raft {
             && must_have_all
             && (lacks_held || lacks_announced)
         {
-            // Lost copies must stop counting, even if the objection never arrives.
+            // The lost entries must stop counting towards a quorum, even if the reply never reaches
+            // the member.
             leader.forget_log_of(member);
         }
         let evidence =

@@ -3,8 +3,8 @@
 //!
 //! Its directory may have forgotten entries without showing it: the disk has lost a write, or the
 //! directory is an old copy. Raft's election is then no longer safe. But the members tell each
-//! other where their logs end when they start (rule R43). So this one supports only the longest log
-//! that it has heard of, and only members that have had the chance to object to its directory.
+//! other where their logs end when they start (rule R43). So this member supports only the longest
+//! log that it has heard of, and only members that have had the chance to object to its directory.
 
 use super::disk_check;
 use crate::message::pre_vote_kind::PreVoteKind;
@@ -40,7 +40,8 @@ impl Core {
         }
     }
 
-    /// This member may have committed the entries `through` a position, and lost them (rule R93).
+    /// Makes this member wait before it supports a shorter log, because it may have committed
+    /// entries up to `through` early and then lost them (rule R93).
     ///
     /// An ordinary restart leaves the same log, and the leader's copy may never return. So the wait
     /// must end, or two healthy members would be without a leader for ever.
@@ -50,7 +51,8 @@ impl Core {
         }
     }
 
-    /// Whether a log that ends at `last` lacks announced entries, and their leader may yet return.
+    /// Whether a log that ends at `last` lacks entries that may have been committed early, and the
+    /// leader that has them may still return.
     fn awaits_early_commits(&self, now: Micros, last: Position) -> bool {
         let Some(LostEarlyCommit { through, since }) = self.lost_early_commit else {
             return false;
@@ -96,8 +98,9 @@ impl Core {
     }
 }
 
-/// Learns from `message`. Returns false if it must be ignored, because this member may have
-/// forgotten something that speaks against it.
+/// Applies the vote restriction to `message`, and records the sender's last log position. Returns
+/// false if the message must be ignored, because this member may have lost state that would forbid
+/// accepting it.
 pub(crate) fn accepts_message(
     role: &Role,
     context: &mut Context<'_>,
@@ -124,7 +127,9 @@ pub(crate) fn accepts_message(
         Message::Vote(request) => request.last,
         Message::PreVoteReply(reply) if reply.granted => own,
         Message::VoteReply(reply) if reply.granted => own,
-        // An outdated directory may have forgotten a later term, and repeats its requests' numbers.
+        // A member with an outdated data directory may have forgotten a later term, and would reuse
+        // the numbers of its requests. So it accepts appends only from a leader that has confirmed
+        // its start.
         Message::Append(_) => return context.core.is_accepted_by(from),
         _ => return true,
     };

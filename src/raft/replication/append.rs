@@ -1,4 +1,5 @@
-//! The first half of a put, in order: append it, form a batch, choose a quorum, and send (§5.3).
+//! The first half of replication on the leader: append a command, form a batch, choose the
+//! followers for its quorum, and send the batch (§5.3).
 
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use crate::state::{Context, Core};
 use crate::tuning::{FanOut, MIN_RESEND_TIMEOUT, ResendFrom};
 use crate::types::{Index, Member, MemberSet, Micros, Round};
 
-/// The minimum chance that a chain gets through, in parts per million. Below it, direct sends cost
-/// no more messages and are faster.
+/// The minimum probability that an append gets through a whole chain of relaying followers, in
+/// parts per million. Below this value, direct sends cost no more messages and are faster.
 const MIN_CHAIN_DELIVERY_PPM: u64 = 100_000;
 
 impl Leader {
@@ -38,8 +39,8 @@ impl Leader {
         self.batches.len() as u64 >= core.tuning.pipeline_window && !self.can_stream_batch(core)
     }
 
-    /// Whether a full batch waits for a stream. Waiting could add no entry to that batch, so only
-    /// the stream's own window holds it back (rule R52).
+    /// Whether a full batch is waiting and the transport is a stream. Waiting could add no entry to
+    /// that batch, so only the stream's flow control may hold it back (rule R52).
     fn can_stream_batch(&self, core: &Core) -> bool {
         let first = self.batched_through + 1;
         let last = core.log.last_index();
@@ -48,7 +49,8 @@ impl Leader {
             && core.log.encoded_bytes(first, last) >= core.tuning.batch_most_bytes
     }
 
-    /// Sends batches while the pipeline has room, once the linger is over or a batch is full.
+    /// Sends batches while the pipeline has room, once the batching delay is over or a batch is
+    /// full.
     pub fn maybe_send_batches(&mut self, context: &mut Context<'_>) {
         let last = context.core.log.last_index();
         while self.batched_through < last && !self.is_window_full(context.core) {
@@ -79,7 +81,8 @@ impl Leader {
         let wanted = self.batch_receivers(core).max(self.receivers_for_third_copy(core));
         let mut quorum = self.choose_receivers(core, responsive, end, wanted);
         if core.policies.has_streams() && quorum.len() < wanted {
-            // On a stream the batch can follow the backlog at once.
+            // On a stream, the new batch can be sent right behind the entries that a follower still
+            // lacks.
             self.send_backlogs_first(context, &quorum);
             quorum = self.choose_receivers(context.core, responsive, end, wanted);
         }
@@ -96,7 +99,8 @@ impl Leader {
         true
     }
 
-    /// How many followers need each batch for its third copy (rule R93).
+    /// How many followers must get each batch so that an entry that is committed early has a third
+    /// copy (rule R93). 0 if third copies are off.
     fn receivers_for_third_copy(&self, core: &Core) -> usize {
         if *self.sends_third_copy { core.other_voters().len() } else { 0 }
     }
@@ -158,7 +162,8 @@ impl Leader {
             let to = quorum.len() * (chain + 1) / chains;
             let hops = &quorum[from..to];
 
-            // One append serves the whole chain, so it begins at the hop that lacks the most.
+            // One append is relayed along the whole chain, so it begins where the shortest log of
+            // the chain ends.
             let start = hops.iter().map(|hop| self.progress[hop.rank()].next).min();
             let route = if everyone { None } else { Route::through(hops) };
             let what = AppendPlan {
@@ -173,8 +178,8 @@ impl Leader {
         }
     }
 
-    /// How many followers a chain has. Only one, if messages are lost so often that a long chain
-    /// would seldom get through (rule R16).
+    /// How many followers relay one append in a chain. The length is 1 if messages are lost so
+    /// often that a longer chain would seldom get through (rule R16).
     pub fn chain_length(&self, core: &Core) -> usize {
         if core.tuning.fan_out != FanOut::Chain {
             return 1;
@@ -187,15 +192,17 @@ impl Leader {
         if self.loss.delivery_ppm(length + 1) < MIN_CHAIN_DELIVERY_PPM { 1 } else { length }
     }
 
-    /// Whether the new batch should skip the chain, which costs messages and saves time. It does if
-    /// several clients wait for it and no other batch is in flight. On a lossy network the chain is
-    /// worth more (rule R32).
+    /// Whether the new batch should go to each follower directly instead of along a chain, which
+    /// costs messages and saves time. That is the case if several clients wait for the batch and no
+    /// other batch is in flight. On a lossy network the chain is kept, because it saves more there
+    /// (rule R32).
     fn should_bypass_chain(&self, core: &Core, entries: u64) -> bool {
         let most = core.tuning.chain_most_entries;
         most > 0 && entries > most && self.batches.len() == 1 && !self.is_lossy(core)
     }
 
-    /// Sends one append, in a round of its own (rule R9), and notes what each hop was sent.
+    /// Sends one append with a new round number (rule R9), and updates the progress of each
+    /// follower on its route.
     pub fn send_append(&mut self, context: &mut Context<'_>, what: AppendPlan) {
         let AppendPlan { route, first, last, cause, wants_answer, question } =
             self.without_sent_entries(context.core, what);
@@ -207,7 +214,8 @@ impl Leader {
         let gets_only_committed = is_outside && core.policies.caller_decides_members();
         let last = if gets_only_committed { last.min(core.commit) } else { last };
 
-        // Dropped entries are never sent (rule R45). A follower that lacks them refuses this.
+        // Compacted entries are never sent (rule R45). A follower that lacks them rejects this
+        // append, and then gets a snapshot.
         let first = first.max(core.snapshot_through() + 1);
         let last = if first <= last {
             let cut = core.log.cut(first, last, core.tuning.batch_most_bytes);
@@ -235,7 +243,8 @@ impl Leader {
 
         for member in members.iter() {
             let progress = &mut self.progress[member.rank()];
-            // A datagram to everyone reaches suspects too, but their answers are not waited for.
+            // A broadcast also reaches the followers that are suspected to be down, but the leader
+            // does not wait for their replies.
             let is_along = route.is_empty() && first <= last && progress.is_suspected;
             let awaited = wants_answer && !is_along;
             let place = route.iter().position(|hop| hop == member).unwrap_or(0);
@@ -258,7 +267,8 @@ impl Leader {
             }
         }
 
-        // The leader is one of the quorum that its lease counts, so it promises too (rule R7).
+        // The leader is part of the quorum behind its read lease, so it too promises not to vote
+        // (rule R7).
         core.promise_not_to_vote(*now, promise);
 
         // Only the leader can measure the network, so it advises its followers (rule R29).
@@ -313,8 +323,9 @@ impl Leader {
         if is_told { longest } else { Micros(0) }
     }
 
-    /// Notes that `asked` must reply to the rounds from `first` on. A quorum owes a reply only if f
-    /// of them are `responsive`, because the silence of slow followers proves nothing (rule R23).
+    /// Records that the followers in `asked` must reply to the rounds from `first` on. The leader
+    /// expects a quorum's reply only if enough of them for a quorum are `responsive`, because the
+    /// silence of slow followers proves nothing (rule R23).
     pub fn expect_replies(
         &mut self,
         context: &Context<'_>,
@@ -357,8 +368,8 @@ impl Leader {
         );
     }
 
-    /// Sends their backlog to healthy followers that lack so much that the batch does not fit. The
-    /// backlog goes first, without the batch.
+    /// Sends the missing entries to each healthy follower that lags too far for one append to hold
+    /// both those entries and the new batch. The batch is not included.
     fn send_backlogs_first(&mut self, context: &mut Context<'_>, fitting: &[Member]) {
         let healthy = self.healthy_followers(context.core);
         for member in healthy.iter().filter(|member| !fitting.contains(member)) {

@@ -1,5 +1,5 @@
-//! The second half of a put, in order: accept replies, find the quorum, and commit (§5.3, §5.4.2).
-//! Reads wait for the same replies (rules R9, R10).
+//! The second half of replication on the leader: accept replies, find the index that a quorum
+//! holds, and commit (§5.3, §5.4.2). Reads wait for the same replies (rules R9, R10).
 
 use super::leader::{Leader, QuorumCheck};
 use super::progress::SentRound;
@@ -85,8 +85,8 @@ impl Leader {
         }
     }
 
-    /// Whether this leader can have sent what `repeated` acknowledges. `round` is the round that it
-    /// names, if the leader still remembers that.
+    /// Whether this leader can have sent the append that `repeated` acknowledges. `round` is the
+    /// acknowledged round, if the leader still remembers it.
     fn is_plausible_repeat(
         &self,
         core: &Core,
@@ -98,8 +98,8 @@ impl Leader {
             && round.is_none_or(|round| repeated.members.is_subset_of(round.members))
     }
 
-    /// Notes that `members` accepted `round` and hold the log up to `through`. Returns whether that
-    /// is new.
+    /// Records that `members` accepted `round` and hold the log up to `through`. Returns whether
+    /// that is new.
     pub fn record_ack(
         &mut self,
         context: &mut Context<'_>,
@@ -119,7 +119,8 @@ impl Leader {
             let was_suspect = progress.is_suspected;
             if round.number > progress.acked_round {
                 moved = true;
-                // The silence of a suspect is not counted as loss, so neither is its answer.
+                // A timeout of a follower that is suspected to be down is not counted as a lost
+                // message, so its reply is not counted as a delivered one either.
                 if !was_suspect {
                     progress.loss.record_delivered(2);
                     expected += 1;
@@ -131,7 +132,8 @@ impl Leader {
             moved |= progress.record_ack(round, through, context.now);
             progress.stream.on_accepted(round.number, through);
             if context.core.policies.has_streams() {
-                // What is not acknowledged yet is still on its way, or waits for a sync.
+                // The entries that are not acknowledged yet are still in flight, or wait for the
+                // follower's fsync.
                 progress.next = progress.next.max(sent);
                 let is_last = was_asked && progress.pending_reply.is_none();
                 progress.stream.on_acknowledged(progress.matched, is_last);
@@ -143,13 +145,15 @@ impl Leader {
         }
 
         if expected > 0 {
-            // A reply proves that one message to each hop has arrived, and the reply itself too.
+            // A reply proves that the append reached each follower of the chain, and that the reply
+            // arrived too.
             self.loss.record_delivered(expected + 1);
         }
         moved
     }
 
-    /// More entries are synced, so the leader's own copy of them counts now (rule R35).
+    /// Handles the end of the leader's own fsync. The leader's copy of the synced entries now
+    /// counts towards a quorum (rule R35).
     pub fn on_own_sync(&mut self, context: &mut Context<'_>) {
         self.is_own_sync_late = false;
         self.advance_quorum(context);
@@ -193,8 +197,8 @@ impl Leader {
         }
     }
 
-    /// Commits what a quorum holds, if it ends in an entry of the leader's own term. Older entries
-    /// are never committed by counting alone (§5.4.2, figure 8).
+    /// Commits up to `matched`, the index that a quorum holds, if that entry is of the leader's own
+    /// term. Older entries are never committed by counting replicas alone (§5.4.2, figure 8).
     fn maybe_commit(&mut self, context: &mut Context<'_>, matched: Index) {
         let term = context.core.term;
         let own_term = context.core.log.term_at(matched) == Some(term);
@@ -216,16 +220,16 @@ impl Leader {
         }
     }
 
-    /// A resent chain was acknowledged before it reached all hops. The hops that hold the entries
-    /// owe no reply (rule R32).
+    /// Handles a resend along a chain that was acknowledged before it reached all followers. The
+    /// leader expects no further reply from followers that already hold the entries (rule R32).
     fn apply_repeated_ack(&mut self, round: &SentRound, through: Index) {
         for member in round.members.iter() {
             self.progress[member.rank()].clear_pending_if_matched(round.number, through);
         }
     }
 
-    /// The log check failed at `from`. Continues where the hint shows a match, or probes further
-    /// back. Returns whether the refusal is new.
+    /// Handles an append that `from` rejected because its log does not match. Continues where the
+    /// conflict hint shows a match, or probes further back. Returns whether the rejection is new.
     fn on_rejection(
         &mut self,
         context: &mut Context<'_>,
@@ -273,8 +277,9 @@ impl Leader {
         true
     }
 
-    /// Answers a read under the lease, or keeps it for a round that begins after the read came
-    /// (rule R9).
+    /// Serves a read at once under the leader lease. Without a lease, queues the read until a
+    /// quorum acknowledges a round of appends that began after the read arrived (ReadIndex,
+    /// rule R9).
     pub fn read(&mut self, context: &mut Context<'_>, ticket: Ticket) {
         let core = &context.core;
         if core.commit >= self.noop_index && self.has_lease(core, context.now) {
@@ -286,9 +291,10 @@ impl Leader {
         self.waiting_since.get_or_insert(context.now);
     }
 
-    /// Whether waiting reads or clients need a confirmation round now. They first wait for the
-    /// term's first commit, which usually brings a lease. With too few healthy followers, the
-    /// suspects are being asked anyway.
+    /// Whether the leader must now confirm its leadership with a quorum, for waiting reads or
+    /// clients. They first wait for the term's first commit, which usually brings a lease. With too
+    /// few healthy followers no confirmation is sent, because the unresponsive followers are being
+    /// probed anyway.
     pub fn is_read_index_round_due(&self, core: &Core) -> bool {
         self.needs_read_index_round
             && core.commit >= self.noop_index
@@ -296,7 +302,8 @@ impl Leader {
                 || self.healthy_followers(core).len() >= core.followers_for_quorum())
     }
 
-    /// Starts a round for the reads that wait for one, unless a round after `newest` was just sent.
+    /// Starts a round of appends that confirms leadership for the waiting reads, unless a round
+    /// after `newest` was just sent.
     pub fn maybe_start_read_index_round(&mut self, context: &mut Context<'_>, newest: Round) {
         if !self.is_read_index_round_due(context.core) {
             return;
@@ -356,12 +363,13 @@ impl Leader {
         self.needs_read_index_round = false;
     }
 
-    /// Reads for which leadership was never proved.
+    /// The waiting reads, for which leadership has not been confirmed.
     pub fn waiting_reads(&self) -> impl Iterator<Item = Ticket> + '_ {
         self.reads.iter().map(|(ticket, _)| *ticket)
     }
 
-    /// Until when reads need no round, with the margin taken off (rules R7 to R9).
+    /// When the leader's read lease expires, with the safety margin subtracted (rules R7 to R9).
+    /// Until then, reads need no confirmation by a quorum.
     pub fn lease_until(&self, core: &Core) -> Option<Micros> {
         self.lease.expires_at().filter(|_| core.tuning.reads == Reads::Lease)
     }
@@ -370,7 +378,7 @@ impl Leader {
         core.is_only_voter() || self.lease_until(core).is_some_and(|until| now < until)
     }
 
-    /// Shortens the lease to the promises of the current voters.
+    /// Shortens the read lease so that it relies only on the current voters' promises not to vote.
     pub fn limit_lease(&mut self, core: &Core) {
         let left = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
         self.lease.shorten_to(Micros(left));

@@ -13,14 +13,14 @@ use crate::types::{Index, Micros, Round};
 /// of 77 MB/s if a round trip and the follower's sync take 100 ms.
 const WINDOW_APPENDS: u64 = 128;
 
-/// How far the candidates for a leadership transfer are.
+/// Whether any candidate for a leadership transfer is ready to take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SuccessorReadiness {
-    /// None is connected.
+    /// No candidate is connected.
     Unreachable,
-    /// One is connected, but has not acknowledged the whole log.
+    /// A candidate is connected, but has not acknowledged the whole log.
     CatchingUp,
-    /// One has acknowledged the whole log.
+    /// A candidate has acknowledged the whole log.
     Ready,
 }
 
@@ -47,7 +47,8 @@ pub struct InflightWindow {
 }
 
 impl InflightWindow {
-    /// The follower has accepted `round`, and has thereby checked its log up to `through`.
+    /// Records that the follower has accepted `round`, which shows that its log matches up to
+    /// `through`.
     pub fn on_accepted(&mut self, round: Round, through: Index) {
         if let Some((_, commit)) = self.unconfirmed_commit.take_if(|(sent_in, _)| *sent_in <= round)
         {
@@ -65,7 +66,7 @@ impl InflightWindow {
         self.bytes >= WINDOW_APPENDS / 8 * tuning.batch_most_bytes
     }
 
-    /// Notes an append that ends at `last` and has `bytes` of entries.
+    /// Records an append that ends at `last` and has `bytes` of entries.
     pub fn on_sent(&mut self, last: Index, bytes: u64, wants_answer: bool) {
         if bytes > 0 {
             self.appends.push_back((last, bytes));
@@ -76,7 +77,8 @@ impl InflightWindow {
         }
     }
 
-    /// Notes that the follower holds the log up to `matched`. `is_last`: it owes no other answer.
+    /// Records that the follower holds the log up to `matched`. `is_last` is set if no other reply
+    /// of the follower is outstanding.
     pub fn on_acknowledged(&mut self, matched: Index, is_last: bool) {
         while let Some(&(last, bytes)) = self.appends.front()
             && last <= matched
@@ -85,13 +87,15 @@ impl InflightWindow {
             self.bytes -= bytes;
             self.is_stalled = false;
         }
-        // An answer that stops short of what was asked is only a sign of life (rule R47).
+        // A last reply that acknowledges less than the leader asked for means that the follower is
+        // alive but its disk has stalled (rule R47).
         if is_last {
             self.is_stalled = matched < self.ack_requested_through;
         }
     }
 
-    /// The follower has refused an append, so it also refuses all that are behind that one.
+    /// Empties the window after the follower has rejected an append, because it will also reject
+    /// all appends that were sent after that one.
     pub fn reset_after_rejection(&mut self) {
         let InflightWindow { heard_at, is_closed, early_commit_index: announced, .. } = *self;
         *self = InflightWindow {
@@ -102,7 +106,7 @@ impl InflightWindow {
         };
     }
 
-    /// Notes a sign of life.
+    /// Records that the follower has just shown that it is alive.
     pub const fn record_alive(&mut self, now: Micros) {
         self.heard_at = now;
         self.is_closed = false;

@@ -1,5 +1,6 @@
-//! How a leader keeps contact with its followers: heartbeats, watchers (rule R30), replies to
-//! inquiries (rule R28), and check-quorum.
+//! How a leader keeps contact with its followers: heartbeats, the choice of the followers that get
+//! them while the cluster is idle (*watchers*, rule R30), replies to followers' liveness checks
+//! (rule R28), and check-quorum.
 
 use super::leader::{AppendPlan, Leader, MAX_BACKOFF_DOUBLINGS, QuorumCheck};
 use crate::message::{Cause, Hint, PreVote, Route};
@@ -8,14 +9,16 @@ use crate::state::{Context, Core};
 use crate::tuning::{HeartbeatAnswers, HeartbeatTo, NO_HEARTBEAT_ELECTION_TIMEOUT};
 use crate::types::{Index, Member, MemberSet, Micros};
 
-/// A suspect that is needed for a quorum is asked again after the resend timeout, doubled this many
-/// times.
+/// An unresponsive follower that a quorum needs is probed again after the resend timeout, doubled
+/// this many times.
 const SUSPECT_BACKOFF_DOUBLINGS: u8 = 5;
 
-/// For how many probe intervals after its last put a quiet leader keeps probing a silent follower.
+/// A leader that sends no idle heartbeats (`quiet`) keeps probing a silent follower for this many
+/// probe intervals after the last put.
 const PROBES_AFTER_LAST_PUT: u64 = 5;
 
-/// The watchers rotate after this many heartbeats. Each rotation costs a message.
+/// After this many heartbeats, another follower takes a turn at receiving the idle leader's
+/// heartbeats. Each rotation costs a message.
 const HEARTBEATS_PER_ROTATION: u32 = 40;
 
 impl Leader {
@@ -25,7 +28,7 @@ impl Leader {
             return self.tick_at;
         }
 
-        // A healthy follower that watches this leader must hear from it within its timeout.
+        // A healthy follower that expects heartbeats must get one within its election timeout.
         let progress = &self.progress[member.rank()];
         let advised = progress.advised_timeout;
         if advised < NO_HEARTBEAT_ELECTION_TIMEOUT && progress.is_healthy() {
@@ -47,16 +50,16 @@ impl Leader {
             return Micros::NEVER;
         }
         if is_needed {
-            // A heartbeat interval can be too long here: the follower does not know yet that it is
-            // a watcher, or a request needs its reply.
+            // A whole heartbeat interval can be too long here: the follower does not know yet that
+            // it should expect heartbeats, or a request needs its reply.
             let soon = core.resend_timeout(member, 1).0 << SUSPECT_BACKOFF_DOUBLINGS;
             let soon = soon.min(core.tuning.heartbeat_interval_us);
             return progress.last_sent_at + Micros(soon);
         }
 
-        // A follower that is not a watcher needs no heartbeat, but a silent one is probed. A quiet
-        // leader probes only for a while after its last put, because the follower may owe clients a
-        // redirect (rule R1).
+        // This follower expects no heartbeats, but is probed if it has stopped replying. With
+        // `quiet`, the leader probes only for a while after its last put, because the follower may
+        // have clients to redirect (rule R1).
         if progress.is_healthy() {
             return Micros::NEVER;
         }
@@ -113,7 +116,7 @@ impl Leader {
         let mut in_turn: Vec<Member> = Vec::new();
         if everyone || !self.lease.is_fresh(now, half) {
             for member in due.iter() {
-                // Where only watchers hear from this leader, only they renew the lease.
+                // If only some followers get idle heartbeats, only those followers renew the lease.
                 if self.progress[member.rank()].is_healthy()
                     && (!core.tuning.is_sparse() || self.heartbeat_receivers.contains(&member))
                 {
@@ -139,8 +142,8 @@ impl Leader {
         answering
     }
 
-    /// The election timeout that an append sets for `member`. It is long for a follower that is not
-    /// a watcher. Zero: none is set (rules R29, R30).
+    /// The election timeout that an append tells `member` to use, or zero for none. The timeout is
+    /// long for a follower that gets no idle heartbeats (rules R29, R30).
     pub fn timeout_to_advise(&self, core: &Core, member: Member, cause: Cause) -> Micros {
         if core.tuning.inquiries == 0 {
             Micros(0)
@@ -158,8 +161,9 @@ impl Leader {
         }
     }
 
-    /// If a watcher is `due`, sends one heartbeat along all watchers: f + 1 messages. Returns its
-    /// receivers. Sends nothing if the network is lossy or a watcher lacks entries.
+    /// If a heartbeat is `due` for a follower that gets idle heartbeats, sends one heartbeat along
+    /// a chain of all those followers, which takes f + 1 messages. Returns the receivers. Sends
+    /// nothing if the network is lossy or one of them lacks entries.
     pub fn maybe_send_chained_heartbeat(
         &mut self,
         context: &mut Context<'_>,
@@ -206,7 +210,8 @@ impl Leader {
         !core.tuning.quiet && (everyone || self.heartbeat_receivers.contains(&member))
     }
 
-    /// Replaces unhealthy watchers. Otherwise no follower might notice a crash of this leader.
+    /// Replaces unhealthy followers among those that get idle heartbeats. Otherwise no follower
+    /// might notice a crash of this leader.
     pub fn replace_unhealthy_heartbeat_receivers(&mut self, core: &mut Core) {
         if core.tuning.heartbeat_to != HeartbeatTo::Watchers {
             return;
@@ -225,8 +230,8 @@ impl Leader {
         }
     }
 
-    /// Whether all watchers have confirmed their role and are replying. Only then may other
-    /// followers stop watching, or a crash could go unnoticed.
+    /// Whether all followers that get idle heartbeats have confirmed that role and are replying.
+    /// Only then may the other followers stop expecting heartbeats, or a crash could go unnoticed.
     pub fn are_heartbeat_receivers_ready(&self) -> bool {
         self.heartbeat_receivers.iter().all(|watcher| {
             let progress = &self.progress[watcher.rank()];
@@ -235,7 +240,7 @@ impl Leader {
         })
     }
 
-    /// The healthy followers that are not watchers, in rotation order.
+    /// The healthy followers that get no idle heartbeats, in rotation order.
     fn spare_heartbeat_receivers(&self, core: &Core) -> Vec<Member> {
         let responsive = self.responsive_followers(core);
         let mut spare: Vec<Member> =
@@ -249,8 +254,8 @@ impl Leader {
         self.heartbeat_receivers.iter().copied().collect()
     }
 
-    /// Replaces the longest-serving watcher from time to time, so that every follower is checked
-    /// eventually.
+    /// From time to time, moves the idle heartbeats from the follower that has had them longest to
+    /// another, so that every follower is checked eventually.
     fn maybe_rotate_heartbeat_receivers(&mut self, core: &mut Core) {
         self.heartbeats_since_rotation += 1;
         if self.heartbeats_since_rotation >= HEARTBEATS_PER_ROTATION
@@ -263,9 +268,9 @@ impl Leader {
         }
     }
 
-    /// Replies to an inquiry. The reply is an append, because a member in an earlier term
-    /// understands that too. If `request` shows where the logs match (§5.3), a suspect gets its
-    /// missing entries at once.
+    /// Replies to a follower's check that this leader is alive. The reply is an append, because a
+    /// member in an earlier term understands that too. If `request` shows where the logs match
+    /// (§5.3), a follower that was unresponsive gets its missing entries at once.
     pub fn answer_leader_check(
         &mut self,
         context: &mut Context<'_>,
@@ -311,8 +316,8 @@ impl Leader {
         self.lease.has_quorum_contact(now, Micros(longest * 2))
     }
 
-    /// A client is waiting here. If the quorum has not replied and the next heartbeat is far away,
-    /// asks a quorum at once (rule R6).
+    /// Handles a client that waits at this leader. If the quorum has not replied and the next
+    /// heartbeat is far away, asks a quorum at once (rule R6).
     pub fn on_leader_wanted(&mut self, core: &mut Core, now: Micros) {
         let soon = core.tuning.resend_timeout_us << MAX_BACKOFF_DOUBLINGS;
         let is_far = core.tuning.heartbeat_interval_us > soon;
@@ -323,9 +328,10 @@ impl Leader {
         }
     }
 
-    /// When this leader must step down for lack of a quorum (check-quorum, dissertation §6.2). It
-    /// waits an election timeout plus the time of an inquiry (rule R28). With sparse heartbeats,
-    /// the time counts only while a reply is expected (rule R30).
+    /// When this leader must step down for lack of a quorum (check-quorum, dissertation §6.2). The
+    /// leader waits an election timeout plus the duration of a follower's liveness check
+    /// (rule R28). If some followers get no idle heartbeats, the time counts only while a reply is
+    /// expected (rule R30).
     pub fn quorum_lost_at(&self, core: &Core) -> Micros {
         if !core.tuning.check_quorum || core.is_only_voter() {
             return Micros::NEVER;
@@ -343,9 +349,9 @@ impl Leader {
     /// When to ask all followers again, so that lost replies alone do not depose this leader at
     /// `lost_at` (rule R28).
     ///
-    /// With sparse heartbeats it starts half an election timeout before `lost_at`, or earlier if
-    /// its questions take longer. Otherwise it starts when the heartbeats have failed to reach a
-    /// quorum.
+    /// If some followers get no idle heartbeats, the leader starts half an election timeout before
+    /// `lost_at`, or earlier if its requests take longer. Otherwise it starts when the heartbeats
+    /// have failed to reach a quorum.
     pub fn quorum_check_at(&self, core: &Core, lost_at: Micros) -> Micros {
         let QuorumCheck { is_requested: wanted, attempts: times, asked_at } = self.quorum_check;
         let is_enough = wanted || times >= core.quorum_check_attempts();
@@ -366,7 +372,8 @@ impl Leader {
             let Some(since) = self.waiting_since else { return Micros::NEVER };
             (since + timeout).min(lost_at - Micros(timeout.0 / 2))
         } else {
-            // Here the time counts from the last lease, as in `quorum_lost_at`, without inquiries.
+            // The time counts from the quorum's last reply, as in `quorum_lost_at`, but without the
+            // time for liveness checks.
             self.quorum_heard_at(core) + timeout - core.tuning.resend_timeout()
         }
     }

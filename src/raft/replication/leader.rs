@@ -22,22 +22,23 @@ pub(super) const MAX_BACKOFF_DOUBLINGS: u8 = 6;
 /// not depose it (rule R28). A quorum's reply resets this state.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct QuorumCheck {
-    /// Whether everyone is to be asked once more.
+    /// Whether all followers must be asked for a reply once more.
     pub is_requested: bool,
-    /// How often everyone has been asked.
+    /// How many times all followers have been asked for a reply.
     pub attempts: u64,
-    /// When everyone was asked last; zero: never.
+    /// When all followers were last asked for a reply, or zero if they never were.
     pub asked_at: Micros,
 }
 
 /// State of a leader for one term.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Leader {
-    /// One for each member, by rank. The leader's own is never used.
+    /// The replication progress of each member, by rank. The leader's own element is never used.
     pub progress: Vec<Progress>,
-    /// When each round began. An answer confirms leadership only from then on (rule R9).
+    /// When each recent round of appends was sent. A reply confirms leadership only as of that time
+    /// (rule R9).
     pub rounds: RoundHistory,
-    /// The quorum's latest reply, and since when the next one is pending.
+    /// The read lease, the quorum's latest reply, and since when the next reply is pending.
     pub lease: Lease,
     /// Index of the no-op entry that starts the term (§8). Nothing is read before it is committed.
     pub noop_index: Index,
@@ -45,32 +46,33 @@ pub(crate) struct Leader {
     pub batched_through: Index,
     /// Last index of each batch that is not committed.
     pub batches: VecDeque<Index>,
-    /// When the next batch goes out, even if it is not full. `None`: nothing waits, or it is
-    /// blocked until an answer comes.
+    /// When the next batch goes out, even if it is not full. `None` means that nothing waits, or it
+    /// is blocked until an answer comes.
     pub flush_at: Option<Micros>,
     /// The entries that wait for the next batch.
     pub lingering: Lingering,
-    /// Reads, each with the first round that proves leadership for it.
+    /// The waiting reads, each with the first round of appends whose acknowledgement confirms
+    /// leadership for it.
     pub reads: VecDeque<(Ticket, Round)>,
     /// Whether a read waits for a round that has not begun.
     pub needs_read_index_round: bool,
     /// Message loss between this leader and its live followers (rule R16). The model checker can
     /// ignore it: there `silence_is_loss_above_per_mille` is 1,000 and few messages are lost.
     pub loss: Unhashed<Loss>,
-    /// When a follower was last suspected; zero: never. It matters only on a lossy network (rule
-    /// R16).
+    /// When the leader last began to suspect that a follower is down, or zero if it never has. This
+    /// matters only on a lossy network (rule R16).
     pub suspected_at: Unhashed<Micros>,
     /// Time of the next tick of `heartbeat_always`.
     pub tick_at: Micros,
-    /// Whether a client waits because this leader is without contact to its quorum (rule R6). Then
-    /// it asks until a quorum has answered.
+    /// Whether a client is waiting because this leader has lost contact with its quorum (rule R6).
+    /// The leader then keeps asking until a quorum has answered.
     pub needs_quorum_contact: bool,
-    /// How everyone is asked before this leader steps down (rule R28).
+    /// The state of the last attempts to reach a quorum before this leader steps down (rule R28).
     pub quorum_check: QuorumCheck,
     /// When the last entry was proposed.
     pub proposed_at: Micros,
-    /// Since when an entry or a read waits for a quorum's answer, or since its latest answer if
-    /// that is later; `None`: nothing waits (rule R30).
+    /// Since when an entry or a read has waited for a quorum's reply, counted from the quorum's
+    /// latest reply if that is later. `None` if nothing waits (rule R30).
     pub waiting_since: Option<Micros>,
     /// The followers that get heartbeats with `heartbeat_to = "watchers"`, longest-serving first.
     pub heartbeat_receivers: VecDeque<Member>,
@@ -88,7 +90,7 @@ pub(crate) struct Leader {
 
 /// What one append carries, and where it goes.
 pub(crate) struct AppendPlan {
-    /// The members that the append visits; empty: everyone.
+    /// The followers that the append is relayed through. Empty for a broadcast.
     pub route: Route,
     /// First entry; `last` + 1 if it carries none.
     pub first: Index,
@@ -96,9 +98,10 @@ pub(crate) struct AppendPlan {
     pub last: Index,
     /// Why the append is sent.
     pub cause: Cause,
-    /// Whether the last hop answers.
+    /// Whether the last follower on the route must acknowledge the append.
     pub wants_answer: bool,
-    /// Which of the receiver's questions it answers (rule R28); 0: none.
+    /// The number of the receiver's liveness check that this append answers (rule R28), or 0 if it
+    /// answers none.
     pub question: u64,
 }
 
@@ -200,15 +203,15 @@ impl Leader {
         deadline
     }
 
-    /// Notes whether an entry or a read waits for a quorum's answer, from `now` on if nothing did
-    /// before.
+    /// Starts the timer for a quorum's reply at `now` if an entry or a read has begun to wait, and
+    /// clears the timer if nothing waits.
     pub fn update_waiting_since(&mut self, core: &Core, now: Micros) {
         let waits =
             self.has_work(core) || self.needs_quorum_contact || self.lease.is_reply_pending();
         self.waiting_since = waits.then(|| self.waiting_since.unwrap_or(now));
     }
 
-    /// Whether an entry or a read waits.
+    /// Whether an entry is waiting to be committed, or a read to be confirmed.
     pub fn has_work(&self, core: &Core) -> bool {
         core.commit < core.log.last_index() || !self.reads.is_empty()
     }
@@ -222,7 +225,8 @@ impl Leader {
     }
 
     /// The healthy followers that are not slow (rule R26). The limit follows from the round trip of
-    /// the f-th fastest. So if f followers are healthy, at least f are responsive.
+    /// the f-th fastest follower, where f followers make a quorum with the leader. So if f
+    /// followers are healthy, at least f are responsive.
     pub fn responsive_followers(&self, core: &Core) -> MemberSet {
         let healthy = self.healthy_followers(core);
         let trip = |member: Member| core.round_trips[member.rank()].smoothed();
@@ -246,9 +250,10 @@ impl Leader {
         healthy.iter().filter(|member| trip(*member).is_none_or(|trip| trip <= most)).collect()
     }
 
-    /// The sort key of the rotation: responsive followers first and stalled ones last, then the one
-    /// addressed longest ago. On streams, all get commit notices. There the follower with the
-    /// oldest unsynced entries goes first, so that it needs no extra sync for them (rule R47).
+    /// The sort key for choosing which followers get the next batch: responsive followers first and
+    /// stalled ones last, then the follower that was sent to longest ago. On streams, all followers
+    /// get commit notices. There the follower with the oldest unsynced entries goes first, so that
+    /// it needs no extra fsync for them (rule R47).
     pub fn rotation_key(&self, responsive: MemberSet, member: Member) -> impl Ord + use<> {
         let Progress { stream, last_sent_at: addressed_at, .. } = &self.progress[member.rank()];
         let fitness = (stream.is_stalled, !responsive.contains(member));
@@ -268,8 +273,9 @@ impl Leader {
     }
 }
 
-/// The longest round trip of a responsive follower, beside a `typical` one. A round trip in a chain
-/// depends on the other hops, so only the direct connections of streams can be compared closely.
+/// The longest round trip at which a follower still counts as responsive, given a `typical` round
+/// trip. A round trip in a chain depends on the other followers, so only the direct connections of
+/// streams can be compared closely.
 fn max_responsive_round_trip(core: &Core, typical: Micros) -> Micros {
     let excess_us = if core.policies.has_streams() { typical.0 / 4 } else { typical.0 };
     let slack_us = core.tuning.resend_timeout_us / 20;

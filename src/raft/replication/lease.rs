@@ -3,37 +3,39 @@
 
 use crate::types::{Micros, Round};
 
-/// The quorum's latest reply, and since when the next one is pending.
+/// The leader's read lease and its contact with a quorum: the latest reply, and since when the next
+/// one is pending.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(crate) struct Lease {
     /// Newest round that a quorum accepted; 0 before the first.
     round: Round,
-    /// When that round began; before the first, when the election was won.
+    /// When the newest round that a quorum accepted was sent. Before the first such round, when the
+    /// election was won.
     began_at: Micros,
-    /// Until when a quorum has promised not to elect another, less the margin; zero before the
-    /// first answers.
+    /// When the lease expires: the end of a quorum's promise not to elect another leader, minus the
+    /// safety margin. Zero before the first replies.
     expires_at: Micros,
-    /// First of the rounds that the latest request for a quorum's answers covers.
+    /// The first round whose replies satisfy the leader's latest request to a quorum.
     asked_round: Round,
-    /// Since when a quorum's reply is pending; `None`: none is pending.
+    /// Since when a quorum's reply is pending. `None` means that none is pending.
     pending_since: Option<Micros>,
 }
 
 impl Lease {
-    /// For a leader elected at `now` that has asked nobody yet.
+    /// Creates the state of a leader that was elected at `now` and has sent no append yet.
     pub fn new(now: Micros) -> Lease {
         Lease { began_at: now, ..Lease::default() }
     }
 
-    /// Notes that a quorum that can be counted on was asked to answer rounds from `first` on (rule
-    /// R23).
+    /// Records that a quorum of responsive followers was asked to acknowledge the rounds from
+    /// `first` on (rule R23).
     pub fn record_quorum_request(&mut self, first: Round, now: Micros) {
         self.asked_round = first;
         self.pending_since.get_or_insert(now);
     }
 
-    /// Notes that a quorum accepted `round`, which began at `began_at` by the leader's clock (rule
-    /// R9). Returns whether that reply was new.
+    /// Records that a quorum accepted `round`, which began at `began_at` by the leader's clock
+    /// (rule R9). Returns whether that reply was new.
     pub fn renew(&mut self, round: Round, began_at: Micros, now: Micros) -> bool {
         let is_new = round > self.round;
         if is_new {
@@ -44,17 +46,18 @@ impl Lease {
         is_new
     }
 
-    /// Notes that a quorum has promised not to elect another before `until` (rules R7 to R9, R31).
+    /// Records that a quorum has promised not to elect another before `until` (rules R7 to R9,
+    /// R31).
     pub fn extend(&mut self, until: Micros) {
         self.expires_at = self.expires_at.max(until);
     }
 
-    /// Shortens the lease to `until`, because some promises no longer count.
+    /// Shortens the lease to `until`, because some followers' promises not to vote no longer count.
     pub fn shorten_to(&mut self, until: Micros) {
         self.expires_at = self.expires_at.min(until);
     }
 
-    /// Until when reads need no round; `None` before a quorum has answered.
+    /// When the read lease expires. `None` before a quorum has answered.
     pub fn expires_at(&self) -> Option<Micros> {
         (self.round > 0).then_some(self.expires_at)
     }

@@ -1,26 +1,27 @@
-//! When a batch that waits for more entries goes out.
+//! The batching delay (linger): how long a batch waits for more entries before it is sent.
 
 use crate::tuning::Tuning;
 use crate::types::Micros;
 
-/// When a batch goes out: whichever of the limits is reached first. By default at once.
+/// The limits on how long a batch waits for more entries. The batch is sent when the first limit is
+/// reached, and by default at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LingerRule {
-    /// How long the first entry waits at most. 0: only until the socket is drained.
+    /// How long the first entry waits at most. 0 means only until the socket is drained.
     pub linger_us: u64,
-    /// A batch with this many entries is sent at once. 0: no limit.
+    /// A batch with this many entries is sent at once. 0 means no limit.
     pub enough: u64,
-    /// The longest total wait of all entries. 0: no limit.
+    /// The longest total wait of all entries. 0 means no limit.
     pub waited_us: u64,
-    /// How long the newest entry waits for the next one at most. 0: no limit.
+    /// How long the newest entry waits for the next one at most. 0 means no limit.
     pub pause_us: u64,
     /// The expected size of a burst. Its last entry sends the batch at once. A pause of `linger_us`
-    /// ends a burst. 0: no limit.
+    /// ends a burst. 0 means no limit.
     pub burst_entries: u64,
 }
 
 impl Tuning {
-    /// When a batch that waits for more entries goes.
+    /// The limits on how long a batch waits for more entries.
     pub const fn linger_rule(&self) -> LingerRule {
         LingerRule {
             linger_us: self.linger_us,
@@ -49,7 +50,7 @@ pub struct Lingering {
     first_at: Micros,
     /// The number of waiting entries.
     count: u64,
-    /// The sum of the times at which they came, in microseconds.
+    /// The sum of the waiting entries' arrival times, in microseconds.
     arrival_times_sum_us: u64,
     /// When the newest entry of the burst came. Only counted while the rule has a limit for bursts.
     newest_at: Micros,
@@ -58,7 +59,7 @@ pub struct Lingering {
 }
 
 impl Lingering {
-    /// Notes that an entry came. Returns when the batch goes, if no more come.
+    /// Records that an entry came. Returns when the batch goes, if no more come.
     ///
     /// The limit on the total wait comes from dynamic TCP acknowledgement (Dooly, Goldman, Scott
     /// 1998): send a batch when waiting has cost as much as sending.
@@ -99,7 +100,8 @@ impl Lingering {
         self.count
     }
 
-    /// Nothing waits any more. The burst may go on.
+    /// Resets the state after the waiting entries were sent. The count of the current burst is
+    /// kept.
     pub fn clear(&mut self) {
         self.first_at = Micros(0);
         self.count = 0;

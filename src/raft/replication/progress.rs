@@ -9,11 +9,12 @@ use crate::types::{Index, Member, MemberSet, Micros, Round};
 /// An answer that the leader waits for.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct PendingReply {
-    /// Newest round that wants an answer. Its answer settles all earlier rounds too.
+    /// The newest round for which a reply is expected. A reply to that round also settles all
+    /// earlier rounds.
     pub round: Round,
-    /// How many members that round visits one after the other. The last of them answers.
+    /// The length of the chain of followers in that round. The last follower replies for all.
     pub hops: usize,
-    /// How many members of that round come before this one.
+    /// How many followers come before this follower in that round's chain.
     pub hop_index: usize,
     /// When the wait began, or was started again.
     pub waiting_since: Micros,
@@ -29,14 +30,14 @@ pub struct PendingReply {
     pub first: Index,
 }
 
-/// A member's part in a round.
+/// A follower's position in the chain along which one round of appends is relayed.
 #[derive(Clone, Copy, Debug)]
 pub struct RoundPosition {
     /// The round.
     pub round: Round,
     /// How many members the round visits one after the other; 1 if it goes to each directly.
     pub hops: usize,
-    /// How many of them come before this one.
+    /// How many followers come before this follower in the chain.
     pub hop_index: usize,
 }
 
@@ -50,36 +51,37 @@ pub struct Progress {
     pub next: Index,
     /// Whether the follower has answered in this term, and so may join quorums (rule R15).
     pub has_replied: bool,
-    /// Newest round that the follower answered, yes or no. An answer to an older one says nothing
-    /// new.
+    /// The newest round that the follower has accepted or rejected. A reply to an older round
+    /// contains nothing new.
     pub last_replied_round: Round,
     /// Replies to earlier rounds are from before the follower lost its disk (rule R39). They do not
     /// count, even inside the acknowledgement of a chain.
     pub first_valid_round: Round,
     /// Newest round that the follower accepted.
     pub acked_round: Round,
-    /// When that round began, by the leader's clock (rule R9).
+    /// When `acked_round` was sent, by the leader's clock (rule R9).
     pub acked_round_sent_at: Micros,
     /// Until when the follower has promised not to elect another, by the leader's clock and less
     /// the margin (rule R31).
     pub lease_until: Micros,
-    /// When the newest append that the follower should have got was sent. The rotation (rule R17)
-    /// is ordered by it, and the next heartbeat follows from it.
+    /// When the leader last sent an append that should have reached the follower. This time orders
+    /// the followers for the next batch (rule R17), and determines the next heartbeat.
     pub last_sent_at: Micros,
-    /// Whether the follower did not answer direct messages. It is out of quorums until it answers
-    /// (rule R16).
+    /// Whether the follower is suspected to be down, because it did not answer direct messages. It
+    /// is left out of quorums until it answers (rule R16).
     pub is_suspected: bool,
     /// Whether the leader is still searching for the follower's match index. The follower gets no
     /// entries meanwhile.
     pub probing: bool,
     /// Whether the follower lacks entries that the leader has dropped (rule R45).
     pub needs_snapshot: bool,
-    /// Refusals of earlier rounds are ignored, because this round already responds to them.
+    /// Rejections of rounds before this one are ignored, because the leader has already reacted to
+    /// them.
     pub ignore_rejections_before: Round,
     /// The election timeout that the follower uses since the last append (rule R29). Retuning the
     /// leader does not change it. Zero: no append was sent.
     pub advised_timeout: Micros,
-    /// The round that made this follower a watcher again; 0: none.
+    /// The round that told this follower to expect idle heartbeats again, or 0 if there is none.
     pub heartbeat_role_round: Round,
     /// Commit index of the newest append that the follower should have got.
     pub sent_commit: Index,
@@ -87,13 +89,13 @@ pub struct Progress {
     pub pending_reply: Option<PendingReply>,
     /// Estimated loss on the way there and back, for status and metrics.
     pub loss: Unhashed<Loss>,
-    /// What is on its way to the follower. Only a managed leader has a window, and the model
-    /// checker's logs never fill it.
+    /// The window of entries in flight to the follower. Only a leader with a stream transport uses
+    /// the window, and the model checker's logs never fill it.
     pub stream: Unhashed<InflightWindow>,
 }
 
 impl Progress {
-    /// Notes that `round` advises this election timeout.
+    /// Records that `round` advises this election timeout.
     pub fn advise_timeout(&mut self, round: Round, timeout: Micros) {
         if self.advised_timeout >= NO_HEARTBEAT_ELECTION_TIMEOUT
             && timeout < NO_HEARTBEAT_ELECTION_TIMEOUT
@@ -103,13 +105,13 @@ impl Progress {
         self.advised_timeout = timeout;
     }
 
-    /// Whether the follower has confirmed that it is a watcher.
+    /// Whether the follower has acknowledged that it should expect idle heartbeats.
     pub fn has_confirmed_heartbeat_role(&self) -> bool {
         self.advised_timeout < NO_HEARTBEAT_ELECTION_TIMEOUT
             && self.acked_round >= self.heartbeat_role_round
     }
 
-    /// For a follower that a new leader knows nothing about; `next` is a guess.
+    /// Creates the progress of a follower that a new leader knows nothing about. `next` is a guess.
     pub fn new(next: Index, now: Micros) -> Progress {
         Progress { next, last_sent_at: now, ..Progress::default() }
     }
@@ -138,7 +140,7 @@ impl Progress {
         self.is_healthy() && self.matched.min(self.sent_commit) >= index
     }
 
-    /// Notes that the follower accepted `round` and holds all entries up to `through`. Returns
+    /// Records that the follower accepted `round` and holds all entries up to `through`. Returns
     /// whether `matched` rose.
     pub fn record_ack(&mut self, round: &SentRound, through: Index, now: Micros) -> bool {
         self.has_replied = true;
@@ -153,14 +155,14 @@ impl Progress {
         self.matched = self.matched.max(through);
         let awaited = self.pending_reply.is_some();
         self.clear_pending_reply(round.number, now);
-        // All appends are answered now. Entries that the size limit cut off are therefore not in
-        // flight.
+        // All appends are answered now, so any entries that the size limit cut off are not in
+        // flight, and must be sent next.
         let all_settled = awaited && self.pending_reply.is_none();
         self.next = if all_settled { 0 } else { self.next }.max(self.matched + 1);
         rose
     }
 
-    /// Notes that the follower refused `round` and agrees up to `agreement`, or at most up to
+    /// Records that the follower refused `round` and agrees up to `agreement`, or at most up to
     /// `guess`. The next append starts there.
     pub fn record_rejection(
         &mut self,
@@ -178,7 +180,7 @@ impl Progress {
         }
     }
 
-    /// Notes a reply to `round`: the follower is alive, and earlier rounds need no reply. A
+    /// Records a reply to `round`: the follower is alive, and earlier rounds need no reply. A
     /// duplicate of an old reply is ignored.
     fn clear_pending_reply(&mut self, round: Round, now: Micros) {
         if round <= self.last_replied_round {
@@ -199,13 +201,15 @@ impl Progress {
         }
     }
 
-    /// The follower owes no answer to `round` or to an earlier one if it holds all up to `through`.
+    /// Stops waiting for a reply to `round` or to an earlier round, if the follower already holds
+    /// all entries up to `through`.
     pub fn clear_pending_if_matched(&mut self, round: Round, through: Index) {
         let is_held = self.matched >= through;
         self.pending_reply = self.pending_reply.filter(|pending| pending.round > round || !is_held);
     }
 
-    /// Notes that an append was sent on `position` of a round. `first` is its first entry.
+    /// Records that the follower was sent an append, with the given `position` in the round's
+    /// chain. `first` is the append's first entry.
     pub fn record_sent(
         &mut self,
         position: RoundPosition,
@@ -239,14 +243,15 @@ impl Progress {
     }
 }
 
-/// What a leader remembers of a round.
+/// The leader's record of one round, which is one numbered sending of an append.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct SentRound {
     /// The round's number.
     pub number: Round,
     /// When the round began, by the leader's clock (rule R9).
     pub sent_at: Micros,
-    /// The length of the read lease that a quorum's answers to it grant (rule R31).
+    /// The duration of the read lease that the leader gets if a quorum acknowledges this round
+    /// (rule R31).
     pub lease: Micros,
     /// The members that the round was sent to (rule R13).
     pub members: MemberSet,
@@ -258,7 +263,8 @@ pub struct SentRound {
 /// The latest rounds of a leader.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct RoundHistory {
-    /// Grows to its length as rounds begin, so that a young leader is small to copy.
+    /// A ring buffer of rounds. It grows to its full length only as rounds begin, so that a new
+    /// leader's state is cheap to clone.
     ring: Vec<SentRound>,
     /// Number of the newest round; 0 before the first.
     pub newest: Round,
@@ -268,8 +274,8 @@ pub struct RoundHistory {
 const ROUND_HISTORY_LENGTH: usize = 1024;
 
 impl RoundHistory {
-    /// Starts a round to `members`, of which `hops` form a chain. Its promise gives a lease of
-    /// length `lease`.
+    /// Starts a round of appends to `members`, of which `hops` form a chain. A quorum's
+    /// acknowledgement gives a read lease of duration `lease`.
     pub fn begin(&mut self, at: Micros, lease: Micros, members: MemberSet, hops: usize) -> Round {
         let place = self.newest as usize % ROUND_HISTORY_LENGTH;
         self.newest += 1;

@@ -11,23 +11,23 @@ use crate::state::mark::Mark;
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
 
-/// A follower is suspected when loss explains its silence with at most this probability, in parts
-/// per million.
+/// A follower is suspected to be down when message loss explains its silence with at most this
+/// probability, in parts per million.
 const FALSE_SUSPICION_CHANCE: u64 = 50_000;
 
 /// A chain is resent as a chain while loss explains its failures with more than this probability,
 /// in parts per million.
 const MIN_CHAIN_LOSS_PPM: u64 = 25_000;
 
-/// For this many resend timeouts after a suspicion, the next follower is suspected sooner. A
-/// partition usually silences several.
+/// For this many resend timeouts after one follower is suspected to be down, others are suspected
+/// sooner, because a partition usually cuts off several.
 const CORRELATED_SUSPICION_WINDOW: u64 = 64;
 
 /// What the leader must still do after a follower's reply has timed out.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RetryAction {
     Nothing,
-    /// One more follower for the batch that waits.
+    /// Send the waiting batch to one more follower.
     SendToAnotherFollower,
     /// Resend along the chain that the silent member was in.
     ResendAlongChain,
@@ -61,8 +61,8 @@ impl Leader {
         )
     }
 
-    /// The longest time between two messages to `member`. It exceeds the heartbeat interval only
-    /// for a suspect that no quorum needs.
+    /// The longest time between two messages to `member`. The time exceeds the heartbeat interval
+    /// only for an unresponsive follower that no quorum needs.
     pub fn probe_interval(&self, core: &Core, member: Member) -> Micros {
         if self.is_unneeded_suspect(core, member) {
             core.tuning.probe_interval()
@@ -71,17 +71,18 @@ impl Leader {
         }
     }
 
-    /// Whether `member` is a suspect, and others are enough for a quorum.
+    /// Whether `member` is suspected to be down, and the other followers are enough for a quorum.
     fn is_unneeded_suspect(&self, core: &Core, member: Member) -> bool {
         let is_suspect = self.progress[member.rank()].is_suspected;
         is_suspect && self.healthy_followers(core).len() >= core.followers_for_quorum()
     }
 
-    /// Resends to followers whose replies are overdue. The resend is direct, because any hop of a
-    /// chain may have failed. A follower that misses that too becomes a suspect (rule R16).
+    /// Resends to followers whose replies are overdue. The resend is direct, because any follower
+    /// in a chain may have failed. A follower that misses the resend too is suspected to be down
+    /// (rule R16).
     ///
-    /// A waiting batch also goes to one more follower, so that one crash costs only one timeout. A
-    /// lossy network skips this.
+    /// A waiting batch also goes to one more follower, so that one crash costs only one timeout. On
+    /// a lossy network the leader does not do that.
     pub fn resend_overdue(&mut self, context: &mut Context<'_>) {
         let mut substitute_wanted = false;
         let mut broken: Vec<Member> = Vec::new();
@@ -100,8 +101,8 @@ impl Leader {
     }
 
     /// The followers to ask again now. A leader with too few healthy followers asks only as many
-    /// suspects as its quorum lacks, in rotation. The others count an attempt and wait for their
-    /// turn.
+    /// unresponsive followers as its quorum lacks, in rotation. The others count an attempt and
+    /// wait for their turn.
     fn take_overdue(&mut self, context: &mut Context<'_>) -> Vec<Member> {
         let core = &*context.core;
         let needs_any_reply = self.needs_any_reply(core);
@@ -153,7 +154,8 @@ impl Leader {
         context.mark_if(in_chain, Mark::RelayOverdue);
         let waits = !self.batches.is_empty() && progress.matched < oldest && progress.next > oldest;
         if !progress.is_suspected {
-            // The silence of a suspect says nothing about the links to the others.
+            // A timeout of a follower that is suspected to be down says nothing about the links to
+            // the others.
             progress.loss.record_lost();
             // A broken chain counts as one loss, however many hops it has.
             if place == 0 {
@@ -198,9 +200,9 @@ impl Leader {
         self.has_work(core) || self.needs_quorum_contact || now > stale
     }
 
-    /// Sends along the hops of broken chains again, in the opposite order. The last hop is visited
-    /// first, since it may know that all others hold the entries, and then answers for them (rule
-    /// R32).
+    /// Resends along the chains whose reply timed out, in reverse order. The last follower is
+    /// visited first, because it may know that all others hold the entries, and can then reply for
+    /// them (rule R32).
     fn resend_chains(&mut self, context: &mut Context<'_>, mut broken: Vec<Member>) {
         let position = |leader: &Leader, member: &Member| {
             let pending = leader.progress[member.rank()].pending_reply;
@@ -237,8 +239,9 @@ impl Leader {
         );
     }
 
-    /// Sends the batch that waits longest to a silent member whose answer would commit it. It is
-    /// one batch at most and not the backlog (rule R19). A probe would cost another round trip.
+    /// Resends the oldest uncommitted batch to a silent member whose acknowledgement would commit
+    /// it. Only that one batch is sent, not the member's whole backlog (rule R19). A probe would
+    /// cost another round trip.
     fn resend_oldest(&mut self, context: &mut Context<'_>, member: Member) {
         let progress = &self.progress[member.rank()];
         let oldest = self.batches.front().copied().unwrap_or(progress.matched);
@@ -263,8 +266,8 @@ impl Leader {
     /// timed out (rule R16). On a lossy network, losing all of them must also be unlikely.
     ///
     /// This uses the lower of the two loss estimates, because the timeouts themselves raise both.
-    /// It assumes that the first timeouts were all chains. Soon after another suspicion a crash is
-    /// more likely, so it uses the real number, `in_chains`.
+    /// The leader assumes that the first timeouts were all chains. Soon after another suspicion a
+    /// crash is more likely, so it uses the real number, `in_chains`.
     fn seems_crashed(&self, context: &mut Context<'_>, timeouts: u8, in_chains: u8) -> bool {
         let core = &*context.core;
         let is_lossy = self.is_lossy(core);
@@ -293,8 +296,9 @@ impl Leader {
         if !std::mem::replace(&mut self.progress[member.rank()].is_suspected, true) {
             context.emit(Event::Suspected { member });
             *self.suspected_at = context.now;
-            // The round that a quorum owes may need this member's answer. On streams, nothing else
-            // would ask another member before the next request (rule R90).
+            // The pending confirmation by a quorum may depend on this member's reply, so start a
+            // new one. On streams, nothing else would ask another member before the next request
+            // (rule R90).
             self.needs_read_index_round |=
                 context.core.policies.has_streams() && self.lease.is_reply_pending();
         }
@@ -306,8 +310,8 @@ impl Leader {
         self.mark_suspected(context, member);
     }
 
-    /// Probes the other suspects after one has replied, because a partition may have healed. One
-    /// message each is cheaper than the elections they would start.
+    /// Probes the other unresponsive followers after one of them has replied, because a partition
+    /// may have healed. One message each is cheaper than the elections that they would start.
     pub fn ask_other_suspects(&mut self, context: &mut Context<'_>) {
         for member in context.core.other_voters().iter() {
             let progress = &self.progress[member.rank()];
@@ -318,7 +322,7 @@ impl Leader {
         }
     }
 
-    /// Sends the batch to one more follower, of those that owe no answer.
+    /// Sends the batch to one more follower, chosen from those that have no reply outstanding.
     fn maybe_send_to_another_follower(&mut self, context: &mut Context<'_>) {
         let responsive = self.responsive_followers(context.core);
         let spare = self

@@ -1,4 +1,5 @@
-//! What a leader does differently if its connections are streams (rules R52 to R54).
+//! Replication over reliable streams such as TCP, where each entry is sent only once (rules R52
+//! to R54).
 
 use super::flow_control::SuccessorReadiness;
 use super::leader::{AppendPlan, Leader};
@@ -40,8 +41,9 @@ impl Leader {
         what
     }
 
-    /// Sends `member` its backlog until it lacks little, or until its window is full. A suspect
-    /// gets it too, because it may only be waiting for a large entry to arrive.
+    /// Sends `member` its missing entries until it has nearly caught up or its window is full. A
+    /// follower that is suspected to be down gets them too, because it may only be waiting for a
+    /// large entry to arrive.
     pub fn fill_window(&mut self, context: &mut Context<'_>, member: Member) {
         let progress = &self.progress[member.rank()];
         if !progress.has_replied || progress.probing || progress.stream.is_closed {
@@ -82,7 +84,8 @@ impl Leader {
         self.progress[member.rank()].sent_commit = sent_commit.max(last.min(context.core.commit));
     }
 
-    /// How many followers get each batch. One more makes up for a slow disk here (rule R35).
+    /// How many followers get each batch. If the leader's own fsync is late, one more follower
+    /// makes up for it (rule R35).
     pub fn batch_receivers(&self, core: &Core) -> usize {
         core.followers_for_quorum() + usize::from(self.is_own_sync_late)
     }
@@ -116,10 +119,11 @@ impl Leader {
         self.lease.renewed_at().max(Micros(core.reached_by_quorum(heard_at)))
     }
 
-    /// When a quorum must be asked for an answer, if that is after `from` and before `to`.
+    /// When the leader must next ask a quorum for a reply, if that time is after `from` and before
+    /// `to`.
     ///
-    /// An append that wants no answer postpones a heartbeat, but not check-quorum. So such appends
-    /// may use up only a third of the time that a quorum has for its answer (rule R15).
+    /// An append that wants no reply postpones a heartbeat, but not check-quorum. So such appends
+    /// may use up only a third of the time that a quorum has for its reply (rule R15).
     pub fn lease_renewal_between(&self, core: &Core, from: Micros, to: Micros) -> Option<Micros> {
         if !core.policies.has_streams() {
             return None;
@@ -137,7 +141,8 @@ impl Leader {
         (!is_asked_already).then_some(due_at)
     }
 
-    /// Brings `candidates` up to date for a leadership transfer. Returns how far the best is.
+    /// Brings `candidates` up to date for a leadership transfer. Returns the readiness of the best
+    /// candidate.
     pub fn prepare_successor(
         &mut self,
         context: &mut Context<'_>,

@@ -61,8 +61,8 @@ impl RoundTrip {
         }
     }
 
-    /// The median of the latest samples. With only two of them, the smaller one: the third is zero
-    /// then.
+    /// The median of the latest three samples. With only two samples the third is zero, so the
+    /// result is the smaller of the two.
     fn median(&self) -> Micros {
         let [one, other, third] = self.recent;
         match self.samples {
@@ -107,8 +107,7 @@ pub const MIN_LOSS_PROBABILITY_PPM: u64 = 10_000;
 /// The largest loss that a leader tells its followers, in parts per million (rule R29).
 pub const MAX_REPORTED_LOSS: u64 = 500_000;
 
-/// The share of messages that are lost, as exponential averages over some 64 and some 1,024 of
-/// them.
+/// The message loss rate, as exponential averages over about 64 and about 1,024 messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Loss {
     short_term_ppm: u64,
@@ -128,7 +127,7 @@ impl Loss {
         }
     }
 
-    /// Notes that `messages` messages arrived.
+    /// Records that `messages` messages arrived.
     pub fn record_delivered(&mut self, messages: usize) {
         for _ in 0..messages {
             self.short_term_ppm -= self.short_term_ppm / SHORT_WINDOW;
@@ -136,14 +135,15 @@ impl Loss {
         }
     }
 
-    /// Notes that a message was lost.
+    /// Records that a message was lost.
     pub fn record_lost(&mut self) {
         self.short_term_ppm += (1_000_000 - self.short_term_ppm.min(1_000_000)) / SHORT_WINDOW;
         self.long_term_ppm +=
             self.next_sample_weight(1_000_000 - self.long_term_ppm.min(1_000_000));
     }
 
-    /// Notes one more message, and returns its share of `all`.
+    /// Counts one more message, and returns `all` multiplied by that message's weight in the
+    /// long-term average.
     const fn next_sample_weight(&mut self, all: u64) -> u64 {
         if self.sample_count < LONG_WINDOW_MESSAGES {
             self.sample_count += 1;
@@ -197,7 +197,8 @@ fn deviation(share_ppm: u64, messages: u64) -> u64 {
 /// Converts counted loss to the loss of a single message. A timeout counts as one lost message, and
 /// a reply as two delivered ones. That misses requests which arrived while their reply was lost.
 fn per_message_loss(counted_ppm: u64) -> u64 {
-    // Each of the two arrives in q cases. Then (1 - q^2) / (1 + q^2) is counted.
+    // If each message arrives with probability q, the counted loss is (1 - q^2) / (1 + q^2). Solve
+    // that for q.
     let square = (1_000_000 - counted_ppm) * 1_000_000_000_000 / (1_000_000 + counted_ppm);
     1_000_000 - square.isqrt()
 }

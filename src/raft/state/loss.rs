@@ -1,4 +1,5 @@
-//! What a member's log has lost to damage, and what is left of it (rule R67).
+//! The entries that a member's log has lost through disk damage, and the entries that survived
+//! (rule R67).
 
 use crate::log::Log;
 use crate::message::Position;
@@ -16,7 +17,7 @@ pub struct Fragment {
 }
 
 impl Fragment {
-    /// The index of its last entry, or the one before it if it has none.
+    /// The index of the fragment's last entry, or `after` if the fragment is empty.
     pub const fn last_index(&self) -> Index {
         self.after + self.entries.len() as Index
     }
@@ -39,11 +40,11 @@ impl Fragment {
     }
 }
 
-/// What a member's log has lost.
+/// Describes the gap that disk damage has left in a member's log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Loss {
-    /// The log has recovered when it reaches this position. If its end is unknown, the index is the
-    /// largest possible one, until a leader names its own.
+    /// The log has recovered when it reaches this position. If the log's former end is unknown, the
+    /// index is the largest possible one, until a leader reports its own last index.
     pub through: Position,
     /// The readable entries behind the gap, oldest first.
     pub fragments: Vec<Fragment>,
@@ -56,7 +57,7 @@ impl Loss {
     }
 }
 
-/// How far a member trusts its own log.
+/// Whether a member's log is intact or has lost entries.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) enum LogIntegrity {
     /// The log has all that the member has acknowledged.
@@ -65,14 +66,16 @@ pub(crate) enum LogIntegrity {
     /// The log lacks entries.
     Lost {
         loss: Loss,
-        /// The latest term whose leader has answered the report; 0: none.
+        /// The latest term whose leader has answered this member's report of the loss, or 0 if none
+        /// has.
         acknowledged_in_term: Term,
         /// The loss is not reported again before this time.
         next_report_at: Micros,
     },
 }
 
-/// What a member has heard of the others' logs since its start (rule R79).
+/// What a restarted member has learned about the other voters' logs. Until it has caught up, the
+/// member uses this to limit whom it votes for (rule R79).
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct VoteRestriction {
     /// Whether the member has dropped a last write that it may have acknowledged, because that
@@ -86,10 +89,11 @@ pub(crate) struct VoteRestriction {
     pub confirmed_at: Micros,
 }
 
-/// Entries that a leader has announced to a member, and that this member lacked at its next start.
+/// Entries that a leader allowed a member to commit early (rule R93), and that the member lacked at
+/// its next start.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct LostEarlyCommit {
     pub through: Position,
-    /// When the leader's objection arrived (rule R93).
+    /// When the leader reported that these entries are missing (rule R93).
     pub since: Micros,
 }

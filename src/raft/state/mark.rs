@@ -1,7 +1,8 @@
 //! Coverage marks for the rare branches of the core. They never affect a decision.
 //!
-//! A fault campaign counts the runs that reach each mark, which shows what it has tested. Branches
-//! that emit an event need no mark in the code, because the campaign reads them from the records.
+//! A fault campaign (a search for bugs by deterministic simulation) counts the runs that reach each
+//! mark, which shows what it has tested. Branches that emit an event need no mark in the code,
+//! because the campaign reads them from the records.
 
 use strum::{EnumCount, EnumString, IntoStaticStr, VariantArray};
 
@@ -23,11 +24,13 @@ use strum::{EnumCount, EnumString, IntoStaticStr, VariantArray};
 #[repr(u8)]
 pub enum Mark {
     // Elections.
-    /// A member's own promise postponed its election (rule R7).
+    /// A member postponed its election because it had promised its leader not to campaign
+    /// (rule R7).
     CandidacyPutOffByPromise,
     /// A candidacy dropped the long election timeout that its leader had advised (rule R29).
     StatedTimeoutDropped,
-    /// A new term shortened the long timeout of a follower that was not a watcher (rule R30).
+    /// A new term shortened the long election timeout of a follower that got no idle heartbeats
+    /// (rule R30).
     StatedWaitEnded,
     /// A candidacy began without pre-votes.
     CampaignWithoutPreVote,
@@ -37,13 +40,13 @@ pub enum Mark {
     CampaignGaveUpAsking,
     /// A repeated election did not retry, because no new member had replied.
     RepeatedCandidacyEnded,
-    /// A grant came after the last request, and the others were asked again.
+    /// A pre-vote was granted after the last retry, so the other voters were asked again.
     AskedAgainAfterLateYes,
-    /// A pre-vote was refused because a promise was in force (rule R7).
+    /// A pre-vote was refused because the voter had promised its leader not to vote (rule R7).
     PreVoteRefusedByPromise,
-    /// A pre-vote was refused because its term is no higher than the own.
+    /// A pre-vote was refused because its term is no higher than the voter's.
     PreVoteRefusedByTerm,
-    /// A pre-vote was refused because the own log is longer (§5.4.1).
+    /// A pre-vote was refused because the voter's log is more up to date (§5.4.1).
     PreVoteRefusedByLog,
     /// This pre-candidate had priority over a simultaneous one (rule R25).
     PreVoteRefusedByTurn,
@@ -53,13 +56,14 @@ pub enum Mark {
     StoodAtOnce,
     /// A member with a longer log started an election in its turn (rule R25).
     StoodInTurn,
-    /// A vote was refused because of a promise, before any term was looked at (rule R7).
+    /// A vote was refused, before the terms were compared, because the voter had promised its
+    /// leader not to vote (rule R7).
     VoteRefusedByPromise,
     /// A vote was refused because this member has voted for another candidate.
     VoteRefusedAsGiven,
     /// A vote was refused because the term has a leader.
     VoteRefusedForLeader,
-    /// A vote was refused because the own log is longer (§5.4.1).
+    /// A vote was refused because the voter's log is more up to date (§5.4.1).
     VoteRefusedByLog,
     /// A candidate of a lower term was answered with the current term (rule R7).
     VoteOfLowerTerm,
@@ -73,7 +77,7 @@ pub enum Mark {
     VoteHintUsed,
     /// After a refused vote the others were asked at once.
     OthersAskedForVotes,
-    /// Too many refused: the candidate tries again soon (rule R25).
+    /// Too many voters refused for the candidate to win, so it tries again soon (rule R25).
     SplitVoteGivenUp,
     /// A replica was elected a second time.
     ElectedTwice,
@@ -97,43 +101,46 @@ pub enum Mark {
     ReadsReleasedAtStepDown,
     /// A candidacy ended because a leader was heard (rule R21).
     CampaignEndedByLeader,
-    /// An old copy of an append ended no candidacy (rule R21).
+    /// A delayed duplicate of an append did not end a candidacy (rule R21).
     CampaignOutlivedOldCopy,
-    // Inquiries.
+    // Checks that the leader is alive (inquiries).
     /// A silent leader was asked whether it is alive (rule R28).
     LeaderAsked,
-    /// A leader that was given up was asked once more before a further candidacy (rule R28).
+    /// A leader that was presumed dead was asked once more before another election (rule R28).
     LeaderAskedOnceMore,
     /// A silent leader answered and was kept (rule R28).
     LeaderKept,
-    /// A leader left its inquiries unanswered and was given up.
+    /// A leader did not answer a follower's liveness checks, and was presumed dead.
     LeaderGivenUp,
-    /// A leader answered an inquiry or a pre-vote with an append.
+    /// A leader answered a liveness check or a pre-vote with an append.
     LifeShown,
-    /// A member that had long been silent was sent what it lacks when it asked (rule R28).
+    /// A member that had long been silent checked on its leader, and got its missing entries with
+    /// the reply (rule R28).
     BacklogSentWithLife,
     /// The presumed leader replied that it had stepped down.
     LeaderDenied,
-    /// A pre-vote was answered only after the own leader had been asked.
+    /// A voter answered a pre-vote only after it had checked whether its leader is alive.
     PreVoteAnsweredLate,
-    /// A pre-vote was refused before the own leader had been asked, since it would be in any case.
+    /// A voter refused a pre-vote without checking on its leader first, because it would refuse in
+    /// any case.
     PreVoteRefusedEarly,
-    /// A refusal of a later term named a leader, who was asked (rule R28).
+    /// A refused pre-vote named a leader, and this member contacted that leader (rule R28).
     LeaderNamed,
     /// A pre-vote that waited was refused because the leader answered.
     PreVoteRefusedForLeader,
-    /// The leader was given up, and the answers waited for the end of the promise (rule R7).
+    /// The leader was presumed dead, but the replies to pre-votes waited until this member's
+    /// promise not to vote had expired (rule R7).
     PreVoteHeldByPromise,
     /// No waiting pre-candidate could win, so this member started an election (rule R18).
     StoodForOthers,
-    /// A client waited, and the leader was asked because of it.
+    /// A follower checked that its leader is alive because a client was waiting.
     LeaderAskedForClient,
     /// A leader without contact to a quorum learned that a client waits (rule R6).
     QuorumAskedForClient,
     // A follower and its log.
     /// An append was refused: the log has no such entry before it.
     AppendRefused,
-    /// An append of a lower term was answered with the own term (rule R7).
+    /// An append of a lower term was answered with the receiver's term (rule R7).
     AppendOfLowerTerm,
     /// Entries were cut off at a conflict of terms (rule R12).
     LogTruncated,
@@ -147,28 +154,28 @@ pub enum Mark {
     CommitHeldBack,
     /// An append of a round that was not new was accepted (rule R21).
     OldRoundAccepted,
-    /// A hop relayed an append (rule R14).
+    /// A follower relayed an append to the next one in a chain (rule R14).
     AppendRelayed,
-    /// A copy of an append was not passed on again (rule R14).
+    /// A duplicate of an append was not relayed a second time (rule R14).
     CopyNotPassedOn,
-    /// The last of a chain acknowledged for several (rule R14).
+    /// The last follower of a chain acknowledged an append for several followers (rule R14).
     ChainAcknowledged,
-    /// A refusal told of hops that had accepted before (rule R14).
+    /// A follower in a chain rejected an append that earlier followers had accepted (rule R14).
     ChainBroken,
     /// Several acknowledgements were merged (rule R13).
     AcknowledgementsShared,
     /// A new term came before a shared acknowledgement was sent.
     AcknowledgementDropped,
     // A leader and its followers.
-    /// A leader committed entries of earlier terms, by one of its own (§5.4.2).
+    /// A leader committed entries of earlier terms by committing an entry of its own term (§5.4.2).
     OldTermCommitted,
     /// A quorum holds entries of an earlier term alone, which are not counted (figure 8).
     OldTermNotCounted,
-    /// An answer to a leadership that is over was dropped.
+    /// A reply to an append was dropped because the receiver no longer leads.
     AnswerToOldLeadership,
-    /// A follower's log agrees where its hint says.
+    /// A follower's conflict hint showed an index at which the logs match.
     HintShowedAgreement,
-    /// A hint showed no agreement, and the leader looks further down.
+    /// A follower's conflict hint showed no match, so the leader probed further back.
     HintShowedNone,
     /// A refusal that was not new was ignored (rule R13).
     OldRefusalIgnored,
@@ -180,31 +187,34 @@ pub enum Mark {
     FollowerSuspected,
     /// A new leader suspected its silent predecessor (rule R16).
     SuspectedFromTheBeginning,
-    /// A suspect answered.
+    /// A follower that was suspected to be down replied.
     SuspectTrusted,
-    /// A suspect answered, so the other suspects were asked, too (rule R16).
+    /// One unresponsive follower replied again, so the leader probed the others too (rule R16).
     OtherSuspectsAsked,
     /// A silent follower was left alone until the next heartbeat, because nothing needed it.
     SilenceAccepted,
-    /// One more follower was brought in for a silent one.
+    /// A batch went to one more follower in place of a silent one.
     SubstituteSent,
     /// A batch went to others because its quorum had shrunk.
     QuorumWidened,
     /// The oldest batch was sent again because too few followers are healthy.
     OldestResent,
-    /// A leader without a quorum asked fewer suspects than were due (rule R16).
+    /// A leader without a quorum probed only some of the unresponsive followers that were due
+    /// (rule R16).
     SuspectsAskedInTurn,
     /// A member was suspected sooner because another one had just been (rule R16).
     SuspicionsCameTogether,
     /// A timeout was treated as loss, not as a crash.
     SilenceTakenForLoss,
-    /// A chain fell apart into direct sends because much is lost (rule R16).
+    /// The leader sent a batch directly instead of along a chain, because many messages are lost
+    /// (rule R16).
     ChainFellApart,
     /// Too few followers were healthy for a batch.
     BatchWithoutQuorum,
-    /// A backlog went out before the batch that it leaves no room for.
+    /// A follower's missing entries were sent first, because the new batch did not fit into the
+    /// same append.
     BacklogSentFirst,
-    /// An append was cut by its bytes (rule R19).
+    /// An append was shortened to respect the size limit (rule R19).
     AppendCutByBytes,
     /// The pipeline was full: a put waits for a commit.
     WindowFull,
@@ -212,13 +222,13 @@ pub enum Mark {
     LaggardSentEntries,
     /// A slow follower was left out of a quorum (rule R26).
     SlowLeftOut,
-    /// A heartbeat asked a suspect whether it is alive.
+    /// A heartbeat probed a follower that is suspected to be down.
     SuspectProbed,
     /// A message for the commit index alone was sent (`eager_commit`).
     CommitTold,
-    /// All watchers had one heartbeat in a chain (rule R30).
+    /// One heartbeat was relayed along all followers that get idle heartbeats (rule R30).
     WatchersBeat,
-    /// A watcher that fell silent was replaced (rule R30).
+    /// A follower that got idle heartbeats fell silent, and was replaced (rule R30).
     WatcherReplaced,
     /// The idle heartbeats moved on to another follower (rule R30).
     WatcherRelieved,
@@ -229,27 +239,29 @@ pub enum Mark {
     LeaseLapsed,
     /// A read came before the term's first entry was committed.
     ReadBeforeOpening,
-    /// Reads that waited were released by a round.
+    /// Waiting reads were released after a quorum confirmed the leader.
     ReadsReleasedByRound,
     /// Reads that waited were released by a lease.
     ReadsReleasedByLease,
-    /// A batch on its way served as the round for reads.
+    /// The acknowledgements of a batch also confirmed leadership for reads.
     RoundSharedWithBatch,
     /// A broken chain was sent again as a chain (rule R32).
     ChainSentAgain,
-    /// A hop answered for the rest of a route that it knew to hold the entries (rule R32).
+    /// A follower acknowledged for the rest of a chain, which it knew to hold the entries
+    /// (rule R32).
     AcknowledgementRepeated,
-    /// Too few followers were healthy for the reads' round: everyone was asked.
+    /// Too few followers were healthy to confirm leadership for reads, so all were asked.
     RoundWithoutQuorum,
     // Disks.
-    /// A member objected to an outdated disk (rule R43).
+    /// A member reported that a starting peer's disk is outdated (rule R43).
     OldDiskObjectedTo,
     // Settings.
     /// The settings were replaced.
     Retuned,
     /// The settings were replaced while this replica led.
     RetunedWhileLeading,
-    /// The settings were replaced while a promise longer than the new one was in force (rule R7).
+    /// The settings were replaced while a promise not to vote that is longer than the new setting
+    /// was in force (rule R7).
     RetunedUnderPromise,
 }
 
@@ -260,7 +272,7 @@ impl Mark {
     }
 }
 
-/// A set of marks.
+/// A set of coverage marks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marks(u128);
 

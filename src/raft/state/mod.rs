@@ -31,7 +31,7 @@ pub(crate) struct Core {
     pub member_count: usize,
     /// Number of initial members. They have the lowest ranks.
     pub initial_members: usize,
-    /// The tuning in force.
+    /// The current settings.
     pub tuning: Unhashed<Tuning>,
     /// Random numbers for election timeouts.
     pub random: Random,
@@ -47,9 +47,11 @@ pub(crate) struct Core {
     pub log: Log,
     /// Highest index known to be committed and held here.
     pub commit: Index,
-    /// Highest commit index heard of (rule R11), held here or not.
+    /// The highest commit index that this member has heard of, even if its log lacks that entry
+    /// (rule R11).
     pub highest_known_commit: Index,
-    /// No vote, pre-vote or candidacy before this time (rule R7). Only rises.
+    /// This member has promised not to vote, grant a pre-vote or campaign before this time, which
+    /// protects the leader's read lease (rule R7). The time only rises.
     pub no_vote_until: Micros,
     /// When to start an election, unless a leader is heard first.
     pub election_at: Micros,
@@ -59,7 +61,7 @@ pub(crate) struct Core {
     /// After its start, this member begins no election before this time.
     pub startup_silence_until: Micros,
     /// The loss that the newest append of any term reported, in parts per million (rule R29).
-    /// `None`: no leader was heard yet.
+    /// `None` means that no leader was heard yet.
     pub reported_loss_ppm: Option<u64>,
     /// The round trip to assume for links that this member has not measured. It comes from the
     /// newest append (rule R29) or, before the first append, from this member's own election. Zero:
@@ -67,10 +69,10 @@ pub(crate) struct Core {
     pub usual_round_trip: Micros,
     /// Round trip to each other member, by rank, measured in every role.
     pub round_trips: Vec<RoundTrip>,
-    /// How much of this state is on disk. `None`: this member has no disk (rule R20).
+    /// How much of this state is on disk. `None` means that this member has no disk (rule R20).
     pub persistence: Option<Persistence>,
-    /// The incarnation in which this member joined with a new disk (rule R39). 0: it is an initial
-    /// member.
+    /// The incarnation in which this member joined with a new disk (rule R39). 0 means that it is
+    /// an initial member.
     pub joined_in: u32,
     /// When to send the next request to join.
     pub join_request_at: Micros,
@@ -78,7 +80,8 @@ pub(crate) struct Core {
     pub incarnations: Incarnations,
     /// Whether the log has lost entries to damage (rule R67).
     pub integrity: LogIntegrity,
-    /// `None` once a managed member has caught up with a leader, and for any other member.
+    /// The limits on this member's votes after a restart (rule R79). `None` once a managed member
+    /// has caught up with a leader, and always for other members.
     pub vote_restriction: Option<VoteRestriction>,
     pub lost_early_commit: Option<LostEarlyCommit>,
     /// Whether the leader lacks entries that are committed here (rule R81).
@@ -99,37 +102,40 @@ pub(crate) struct Core {
 pub(crate) struct TermState {
     /// The member that got this replica's vote in this term.
     pub voted_for: Option<Member>,
-    /// The leader of this term, if it is known. A pre-candidate goes on naming it (rule R18).
+    /// The leader of this term, if it is known. A pre-candidate keeps the value (rule R18).
     pub leader: Option<Member>,
     /// Newest round received in this term. Only a newer one resets the election timer (rule R21).
     pub last_received_round: Round,
-    /// Newest round accepted in this term: the promises of this round and of all earlier ones are
-    /// given.
+    /// The newest round of appends that this member has accepted in this term. It has given the
+    /// promises not to vote that this round and all earlier ones asked for.
     pub last_accepted_round: Round,
     /// The rounds that this member relayed along a chain (rule R14). The model checker
     /// ignores them, because the network may duplicate any message anyway.
     pub relayed_rounds: Unhashed<RecentRounds>,
     /// The acknowledgement that waits until the socket is drained, so that it covers all appends.
     pub pending_ack: Option<AppendReply>,
-    /// The entries that earlier hops are known to hold, from the newest chain that this member
-    /// accepted in this term (rule R32).
+    /// The entries that earlier followers in a chain are known to hold, from the newest relayed
+    /// append that this member accepted in this term (rule R32).
     pub chain_ack: Option<Repeated>,
     /// The election timeout that the newest append advised, within this member's own bounds; zero:
     /// none (rule R29).
     pub advised_timeout: Micros,
-    /// The number of inquiries that the newest append asked for (rule R29); zero: none.
+    /// How many times the leader's newest append told this follower to check on a silent leader
+    /// (rule R29). Zero if it gave no number.
     pub advised_leader_checks: u64,
-    /// When each question of the latest inquiry was sent. The reply then gives the round trip to
-    /// the leader.
+    /// When each request of the latest check that the leader is alive was sent. The reply then
+    /// gives the round trip to the leader.
     pub leader_checks_sent_at: Vec<Micros>,
-    /// The question to a silent leader that is in progress (rule R28).
+    /// The check in progress that a silent leader is still alive (rule R28).
     pub leader_check: Option<LeaderCheck>,
-    /// Whether the leader has left the inquiries unanswered since it was last heard.
+    /// Whether the leader has failed to answer this follower's liveness checks since it was last
+    /// heard.
     pub leader_timed_out: bool,
     /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
-    /// `None`: neither has happened in this term since a leader was last heard.
+    /// `None` means that neither has happened in this term since a leader was last heard.
     pub reachable: Option<MemberSet>,
-    /// The latest pre-vote that a member with streams has refused for its leader.
+    /// The latest pre-vote that this member refused because it has a leader. Kept only with a
+    /// stream transport, to be handled again after a leadership transfer (rule R38).
     pub refused_pre_vote: Option<(Member, PreVote)>,
 }
 
@@ -139,7 +145,7 @@ impl Core {
         self.term_state.reachable.is_some_and(|reachable| reachable.contains(member))
     }
 
-    /// Notes that `member` is reachable.
+    /// Records that `member` is reachable.
     pub fn mark_reachable(&mut self, member: Member) {
         self.term_state.reachable.iter_mut().for_each(|reachable| reachable.insert(member));
     }
@@ -149,13 +155,13 @@ impl Core {
         self.voters().len() / 2
     }
 
-    /// The largest value that enough others for a quorum have reached.
+    /// The largest `value` that enough other voters have reached to form a quorum with this member.
     pub fn reached_by_quorum(&self, value: impl Fn(Member) -> u64) -> u64 {
         self.kth_largest(self.followers_for_quorum(), value)
     }
 
-    /// The largest value that `k` of the others have reached: their k-th largest. They are so few
-    /// that counting costs less than sorting.
+    /// The k-th largest `value` among the other voters. There are so few voters that counting costs
+    /// less than sorting.
     pub fn kth_largest(&self, k: usize, value: impl Fn(Member) -> u64) -> u64 {
         let others = self.other_voters();
         let reached = |least: u64| others.iter().filter(|member| value(*member) >= least).count();
@@ -203,7 +209,8 @@ impl Core {
         self.policies.caller_decides_members() && self.voters() == MemberSet::only(self.me)
     }
 
-    /// The last index that only a snapshot can bring to a follower; 0: none (rule R45).
+    /// The last index that only a snapshot can bring to a follower, or 0 if there is none
+    /// (rule R45).
     pub fn snapshot_through(&self) -> Index {
         if self.policies.has_snapshots() { self.log.cleaned_through() } else { 0 }
     }
@@ -285,7 +292,7 @@ impl Core {
     }
 
     /// Shortens the election timeout at the start of a term. The previous leader may have set it to
-    /// minutes for a follower that was not a watcher (rule R30).
+    /// minutes for a follower that got no idle heartbeats (rule R30).
     pub fn end_advised_timeout(&mut self, now: Micros) {
         let own = self.tuning.election_timeout_max_us;
         if self.election_at > now + Micros(own) {
@@ -330,7 +337,8 @@ impl Core {
         if self.term_state.pending_ack.is_some() { Micros(0) } else { next }
     }
 
-    /// When to start an election. None starts during an inquiry.
+    /// When to start an election. No election starts while the follower checks that its leader is
+    /// alive.
     pub fn candidacy_at(&self) -> Micros {
         if self.term_state.leader_check.is_some() {
             return Micros::NEVER;
@@ -338,8 +346,8 @@ impl Core {
         self.election_at.min(self.early_candidacy_at.unwrap_or(Micros::NEVER))
     }
 
-    /// Until when this member must not vote or start an election. It may be bound by a promise
-    /// (rule R7), or the check of its disk may be incomplete (rule R43).
+    /// Until when this member must not vote or start an election. It may have promised that to its
+    /// leader (rule R7), or the check of its disk may be incomplete (rule R43).
     pub fn vote_blocked_until(&self) -> Micros {
         self.no_vote_until.max(self.incarnations.unconfirmed_until())
     }
@@ -349,7 +357,8 @@ impl Core {
         now < self.vote_blocked_until()
     }
 
-    /// Extends the promise. A promise that would end earlier changes nothing (rule R7).
+    /// Promises not to vote or campaign for `length` from `now`. An existing promise is never
+    /// shortened (rule R7).
     pub fn promise_not_to_vote(&mut self, now: Micros, length: Micros) {
         self.no_vote_until = self.no_vote_until.max(now + length);
         self.persistence.iter_mut().for_each(|persistence| persistence.promise(length));
@@ -377,7 +386,7 @@ pub(crate) struct LeaderCheck {
     pub outdated_pre_candidate: Option<Member>,
 }
 
-/// What a step works with: the state, the time, and the list of outputs.
+/// The context of one step: the state, the time, and the list of outputs.
 pub(crate) struct Context<'a> {
     /// The state that outlives a change of role.
     pub core: &'a mut Core,
@@ -394,12 +403,12 @@ impl Context<'_> {
         self.out.push(Output::Send { to: To::Member(to), message, why });
     }
 
-    /// Notes that a rare branch was taken.
+    /// Records that a rare branch was taken.
     pub fn mark(&mut self, mark: Mark) {
         self.core.marks.add(mark);
     }
 
-    /// Notes a rare branch, if it was taken.
+    /// Records a rare branch, if it was taken.
     pub fn mark_if(&mut self, taken: bool, mark: Mark) {
         self.core.marks.add_if(taken, mark);
     }

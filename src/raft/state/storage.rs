@@ -13,21 +13,24 @@ pub struct Stored {
     pub term: Term,
     /// The member that got this one's vote in `term`.
     pub voted_for: Option<Member>,
-    /// The longest promise that this member has ever given, in microseconds (rule R36).
+    /// The duration of the longest promise not to vote that this member has ever given. After a
+    /// restart, the member waits that long before it votes (rule R36).
     pub longest_promise: Micros,
     /// An index up to which the log is known to be committed.
     pub commit: Index,
     /// The log.
     pub log: Log,
-    /// The incarnation in which the member joined with this disk (rule R39). 0: it is an initial
-    /// member.
+    /// The incarnation in which the member joined with this disk (rule R39). 0 means that it is an
+    /// initial member.
     pub joined_in: u32,
-    /// The number of initial members, which have the lowest ranks. 0: all members are initial.
+    /// The number of initial members, which have the lowest ranks. 0 means that all members are
+    /// initial.
     pub begun_with: usize,
 }
 
 impl Stored {
-    /// The state in a snapshot of a cleaned log (rule R37). Later writes are applied on top.
+    /// Creates the state from a snapshot of a compacted log (rule R37). Later writes are applied on
+    /// top.
     pub fn of_cleaned(log: Log) -> Stored {
         Stored { commit: log.last_index(), log, ..Stored::default() }
     }
@@ -38,7 +41,7 @@ impl Stored {
         self.term = *term;
         self.voted_for = *voted_for;
         self.longest_promise = *longest_promise;
-        // Cleaned entries are committed, so no write can replace them.
+        // Compacted entries are committed, so no write can replace them.
         let cleaned = self.log.cleaned_through();
         self.commit = (*commit).max(cleaned);
         let known = cleaned.saturating_sub(*after);
@@ -48,16 +51,16 @@ impl Stored {
     }
 }
 
-/// One write: the member's state and the new end of its log.
+/// The data of one write to disk: the member's hard state and the new end of its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unstored {
-    /// As in [`Stored`].
+    /// The latest term seen (§5.1).
     pub term: Term,
-    /// As in [`Stored`].
+    /// The candidate that got this member's vote in `term`.
     pub voted_for: Option<Member>,
-    /// As in [`Stored`], in microseconds.
+    /// The duration of the longest promise not to vote that this member has ever given (rule R36).
     pub longest_promise: Micros,
-    /// As in [`Stored`].
+    /// An index up to which the log is known to be committed.
     pub commit: Index,
     /// `entries` replace everything after this index.
     pub after: Index,
@@ -68,15 +71,15 @@ pub struct Unstored {
 /// Tracks which state is durable (fsync has returned), being written, or not written yet.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Persistence {
-    /// The longest promise that was ever given.
+    /// The duration of the longest promise not to vote that this member has ever given.
     longest_promise: Micros,
     /// Term, vote and longest promise as they were stored last, or are being stored.
     last_written_state: (Term, Option<Member>, Micros),
     /// The first entry that no write has included.
     first_unwritten: Index,
-    /// The last entry of the write in progress; `None`: there is no such write.
+    /// The last entry of the write in progress. `None` means that there is no such write.
     write_in_flight_through: Option<Index>,
-    /// The log is stored up to here.
+    /// The last log index that is synced to disk.
     synced_through: Index,
     /// Whether a snapshot, an admission or another member's new incarnation is not written yet.
     pub is_dirty: bool,
@@ -85,7 +88,7 @@ pub(crate) struct Persistence {
 }
 
 impl Persistence {
-    /// Records that this member has given a promise of this length.
+    /// Records that this member has promised not to vote for the duration `length`.
     pub fn promise(&mut self, length: Micros) {
         self.longest_promise = self.longest_promise.max(length);
     }
@@ -97,7 +100,7 @@ impl Persistence {
         self.write_in_flight_through = self.write_in_flight_through.map(|last| last.min(first - 1));
     }
 
-    /// The log is stored up to here.
+    /// The last log index that is synced to disk.
     pub const fn synced_through(&self) -> Index {
         self.synced_through
     }
@@ -141,7 +144,8 @@ impl Persistence {
         !*self.writes_state && !self.differs_from_last_write(term, voted_for, 0)
     }
 
-    /// A snapshot up to `last` replaced the log after `commit`. The next write stores it.
+    /// Records that a snapshot up to `last` has replaced the log after `commit`. The next write
+    /// stores the snapshot.
     pub fn replace_with_snapshot(&mut self, commit: Index, last: Index) {
         self.truncate_from(commit + 1);
         self.first_unwritten = last + 1;

@@ -8,13 +8,13 @@ use crate::state::estimate::MAX_REPORTED_LOSS;
 use crate::tuning::MAX_INQUIRIES;
 use crate::types::{Entry, Index, Member, MemberSet, Micros, Term};
 
-/// A term farther than this above the replica's own is not believed.
+/// A message whose term is further than this above the replica's term is dropped as implausible.
 const MAX_TERMS_AHEAD: Term = 1 << 20;
-/// An index farther than this beyond the replica's own log is not believed.
+/// A message with an index further than this beyond the replica's log is dropped as implausible.
 const MAX_ENTRIES_AHEAD: Index = 1 << 24;
-/// A longer promise than this is not believed.
+/// An append that asks for a longer promise not to vote is dropped as implausible.
 const MAX_PROMISE: Micros = Micros::from_seconds(120);
-/// A longer election timeout than this is not believed.
+/// An append that advises a longer election timeout is dropped as implausible.
 const MAX_ELECTION_TIMEOUT: Micros = Micros::from_seconds(120);
 
 /// Whether a correct member could have sent `message` to this one.
@@ -56,7 +56,8 @@ fn is_plausible_append(core: &Core, from: Member, append: &Append, reachable: In
         && !route.contains(append.leader)
         && route.0 & append.accepted.0 == 0
         && !append.accepted.contains(core.me)
-        // The first hop hears from the leader, a later one from a hop before it.
+        // The first follower of a chain gets the append from the leader, and each later one from a
+        // follower that has accepted it.
         && (from == append.leader || append.accepted.contains(from));
     let previous = append.previous;
     let terms = append.entries.iter().map(|entry| entry.term);

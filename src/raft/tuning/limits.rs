@@ -104,7 +104,7 @@ impl Tuning {
         for range in INDEPENDENT_SETTINGS {
             within(range.key, (range.get)(self), range.min, range.max)?;
         }
-        // With inquiries, a lost heartbeat causes no election.
+        // If followers check on a silent leader first, a lost heartbeat causes no election.
         let least = if self.inquiries > 0 {
             self.heartbeat_interval_us + self.resend_timeout_us * 2
         } else {
@@ -149,7 +149,8 @@ impl Tuning {
         Ok(())
     }
 
-    /// Checks the features that need inquiries (rules R28 to R30).
+    /// Checks the settings that work only if followers check on a silent leader (`inquiries`,
+    /// rules R28 to R30).
     fn check_inquiries(&self) -> Result<(), Violation> {
         let fail = |key, rule: String| Err(Violation { key, rule });
         let asks = self.inquiries > 0 && self.pre_vote && self.check_quorum;
@@ -184,11 +185,13 @@ impl Tuning {
         Ok(())
     }
 
-    /// Rule R18: a candidate's first pre-votes must not be refused because of promises to the
-    /// leader that it has just given up. Also checks what leases and pre-votes depend on.
+    /// Checks the durations of the promises not to vote. They must have expired when a candidate
+    /// sends its first pre-votes, or those would be refused (rule R18). Also checks the settings
+    /// that leases and pre-votes depend on.
     fn check_promises(&self) -> Result<(), Violation> {
         let fail = |key, rule: String| Err(Violation { key, rule });
-        // A member that is asked first answers a pre-vote when its promise has run out (R28).
+        // With liveness checks, a voter delays its reply to a pre-vote until its promise has
+        // expired, so no spare time is needed (rule R28).
         let spare = if self.inquiries > 0 { 0 } else { self.heartbeat_interval_us };
         let most = self.election_timeout_min_us - spare;
         if self.promise_us > most {

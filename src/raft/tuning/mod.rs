@@ -8,29 +8,31 @@ use strum::VariantNames;
 
 use crate::types::Micros;
 
-/// The election timeout for followers that are not watchers. It is finite, so that such a follower
-/// eventually checks on its leader.
+/// The election timeout for followers that get no idle heartbeats. The timeout is finite, so that
+/// such a follower eventually checks on its leader.
 pub(crate) const NO_HEARTBEAT_ELECTION_TIMEOUT: Micros = Micros::from_seconds(120);
 
-/// Most inquiries that a member can be told to make (R28).
+/// The most times that a follower can be told to ask a silent leader whether it is alive
+/// (rule R28).
 pub const MAX_INQUIRIES: u64 = 20;
 
-/// Inquiries leave no closer together than this.
+/// The minimum time between two of a follower's checks that its leader is alive.
 const MIN_LEADER_CHECK_GAP: Micros = Micros(3_000);
 
-/// No resend timeout is shorter.
+/// The minimum resend timeout.
 pub(crate) const MIN_RESEND_TIMEOUT: Micros = Micros(1_000);
 
-/// The shortest wait for a reply to an inquiry. A busy leader handles other messages first.
+/// The shortest wait for the leader's reply to a liveness check. A busy leader handles other
+/// messages first.
 pub const MIN_INQUIRY_TIMEOUT: Micros = Micros(1_500);
 
-/// With at most this many inquiries, the second one is sent early.
+/// If a follower checks on its leader at most this many times, the second check is sent early.
 const FEW_LEADER_CHECKS: u64 = 2;
 
-/// The pause after inquiry number `asked` of `inquiries`, if the leader has `timeout` to reply
-/// (R28). Waiting for each reply would be too slow on a long link. Many inquiries imply high loss
-/// and mostly false suspicions. The first one then gets the usual reply time, and the rest follow
-/// quickly.
+/// The pause after liveness check number `asked` of `inquiries`, if the leader has `timeout` to
+/// reply (rule R28). Waiting for each reply would be too slow on a long link. A high number of
+/// checks implies high loss and mostly false alarms. The first check then gets the usual reply
+/// time, and the rest follow quickly.
 pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
     let gap = if inquiries <= FEW_LEADER_CHECKS {
         timeout.0 / 4
@@ -42,7 +44,8 @@ pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
     Micros(gap).max(MIN_LEADER_CHECK_GAP).min(timeout)
 }
 
-/// The time until the last of `inquiries` times out (R28).
+/// The time until the last of a follower's `inquiries` (checks that its leader is alive) times out
+/// (rule R28).
 pub fn inquiries_take(timeout: Micros, inquiries: u64) -> Micros {
     (1..inquiries).fold(timeout, |sum, asked| sum + inquiry_gap(timeout, inquiries, asked))
 }
@@ -57,11 +60,11 @@ pub enum Control {
     /// The settings never change.
     #[default]
     Static,
-    /// The replica's controller, from what it measures.
+    /// The replica's tuning controller adapts the settings to its measurements.
     Adaptive,
 }
 
-/// How a batch reaches a quorum of f others.
+/// How the leader sends a batch to the f followers that form a quorum with it, in a cluster of n.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -72,8 +75,8 @@ pub enum FanOut {
     Star,
     /// One datagram to each of f followers, rotating (rule R17): 2f messages for a batch.
     Thrifty,
-    /// Along f followers in a row, rotating; the last acknowledges for all: f+1 messages for a
-    /// batch.
+    /// The batch is relayed along a rotating chain of f followers, and the last one acknowledges
+    /// for all: f+1 messages for a batch.
     Chain,
 }
 
@@ -89,9 +92,10 @@ impl FanOut {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Reads {
-    /// By the lease while there is one, otherwise by a round (rules R7 to R10).
+    /// Reads use the leader lease while it is valid, and otherwise a quorum's confirmation
+    /// (rules R7 to R10).
     Lease,
-    /// Always by a round (ReadIndex).
+    /// Reads always wait for a quorum's confirmation (ReadIndex).
     Confirm,
 }
 
@@ -100,9 +104,10 @@ pub enum Reads {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum HeartbeatAnswers {
-    /// Everyone: silence is noticed at once.
+    /// All followers reply, so the leader notices a silent follower at once.
     Everyone,
-    /// As many as renew the lease and check-quorum, in turn, and suspects as well.
+    /// Only as many followers reply, in turn, as the lease and check-quorum need. Followers that
+    /// are suspected to be down are asked too.
     Quorum,
 }
 
@@ -116,12 +121,13 @@ pub enum HeartbeatTo {
     /// Every follower: each notices the leader's death by itself.
     #[default]
     Everyone,
-    /// f followers in a chain: f + 1 messages an interval. With the leader they are a majority, so
-    /// one of them survives f crashes and notices a crashed leader.
+    /// Only f followers get heartbeats, relayed along a chain: f + 1 messages per interval. With
+    /// the leader they are a majority, so one of them survives f crashes and notices a crashed
+    /// leader.
     Watchers,
 }
 
-/// How long to wait for an answer.
+/// How the resend timeout is determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -146,20 +152,21 @@ pub struct Tuning {
     /// The time within which the controller aims to detect a crashed leader.
     #[serde(default = "usual::<1_300_000>")]
     pub detection_target_us: u64,
-    /// How many elections a day a controller's heartbeats may start although the leader is alive.
+    /// How many needless elections a day, with the leader still alive, the tuning controller
+    /// tolerates when it chooses the timers.
     #[serde(default = "usual::<1>")]
     pub wrong_elections_per_day: u64,
-    /// Messages per hundred commits: a controller keeps above this many. 0: no limit.
+    /// Messages per hundred commits: a controller keeps above this many. 0 means no limit.
     #[serde(default)]
     pub least_messages_per_hundred_commits: u64,
-    /// Messages per hundred commits: a controller keeps below this many. 0: no limit.
+    /// Messages per hundred commits: a controller keeps below this many. 0 means no limit.
     #[serde(default)]
     pub most_messages_per_hundred_commits: u64,
-    /// Messages a minute while the cluster is idle: a controller keeps above this many. 0: no
+    /// Messages a minute while the cluster is idle: a controller keeps above this many. 0 means no
     /// limit.
     #[serde(default)]
     pub least_idle_messages_per_minute: u64,
-    /// Messages a minute while the cluster is idle: a controller keeps below this many. 0: no
+    /// Messages a minute while the cluster is idle: a controller keeps below this many. 0 means no
     /// limit.
     #[serde(default)]
     pub most_idle_messages_per_minute: u64,
@@ -175,8 +182,8 @@ pub struct Tuning {
     /// Whether a leader sends nothing at all while the cluster is idle (rule R30).
     #[serde(default)]
     pub quiet: bool,
-    /// How often a follower asks its silent leader before it starts an election (rule R28). 0:
-    /// never.
+    /// How many times a follower asks its silent leader whether it is alive before it starts an
+    /// election (rule R28). 0 turns these checks off.
     #[serde(default)]
     pub inquiries: u64,
     /// The minimum election timeout. A leader that hears from no quorum for this long steps down.
@@ -189,35 +196,38 @@ pub struct Tuning {
     pub pre_vote: bool,
     /// Whether to step down when no quorum answers for `election_timeout_min_us`.
     pub check_quorum: bool,
-    /// How long a member that accepts an append must not vote or start an election. 0: no promises.
+    /// How long a member that accepts an append must not vote or start an election. 0 means no
+    /// promises.
     pub promise_us: u64,
-    /// The promise that batches ask for, instead of `promise_us`. Under load each batch renews it,
-    /// so it can be short. 0: the same.
+    /// The duration of the promise not to vote that batches ask for, instead of `promise_us`. Under
+    /// load each batch renews the promise, so it can be short. 0 means the same as `promise_us`.
     #[serde(default)]
     pub promise_under_load_us: u64,
-    /// The shortest election timeout that batches state, instead of `election_timeout_min_us` (rule
-    /// R29). 0: the same.
+    /// The minimum election timeout that batches tell followers to use, instead of
+    /// `election_timeout_min_us` (rule R29). 0 means the same as that setting.
     #[serde(default)]
     pub election_timeout_under_load_us: u64,
     /// How reads are made safe.
     pub reads: Reads,
-    /// How much shorter than the promise the lease is. It must cover the drift of clocks during a
-    /// promise, and the longest step.
+    /// How much shorter the leader's read lease is than the followers' promise not to vote. The
+    /// margin must cover the clock drift during a promise, and the longest step.
     pub lease_margin_us: u64,
-    /// How long a batch's first entry waits for more entries. 0: only until the socket is drained.
+    /// How long a batch's first entry waits for more entries. 0 means only until the socket is
+    /// drained.
     pub linger_us: u64,
-    /// A batch with this many entries is sent at once. 0: only `batch_most_entries` applies.
+    /// A batch with this many entries is sent at once. 0 means that only `batch_most_entries`
+    /// applies.
     #[serde(default)]
     pub linger_enough_entries: u64,
-    /// How long the entries of a batch wait in sum, at most. 0: as long as `linger_us` says.
+    /// How long the entries of a batch wait in sum, at most. 0 means as long as `linger_us` says.
     #[serde(default)]
     pub linger_waited_us: u64,
-    /// How long the newest entry of a batch waits for the next one, at most. 0: as long as
+    /// How long the newest entry of a batch waits for the next one, at most. 0 means as long as
     /// `linger_us` says.
     #[serde(default)]
     pub linger_pause_us: u64,
     /// The expected size of a burst. Its last entry sends the batch at once. A pause of `linger_us`
-    /// ends a burst. 0: bursts are not counted.
+    /// ends a burst. 0 means that bursts are not counted.
     #[serde(default)]
     pub linger_burst_entries: u64,
     /// Most new entries in a batch.
@@ -228,26 +238,28 @@ pub struct Tuning {
     pub pipeline_window: u64,
     /// How long to wait for an answer before sending again.
     pub resend_timeout_us: u64,
-    /// How often a suspect is asked whether it is alive, at least, while others are enough for a
-    /// quorum. 0: once a heartbeat interval.
+    /// The longest interval between probes of an unresponsive follower, while the other followers
+    /// are enough for a quorum. 0 means the heartbeat interval.
     #[serde(default)]
     pub probe_interval_us: u64,
     /// Whether the resend timeout is fixed or follows the measured round trip.
     pub resend_from: ResendFrom,
     /// How batches reach their quorum.
     pub fan_out: FanOut,
-    /// How many followers beyond f get a batch that is sent directly (R16). Under loss, a spare
-    /// replies sooner than a resend.
+    /// How many followers beyond a quorum get a batch that is sent directly (rule R16). If messages
+    /// are lost, a spare follower replies sooner than a resend would.
     #[serde(default)]
     pub quorum_spares: u64,
-    /// Most followers in one chain; several chains run side by side. 0: all f in one chain.
+    /// Most followers in one chain; several chains run side by side. 0 means all f in one chain.
     pub chain_length: u64,
-    /// Most entries of a batch that goes along a chain while no other is in progress. For a longer
-    /// one several clients wait, so it goes to each follower directly. 0: no limit.
+    /// The most entries of a batch that is relayed along a chain while no other batch is in flight.
+    /// Several clients wait for a larger batch, so it goes to each follower directly. 0 means no
+    /// limit.
     #[serde(default)]
     pub chain_most_entries: u64,
-    /// Above this loss, in thousandths, a timeout counts as loss and not as a crash. Chains then
-    /// become direct sends (R16), and a first timeout adds no substitute.
+    /// Above this loss rate, in thousandths, a timeout counts as a lost message and not as a crash.
+    /// Chains then become direct sends (rule R16), and a first timeout does not send the batch to
+    /// another follower.
     pub silence_is_loss_above_per_mille: u64,
     /// Whether one message acknowledges all appends that were queued in the socket together (rule
     /// R13).
@@ -259,9 +271,9 @@ pub struct Tuning {
     pub eager_commit: bool,
     /// How long a replica keeps a request while it knows no leader.
     pub hold_time_us: u64,
-    /// Most small datagrams (or longer ones that take as much room) that may lie unread in this
-    /// replica's socket at the simulator when one more client is answered (rule R27). A value above
-    /// the number of all requests switches pacing off.
+    /// Paces the replies to clients: another reply is sent only while at most this many small
+    /// datagrams (or their size in longer ones) may lie unread in the simulator's socket for this
+    /// replica (rule R27). A value above the number of all requests switches pacing off.
     #[serde(default = "usual::<1_000_000>")]
     pub answer_window: u64,
     /// How long a busy simulator takes at most to read one more datagram from that socket.
@@ -371,7 +383,7 @@ impl Tuning {
         Micros(self.promise_us)
     }
 
-    /// The promise that batches ask for.
+    /// The duration of the promise not to vote that a batch asks of its receivers.
     pub const fn promise_under_load(&self) -> Micros {
         match self.promise_under_load_us {
             0 => Micros(self.promise_us),
@@ -379,7 +391,7 @@ impl Tuning {
         }
     }
 
-    /// The shortest election timeout that batches state.
+    /// The minimum election timeout that a batch tells its receivers to use.
     pub const fn election_timeout_under_load(&self) -> Micros {
         match self.election_timeout_under_load_us {
             0 => Micros(self.election_timeout_min_us),
@@ -402,8 +414,8 @@ impl Tuning {
         self.quiet || self.heartbeat_to == HeartbeatTo::Watchers
     }
 
-    /// How long the lease of a round that asks for `promise` lasts from the round's beginning; zero
-    /// if reads use no lease.
+    /// The duration of the read lease, from the sending of an append that asks followers not to
+    /// vote for the time `promise`. Zero if reads use no lease.
     pub fn lease(&self, promise: Micros) -> Micros {
         match self.reads {
             Reads::Lease => Micros(promise.0.saturating_sub(self.lease_margin_us)),

@@ -1,6 +1,7 @@
-//! The three choices in which the core's callers differ. The course's replica makes the first of
-//! each, and the store the second ([`Raft::manage`](crate::Raft::manage)). No other combination is
-//! tested, so there are only two constructors.
+//! The three policies in which the core's callers differ: transport, catch-up and membership. The
+//! course's replica uses the first variant of each, and the store the second
+//! ([`Raft::manage`](crate::Raft::manage)). No other combination is tested, so there are only two
+//! constructors.
 
 /// How messages travel between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -8,8 +9,8 @@ pub enum Transport {
     /// The messages can be lost or reordered one by one. A follower has one append at a time, and
     /// the leader sends it again after a timeout (rules R16 and R28).
     Datagrams,
-    /// A connection delivers them in order, or breaks. Each entry is sent once, within a window
-    /// (rules R52 to R54).
+    /// A connection delivers the messages in order, or breaks. Each entry is sent once, within a
+    /// flow-control window (rules R52 to R54).
     Streams,
 }
 
@@ -18,7 +19,7 @@ pub enum Transport {
 pub enum CatchUp {
     /// The log keeps the entries that still matter, and those are sent as usual (rule R37).
     CompactedLog,
-    /// The log keeps none, and the caller sends a snapshot (rules R45 and R46).
+    /// The log keeps no compacted entries, and the caller sends a snapshot (rules R45 and R46).
     Snapshots,
 }
 
@@ -32,7 +33,7 @@ pub enum Membership {
     ByCaller,
 }
 
-/// A caller's choices.
+/// The caller's choice of transport, catch-up method and membership management.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Policies {
     transport: Transport,
