@@ -21,24 +21,27 @@ const EXPENSIVE_BYTES: u64 = 256 << 10;
 const EXPENSIVE_KEYS: u64 = 1_000;
 /// How many compacted versions a job frees at least.
 const MIN_SWEEP_STEPS: usize = 1_000;
-/// A quick job has at most this many entries, of this size together.
+/// A job is quick enough for the core's thread if it has at most this many entries, with at most
+/// this many bytes in total.
 const MAX_INLINE_ENTRIES: usize = 128;
 const MAX_INLINE_BYTES: usize = 256 << 10;
 
-/// The digests of the latest states, to compare with the one in each command (rule R51).
+/// The digests of the latest states. Each command carries its proposer's digest, and a comparison
+/// detects diverged members (rule R51).
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
-    /// Of consecutive indices, newest first.
+    /// The digests at consecutive log indices, newest first.
     latest: VecDeque<u64>,
     newest_index: Index,
-    /// Whether a version has a digest without its value. An earlier start of this member may have
-    /// had the value, so its commands can name other digests.
+    /// Whether a key version's digest was computed without its value, which was lost. An earlier
+    /// run of this member may have had the value, so the commands of that run can carry other
+    /// digests.
     has_lost_value: bool,
 }
 
 impl Digests {
     fn push(&mut self, state: &State) {
-        // A blocked entry is begun again.
+        // An entry that waited for the repair of a value is applied again at the same index.
         if !self.latest.is_empty() && state.index == self.newest_index {
             return;
         }
@@ -49,8 +52,8 @@ impl Digests {
         self.newest_index = state.index;
     }
 
-    /// Whether the origin of `command` had other keys than this member at the same index. That is
-    /// unknown, and so false, if the index is too old.
+    /// Whether the member that proposed `command` had other keys than this member at the same
+    /// index. Returns false if that index is too old to compare.
     fn conflicts_with(&self, command: &Command, me: Option<Origin>) -> bool {
         let is_own_rank = me.is_some_and(|me| command.origin == u32::from(me.member.0));
         if is_own_rank && self.has_lost_value {
@@ -65,11 +68,12 @@ impl Digests {
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are writes, and a box would slow them")]
 enum DecodedEntry {
-    /// An entry of the core: a leader's first, or a configuration. It only takes an index.
+    /// A Raft-internal entry: a leader's no-op or a configuration. Applying it only advances the
+    /// index.
     Internal,
     /// A command that this version cannot read. Other members may apply it.
     Unknown,
-    /// A write, the command that had it, and the entry of which its values are slices.
+    /// A write, with the command that contained it and the log entry that its values point into.
     Write(Write, Command, SourceEntry),
 }
 
@@ -79,15 +83,15 @@ impl DecodedEntry {
         if entry.command.is_empty() || Configuration::decode(&entry.command).is_some() {
             return DecodedEntry::Internal;
         }
-        // The values become slices of the entry. So they cost no copy, and show where the log has
-        // them.
+        // The values become slices of the entry. So they cost no copy, and their location in the
+        // log file can be derived.
         let bytes = Bytes::from_owner(entry.command.clone());
         let Ok(mut command) = Command::decode(bytes.clone()) else { return DecodedEntry::Unknown };
         let Some(write) = command.write.take() else { return DecodedEntry::Unknown };
         DecodedEntry::Write(write, command, SourceEntry { index, term: entry.term, command: bytes })
     }
 
-    /// Whether the check of its caller's permissions takes little time in `state`.
+    /// Whether checking the permissions of the entry's caller takes little time in `state`.
     fn is_quick_to_authorize(&self, state: &State) -> bool {
         let DecodedEntry::Write(write, command, _) = self else { return true };
         state.authorize_if_quick(command.caller.as_deref(), write.permission()).is_some()
@@ -120,7 +124,7 @@ pub struct ApplyJob {
     entries: Arc<[Entry]>,
     /// The decoded entries, if [`ApplyJob::can_run_inline`] has needed them.
     decoded: Option<Vec<DecodedEntry>>,
-    /// The history before this revision may be freed.
+    /// The compacted history before this revision may be freed.
     free_history_before: Option<Revision>,
 }
 
@@ -137,7 +141,8 @@ pub(crate) struct OwnResult {
 pub struct ApplyResult {
     pub(crate) state: State,
     pub(crate) digests: Digests,
-    /// This member, if it has clients. Only they need results.
+    /// The identity of this member's process, if it has clients. Results are built only for the
+    /// writes of those clients.
     me: Option<Origin>,
     pub(crate) results: Vec<OwnResult>,
     /// The IDs of the leases that may have been granted or deleted.
@@ -146,14 +151,15 @@ pub struct ApplyResult {
     pub(crate) has_diverged: bool,
     /// The last expensive write.
     pub(crate) last_expensive_write: Option<ExpensiveWrite>,
-    /// The version whose value the next entry needs. The job has ended before that entry.
+    /// The key version with a damaged value that the next entry needs. The job has stopped before
+    /// that entry.
     pub(crate) blocked_on_value: Option<Version>,
-    /// The entries up to this index do without values that cannot be read.
+    /// The entries up to this index are applied even if a value that they need cannot be read.
     skips_lost_values_through: Index,
 }
 
 impl ApplyJob {
-    /// A job for a member without clients, as at its start. `entries` follow `state`.
+    /// Creates a job for a member without clients, as during startup. `entries` follow `state`.
     pub(crate) fn new(state: State, entries: Arc<[Entry]>, release: Option<Revision>) -> ApplyJob {
         ApplyJob {
             applied: ApplyResult::new(state),
@@ -170,7 +176,8 @@ impl ApplyJob {
         self
     }
 
-    /// Makes the first entry do without the value that it needs, because no member has that.
+    /// Makes the job apply its first entry without the damaged value that the entry needs, because
+    /// no member has a copy.
     pub(crate) fn skipping_lost_values(mut self) -> ApplyJob {
         self.applied.skips_lost_values_through = self.applied.state.index + 1;
         self
@@ -191,8 +198,8 @@ impl ApplyJob {
         decoded.iter().all(|entry| !entry.may_be_slow() && entry.is_quick_to_authorize(state))
     }
 
-    /// Applies the entries, and frees some of what is compacted. It stops before an entry that
-    /// needs a damaged value.
+    /// Applies the entries, and frees some compacted versions. Stops before an entry that needs a
+    /// damaged value.
     pub fn run(self) -> ApplyResult {
         let ApplyJob { mut applied, entries, decoded, free_history_before: release } = self;
         let first_index = applied.state.index;
@@ -206,7 +213,8 @@ impl ApplyJob {
         if let Some(revision) = release {
             keys.release_history(revision);
         }
-        // A change takes two steps to sweep. At this pace, no load can outrun the sweep.
+        // Freeing one change takes two sweep steps. At this pace, no write load can outrun the
+        // freeing of compacted versions.
         let new_changes = keys.history_len() - changes_before;
         keys.sweep(MIN_SWEEP_STEPS + 2 * new_changes);
         keys.values_mut().locate_and_evict(*index);
@@ -320,9 +328,9 @@ impl ApplyResult {
     }
 }
 
-/// The state after `entries`, which follow `state`. It frees nothing, so the member's own state can
-/// go on beside it. It serves where no other member can help, so an entry does without a value that
-/// cannot be read.
+/// Returns the state after applying `entries`, which follow `state`. Nothing is freed, so the
+/// member's own state stays usable. This is used where no other member can supply a damaged value,
+/// so entries are applied without such values.
 pub fn replay(state: State, entries: Arc<[Entry]>) -> State {
     let decoded = decode(state.index, &entries);
     let mut applied =

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind, Read};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A chunk takes no further version once it is this large.
+/// A chunk is closed once it has reached this size.
 const CHUNK_BYTES: usize = 256 << 10;
 
 pub type Magic = [u8; 16];
@@ -68,7 +68,7 @@ impl<R: Read> ChunkReader<R> {
         if bytes.len() == length { Ok(bytes) } else { Err(invalid("the snapshot is truncated")) }
     }
 
-    /// The next body; `None` at the end.
+    /// Reads the body of the next chunk. Returns `None` at the end of the stream.
     pub fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         let frame = self.take(size_of::<u32>() + size_of::<u64>())?;
         let (length, checksum) = frame.split_first_chunk().expect("twelve bytes were read");

@@ -12,13 +12,13 @@ pub type RequestId = u64;
 /// The number in a command that no client waits for.
 pub const NO_REQUEST: RequestId = 0;
 
-/// The process at which a write's client waits. A member's next start has other clients, and
-/// numbers their requests from 1 again.
+/// Identifies the process at which a write's client waits. After a restart a member has other
+/// clients, and numbers their requests from 1 again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// The member's rank.
     pub member: Member,
-    /// The number of its start.
+    /// The member's incarnation, which counts its starts.
     pub incarnation: u32,
 }
 
@@ -28,26 +28,27 @@ pub struct Command {
     /// The rank of the member that answers the client.
     #[prost(uint32, tag = "1")]
     pub origin: u32,
-    /// That member's incarnation.
+    /// The incarnation (number of the start) of the member that answers the client.
     #[prost(uint32, tag = "2")]
     pub incarnation: u32,
     /// The request's number in that incarnation, or [`NO_REQUEST`].
     #[prost(uint64, tag = "3")]
     pub request: u64,
-    /// An index that the origin had applied.
+    /// An index that the proposing member had applied.
     #[prost(uint64, tag = "4")]
     pub seen_index: u64,
-    /// The digest of its state at that index. Every member compares it with its own (rule R51).
+    /// The digest of the proposing member's state at `seen_index`. Every member compares the digest
+    /// with its own, to detect divergence (rule R51).
     #[prost(fixed64, tag = "5")]
     pub seen_digest: u64,
     /// The change to make.
     #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 20, 21")]
     pub write: Option<Write>,
-    /// Set if [`Write::is_deeply_nested`]. Without it, such a write is from 0.1.3, which skipped
-    /// it.
+    /// Set if the write is a deeply nested transaction ([`Write::is_deeply_nested`]). Such a write
+    /// without this flag was proposed by version 0.1.3, which skipped it.
     #[prost(bool, tag = "17")]
     pub is_deep: bool,
-    /// Who asked for it; `None` while authentication is off at the origin.
+    /// The user that made the request. `None` while authentication is off at the proposing member.
     #[prost(message, optional, boxed, tag = "19")]
     pub caller: Option<Box<Caller>>,
 }
@@ -83,7 +84,8 @@ pub(crate) struct CommandSummary {
     pub changes_users: Option<()>,
 }
 
-/// Who makes a request. The member that received it has checked the token or the certificate.
+/// The authenticated identity behind a request. The member that received the request has checked
+/// the token or the certificate.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Caller {
     /// The user's name.
@@ -95,7 +97,7 @@ pub struct Caller {
     /// If not 0, the token is valid only up to this auth revision.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Whether a member makes the request for itself. It needs no permission.
+    /// Whether the request is a member's own, internal one. Such a request needs no permission.
     #[prost(bool, tag = "4")]
     pub is_member: bool,
 }
@@ -108,7 +110,7 @@ pub struct AuthWrite {
     pub change: Option<AuthChange>,
 }
 
-/// A change of users or roles. It holds the hash of a password, never the password.
+/// A change of users or roles. The change holds the hash of a password, never the password.
 #[derive(Clone, PartialEq, Oneof)]
 pub enum AuthChange {
     /// Turns authentication on or off.
@@ -191,8 +193,9 @@ pub enum Write {
     /// Sets or removes the limit of a prefix.
     #[prost(message, tag = "20")]
     Limit(Limit),
-    /// Gives each full prefix its overdraft from this entry on (rule R86). Earlier entries keep the
-    /// rule by which the members of that time have judged them.
+    /// From this entry on, each prefix at its quota may take some extra bytes, its overdraft
+    /// (rule R86). Earlier entries are replayed without an overdraft, as the members of that time
+    /// applied them.
     #[prost(message, tag = "21")]
     BeginOverdraft(()),
 }
@@ -206,7 +209,7 @@ pub struct Lease {
     /// The lease's time to live, in seconds.
     #[prost(int64, tag = "2")]
     pub ttl: i64,
-    /// The index of its grant. It distinguishes leases that reuse an ID.
+    /// The log index of the lease's grant. The index distinguishes leases that reuse an ID.
     #[prost(uint64, tag = "3")]
     pub granted: u64,
 }
@@ -226,7 +229,7 @@ impl Write {
         (operation, Bytes::new())
     }
 
-    /// The ID of the lease that it grants or deletes.
+    /// The ID of the lease that this write grants or deletes.
     pub const fn lease_id(&self) -> Option<i64> {
         match self {
             Write::Grant(LeaseGrantRequest { id, .. })

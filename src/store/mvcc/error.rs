@@ -2,8 +2,9 @@
 
 use crate::values::{Unavailable, Version};
 
-/// The effect of an entry depends on the value of this version, which cannot be read. The other
-/// members may be able to, so this one must wait for its repair (rule R61).
+/// The effect of an entry depends on the value of this key version, which cannot be read. Other
+/// members may be able to read it, so this member must wait for the value's repair to stay
+/// consistent with them (rule R61).
 #[derive(Clone, Debug)]
 pub struct BlockedOnValue(pub Version, pub Unavailable);
 
@@ -29,8 +30,8 @@ impl From<BlockedOnValue> for ApplyError {
 }
 
 impl ApplyError {
-    /// The error of a request that ran on a view. No other member runs it, so only its client
-    /// suffers from a value that cannot be read.
+    /// The client's error for a request that ran on a read-only view of the state. No other member
+    /// runs that request, so an unreadable value only fails the request.
     pub fn into_read_error(self) -> Error {
         match self {
             ApplyError::Client(error) => error,
@@ -40,8 +41,8 @@ impl ApplyError {
 }
 
 impl Error {
-    /// This error, if it has struck the response of a write that took effect. The client must not
-    /// take that for a refusal, and repeat the write.
+    /// Converts an error that occurred while building the response of a write that has taken
+    /// effect. The client must not mistake the error for a refusal and repeat the write.
     #[must_use]
     pub const fn for_applied_write(self) -> Error {
         match self {

@@ -10,7 +10,7 @@ pub enum RangeEnd {
 }
 
 impl Default for RangeEnd {
-    /// The lowest end, as the mark of an empty list.
+    /// The lowest end, which serves as the maximum of an empty list of ranges.
     fn default() -> RangeEnd {
         RangeEnd::Before(Bytes::new())
     }

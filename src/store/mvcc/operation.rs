@@ -1,4 +1,5 @@
-//! The kinds of things that clients do. The server counts by them, and the doctor looks for them.
+//! The kinds of client operations. The server's statistics are kept by operation, and the doctor
+//! uses them for its diagnosis.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -8,8 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// Declares each operation beside its name, so that writing and reading a name cannot disagree.
 macro_rules! operations {
     ($($(#[$attribute:meta])* $variant:ident = $name:literal,)*) => {
-        /// What a client has asked for. Histories and reports store an operation as its name, so a
-        /// name must never change.
+        /// The kind of a client's request. Histories and reports store an operation as its name, so
+        /// a name must never change.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
         pub enum Operation {
             $($(#[$attribute])* $variant,)*

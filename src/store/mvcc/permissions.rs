@@ -15,11 +15,12 @@ use crate::error::Error;
 use crate::key_range::RangeEnd;
 use crate::state::{Access, Auth, ROOT, State, UserPermissions, in_range};
 
-/// The most searches in a user's permissions that count as little work. The largest usual
-/// transaction needs fewer.
+/// A permission check counts as quick if it needs at most this many searches in the user's
+/// permissions. The largest usual transaction needs fewer.
 const MAX_QUICK_CHECK_STEPS: u64 = 1_000;
 
-/// What a request needs while authentication is on. The role `root` has all of it.
+/// The permission that a request needs while authentication is on. The role `root` has every
+/// permission.
 #[derive(Clone, Copy)]
 pub enum RequiredPermission<'a> {
     /// Nothing, not even a user.
@@ -28,9 +29,9 @@ pub enum RequiredPermission<'a> {
     User,
     /// The role `root`.
     Root,
-    /// To be the user with this name.
+    /// The caller must be the user with this name.
     OwnUser(&'a str),
-    /// The role with this name.
+    /// The caller must have the role with this name.
     Role(&'a str),
     /// Every permission that any branch of this request could use.
     Keys(&'a Request),
@@ -45,7 +46,7 @@ pub enum RequiredPermission<'a> {
 }
 
 impl Write {
-    /// What the write's caller needs.
+    /// The permission that the write's caller needs.
     pub fn permission(&self) -> RequiredPermission<'_> {
         match self {
             Write::Keys(op) => {
@@ -61,15 +62,16 @@ impl Write {
 }
 
 impl User {
-    /// A number that changes with the password, and is never 0. The salt keeps it from revealing
-    /// anything.
+    /// A hash that changes with the password, and is never 0. The password's salt keeps the hash
+    /// from revealing anything.
     pub fn password_id(&self) -> u64 {
         xxh3_64(&self.password).max(1)
     }
 }
 
 impl Auth {
-    /// The caller of a member's own writes. While authentication is off, entries name none.
+    /// The caller to name in a member's own writes. While authentication is off, entries name no
+    /// caller.
     pub fn internal_caller(&self) -> Option<Caller> {
         self.is_enabled.then(|| Caller { is_member: true, ..Caller::default() })
     }
@@ -92,9 +94,9 @@ impl State {
         PermissionCheck::new(self, coverage, u64::MAX).verdict(need)
     }
 
-    /// The result of [`State::authorize`], if it takes little time (rule R69). It does not for a
-    /// user's first request after a change of users or roles, or for keys that need very many
-    /// different permissions.
+    /// The result of [`State::authorize`], if the check takes little time (rule R69). Returns
+    /// `None` for a user's first request after a change of users or roles, or for keys that need
+    /// very many different permissions.
     pub fn authorize_if_quick(
         &self,
         caller: Option<&Caller>,
@@ -111,7 +113,8 @@ impl State {
         (rights.steps_left.get() > 0).then_some(verdict)
     }
 
-    /// Checks who `caller` is. Returns its user if the rest depends on that user's permissions.
+    /// Validates the identity of `caller`. Returns its user if the decision depends on that user's
+    /// permissions.
     #[inline]
     fn user_to_check(
         &self,
@@ -124,7 +127,7 @@ impl State {
         }
         let caller = caller.filter(|caller| !caller.user.is_empty()).ok_or(Error::UserEmpty)?;
         let user = self.auth.users.get(&caller.user);
-        // A simple token ends with the password that it was given for.
+        // A simple token becomes invalid when the user's password changes.
         let is_tied_to_password = caller.password_id != 0;
         if is_tied_to_password && user.map(User::password_id) != Some(caller.password_id) {
             return Err(Error::InvalidToken);
@@ -162,7 +165,7 @@ impl State {
 struct PermissionCheck<'a> {
     state: &'a State,
     coverage: UserPermissions,
-    /// How many more searches it may make. Without any, it denies everything.
+    /// How many more searches the check may make. When none is left, it denies everything.
     steps_left: Cell<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Decides whether a write fits the quota (rules R76 and R83).
+//! Decides whether a write fits the storage quota (rules R76 and R83).
 
 use crate::api::alarm;
 use crate::state::State;
@@ -8,26 +8,29 @@ use crate::state::State;
 pub enum Freshness {
     /// The state may lack commits that the client has seen at another member (rule R75).
     Unknown,
-    /// A linearizable read has confirmed it since the write arrived, and its compaction has ended.
+    /// A linearizable read has confirmed the state since the write arrived, and no compaction is
+    /// still freeing space.
     Confirmed,
 }
 
-/// What a member does with a write that adds data.
+/// The decision about a write that adds data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuotaDecision {
     /// The member passes the write on.
     Accept,
-    /// The member confirms its state, and asks again.
+    /// The member first catches up with a linearizable read, and then checks the quota again.
     CatchUp,
     /// The member refuses the write, because the alarm NOSPACE is active.
     Refuse,
-    /// The member raises that alarm, and refuses the write.
+    /// The member raises the NOSPACE alarm, and refuses the write.
     RaiseAlarm,
 }
 
-/// Judges a write of `bytes`. Only a confirmed state can refuse it.
+/// Decides whether a write of `bytes` fits the quota. Only a state that is known to be up to date
+/// can refuse the write.
 pub fn check_quota(state: &State, freshness: Freshness, bytes: u64, quota: u64) -> QuotaDecision {
-    // Only a later revision can free these deletions, so they must not prevent it.
+    // Only a later revision can free the compacted deletions, so they must not block the write that
+    // creates that revision.
     let size = state.size() - state.keys.compacted_deletion_bytes();
     let has_alarm = state.has_alarm(alarm::NO_SPACE);
     if !has_alarm && size + bytes <= quota {

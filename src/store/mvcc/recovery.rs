@@ -1,5 +1,5 @@
-//! The ways back from a lost quorum: a backup of one member's whole log, a new cluster from a
-//! backup, and a new cluster from one member's directory (rule R57).
+//! Disaster recovery after the loss of a quorum: a backup of one member's whole log, a new cluster
+//! from a backup, and a new cluster from one member's data directory (rule R57).
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::disk::{Disk, RecoveredState, WriteJob, empty_write, failed, quarantin
 use crate::snapshot::Snapshot;
 use crate::state::{Alarms, Members, State};
 
-/// `state` after all later entries of `log`. Without a quorum a member cannot tell which of them
-/// were acknowledged, so it keeps all.
+/// Applies all later entries of `log` to `state`. Without a quorum a member cannot tell which
+/// entries were acknowledged, so it keeps all.
 pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
     let entries = log.range(state.index + 1, log.last_index());
     log.clean(log.last_index(), |_| false);
@@ -27,7 +27,8 @@ pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
 pub fn snapshot_from_backup(backup: State, members: &Members) -> Snapshot {
     let State { index, keys, leases, auth, limits, alarms, .. } = backup;
     let alarms = Alarms::closed_if(alarms.is_closed());
-    // The index goes on, because leases are told apart by the index of their grant.
+    // The log index continues from the backup's, because leases are distinguished by the index of
+    // their grant.
     let index = index.max(1);
     let mut base = Log::default();
     base.push_row(index, Entry { term: 1, command: Arc::default() });
@@ -35,7 +36,7 @@ pub fn snapshot_from_backup(backup: State, members: &Members) -> Snapshot {
     Snapshot { base, state }
 }
 
-/// Identifies the state from which a cluster starts. It is never 0.
+/// A hash that identifies the state from which a cluster starts. It is never 0.
 pub fn initial_state_hash(state: &State) -> u64 {
     let mut numbers = vec![state.index, state.keys.digest(), state.keys.compacted() as u64];
     for used in state.limits.all() {
@@ -53,8 +54,8 @@ pub fn initial_state_hash(state: &State) -> u64 {
     xxh3_64(&bytes).max(1)
 }
 
-/// The next snapshot of the member with this `id` and `term`: its `whole` log, then the removal of
-/// all others. `None` if the log does not list it as a member.
+/// The snapshot for `--force-new-cluster` at the member with this `id` and `term`: its `whole` log,
+/// followed by the removal of all other members. `None` if the log does not list the member.
 pub fn single_member_snapshot(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
     let Snapshot { mut base, mut state } = whole;
     let (me, _) = state.members.find(id).ok()?;

@@ -10,16 +10,17 @@ use crate::frame::{FetchRequest, FetchResponse, ValueCopy};
 use crate::state::{Revision, State};
 use crate::values::{FileId, ValueStorage, Version};
 
-/// What the operator must learn about this member's disk.
+/// An event about damaged data on this member's disk, for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DamageEvent {
     /// A file is damaged. The text names it, and says how.
     DamageFound(String),
-    /// A member has had good copies. It is this one if they were in its memory.
+    /// Damaged values were repaired with copies from a member. That is this member itself if the
+    /// copies were in its memory.
     Repaired {
         /// The member's rank.
         from: u8,
-        /// How many values.
+        /// The number of repaired values.
         values: u64,
     },
     /// No member that answered has the value of this version.
@@ -36,7 +37,8 @@ pub enum DamageEvent {
         /// The key of the value.
         key: Vec<u8>,
     },
-    /// An entry needs a value that nobody has any more, so another member's state is taken.
+    /// An entry needs a value that no member has any more, so this member installs another member's
+    /// state.
     InstalledPeerState {
         /// The member's rank.
         from: u8,
@@ -53,7 +55,7 @@ pub enum DamageEvent {
     },
 }
 
-/// One step of the scrub, which reads all that a member has stored.
+/// One step of the scrub, the background check that reads all data that a member has stored.
 #[derive(Clone, Debug)]
 pub(crate) struct ScrubStep {
     pub start: Bytes,
@@ -71,7 +73,8 @@ pub(crate) enum RepairJobKind {
     Scrub(ScrubStep),
 }
 
-/// Values to read.
+/// A job that reads values from disk: to serve another member's repair, to check damaged files, or
+/// to scrub.
 #[derive(Debug)]
 pub struct RepairJob {
     pub(crate) me: Member,
@@ -92,7 +95,7 @@ pub(crate) enum TaskResult {
 }
 
 impl RepairJob {
-    /// What the job does; `None` for a step of the scrub, which is routine.
+    /// The name of the job's task. `None` for a step of the scrub, which is routine.
     pub const fn repair_task(&self) -> Option<&'static str> {
         match self.task {
             RepairJobKind::ServeCopies(..) => Some("serve_copies"),
@@ -132,7 +135,7 @@ impl RepairJob {
         }
     }
 
-    /// Returns the key at which the next step begins.
+    /// Checks the values of one step of the scrub. Returns the key at which the next step begins.
     fn scrub(&self, storage: &ValueStorage, step: &ScrubStep) -> Bytes {
         let (versions, next) = self.state.keys.versions_of_keys(&step.start, step.keys);
         let files = versions.iter().filter_map(|version| Some(version.location()?.file()));
@@ -155,7 +158,7 @@ impl RepairJob {
     }
 }
 
-/// Whether the value of `version` is in `file`. A save may move it at any time.
+/// Whether the value of `version` is in `file`. Garbage collection may move the value at any time.
 fn is_in(version: &Version, file: FileId) -> bool {
     version.location().is_some_and(|place| place.file() == file)
 }

@@ -1,4 +1,4 @@
-//! What can be said about a request for keys without a state: what it may do, and whether it is
+//! Properties of a key-value request that need no state: what the request may do, and whether it is
 //! valid. Only a valid request becomes a log entry.
 
 use std::collections::BTreeSet;
@@ -21,8 +21,8 @@ impl TxnRequest {
 }
 
 impl Compare {
-    /// Whether the comparison needs the bytes of values. Their digests can only tell whether they
-    /// are equal.
+    /// Whether the comparison needs the bytes of values. A digest can only tell whether two values
+    /// are equal, not their order.
     pub const fn orders_values(&self) -> bool {
         let is_order = matches!(self.result, compare_result::GREATER | compare_result::LESS);
         self.target == compare_target::VALUE && is_order
@@ -44,7 +44,7 @@ impl Request {
         }
     }
 
-    /// The first key of its operations, or else of its comparisons.
+    /// The first key of the request's operations, or else of its comparisons.
     pub fn first_key(&self) -> Option<&Bytes> {
         match self {
             Request::Range(RangeRequest { key, .. })
@@ -77,7 +77,7 @@ impl Request {
         }
     }
 
-    /// Whether applying it may read values, which can mean waiting for the disk.
+    /// Whether applying the request may read values, which can mean waiting for the disk.
     pub fn needs_values(&self) -> bool {
         match self {
             Request::Range(range) => range.sort_target == sort_target::VALUE,

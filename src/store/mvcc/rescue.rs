@@ -1,7 +1,8 @@
-//! Finds the values that another member's state lacks in this member's own entries (rule R61).
+//! Repairs the values that are missing in another member's snapshot from this member's own log
+//! entries (rule R61).
 //!
 //! A member gives copies only of the values that it has applied. So the last copy of a value can be
-//! in an entry behind a gap in its log, and the state that closes the gap replaces that entry.
+//! in an entry behind a gap in its log, and the snapshot that closes the gap replaces that entry.
 
 use std::collections::BTreeMap;
 

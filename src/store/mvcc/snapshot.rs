@@ -29,7 +29,8 @@ pub struct Snapshot {
     pub state: State,
 }
 
-/// What the log keeps of the dropped entries up to an index: their term, and a configuration.
+/// The summary of a run of compacted entries up to an index: their term, and a configuration if
+/// there is one.
 #[derive(Clone, PartialEq, Message)]
 struct CompactedRun {
     #[prost(uint64, tag = "1")]
@@ -40,7 +41,7 @@ struct CompactedRun {
     command: Vec<u8>,
 }
 
-/// The first chunk: all but the versions.
+/// The first chunk of a snapshot, which has everything except the key versions.
 #[derive(Clone, PartialEq, Message)]
 struct SnapshotHeader {
     #[prost(message, repeated, tag = "1")]
@@ -61,7 +62,7 @@ struct SnapshotHeader {
     limits: Option<StoredLimits>,
 }
 
-/// Every further chunk.
+/// A chunk of key versions. All chunks after the first have this form.
 #[derive(Clone, PartialEq, Message)]
 struct Versions {
     #[prost(bytes = "bytes", repeated, tag = "1")]
@@ -110,14 +111,14 @@ impl PinnedView for Snapshot {
 }
 
 impl Snapshot {
-    /// The rows of `base`, as the log's files store them.
+    /// The runs of compacted entries in `base`, as the log's files store them.
     pub fn rows(&self) -> Vec<(Index, Entry)> {
         self.base.cleaned().map(|(through, entry)| (through, entry.clone())).collect()
     }
 
-    /// Makes this snapshot keep only the files that have its values (rule R60). That costs each
-    /// clean-up a pass over its versions, so it suits a snapshot whose reader may be slow. A clone
-    /// of the result keeps no files.
+    /// Makes this snapshot retain only the files that have its values (rule R60). That costs each
+    /// garbage collection a pass over the snapshot's versions, so it suits a snapshot whose reader
+    /// may be slow. A clone of the result retains no files.
     pub fn pin(mut self) -> Arc<Snapshot> {
         let Some(storage) = self.state.keys.values_mut().storage_mut() else { return self.into() };
         let files = storage.files().clone();
@@ -137,7 +138,8 @@ impl Snapshot {
         self.encode_with(load, out)
     }
 
-    /// Like [`Snapshot::encode`], but `load` reads each value. If it has none, that is left out.
+    /// Like [`Snapshot::encode`], but `load` reads each value. If `load` returns no value, the
+    /// value is left out.
     ///
     /// # Errors
     /// The first error of `load` or `out`.

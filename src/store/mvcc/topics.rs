@@ -1,9 +1,9 @@
 //! A small summary of the keys that a member's watchers wait for (rule R75).
 //!
 //! A *topic* is the hash of a prefix that is empty or ends with `/`. A range has the topic of the
-//! longest such prefix that all its keys share. A key concerns the topics of all its prefixes. So a
-//! summary may match a key that no watcher has, but it misses none. Members exchange summaries, so
-//! the hash and the limits are part of the peer protocol.
+//! longest such prefix that all its keys share. A key matches the topics of all its prefixes. So a
+//! summary may match a key that is not watched, but never misses a watched key. Members exchange
+//! summaries, so the hash and the limits are part of the peer protocol.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -23,7 +23,7 @@ const FNV_PRIME: u32 = 0x0100_0193;
 struct Topic(u16);
 
 impl Topic {
-    /// That of the empty prefix.
+    /// The topic of the empty prefix, which every key matches.
     const EVERYTHING: Topic = Topic::of_hash(FNV_BASIS);
 
     const fn of_hash(hash: u32) -> Topic {
@@ -56,7 +56,8 @@ impl Topic {
     }
 }
 
-/// A set of topics.
+/// A bit set of hashed key prefixes (topics), which summarises the keys that a member's clients
+/// watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topics([u8; TOPIC_SET_BYTES]);
 
@@ -72,12 +73,12 @@ impl Topics {
         Topic::of_prefixes(key).any(|(_, topic)| self.has(topic))
     }
 
-    /// Whether every key concerns this set.
+    /// Whether this set matches every key.
     pub const fn has_everything(&self) -> bool {
         self.has(Topic::EVERYTHING)
     }
 
-    /// This set with the topic that every key concerns.
+    /// A copy of this set that matches every key.
     pub fn with_everything(&self) -> Topics {
         let mut everything = Topics::default();
         everything.toggle(Topic::EVERYTHING);
@@ -121,7 +122,7 @@ impl Topics {
 #[derive(Debug, Default)]
 struct CountsByTopic {
     watchers: BTreeMap<Topic, usize>,
-    /// The keys of `watchers`.
+    /// The topics that have at least one watcher.
     topics: Arc<Topics>,
 }
 
@@ -129,7 +130,8 @@ struct CountsByTopic {
 #[derive(Clone, Debug, Default)]
 pub struct TopicCounts(Arc<Mutex<CountsByTopic>>);
 
-/// One watcher in the [`TopicCounts`]. Dropping it takes the watcher out.
+/// The registration of one watcher in the [`TopicCounts`]. Dropping it removes the watcher from the
+/// count.
 #[derive(Debug)]
 pub struct TopicRegistration {
     counts: TopicCounts,

@@ -24,7 +24,7 @@ use crate::watch_response::{fragments, response};
 pub use crate::watcher::{HasMemory, PollError};
 use crate::watcher::{PollContext, RESPONSE_BYTES, RevisionRange, WaitPolicy, Watcher};
 
-/// What a response costs towards the size of a poll, besides its events.
+/// The bytes that a response counts towards the size limit of a poll, besides its events.
 const HEADER_BYTES: u64 = 64;
 /// A poll is quick if at most this many watchers have new events, and each is at most this many
 /// changes behind.
@@ -54,7 +54,7 @@ pub struct Watchers {
     listener: Arc<Listener>,
     /// The fired triggers that are not set again yet.
     fired_triggers: Vec<FiredTrigger>,
-    /// The watchers that may have something to send, by ID.
+    /// The watchers that may have events to send, by ID, each with the revisions to search.
     unsynced: BTreeMap<i64, RevisionRange>,
     watchers: BTreeMap<i64, Watcher>,
     /// The first revision and the ID of each watcher.
@@ -98,7 +98,7 @@ impl Watchers {
         }
     }
 
-    /// How much of the history its polls have looked at: see [`Keys::history_of`].
+    /// How many items of the history this stream's polls have visited: see [`Keys::history_of`].
     pub fn steps(&self) -> u64 {
         self.steps.get()
     }
@@ -198,12 +198,12 @@ impl Watchers {
         self.has_ticked = true;
     }
 
-    /// The next responses, in fragments where a watcher asked for them. Empty: all are up to date,
-    /// or wait for the index.
+    /// The next responses, in fragments where a watcher asked for them. The result is empty if all
+    /// watchers are up to date, or wait for the watch index.
     ///
     /// # Errors
-    /// If the next events have no room, or [`Error::Repairing`] if one of their values is damaged.
-    /// A later call goes on there.
+    /// If there is no memory for the next events, or [`Error::Repairing`] if one of their values is
+    /// damaged. A later call continues at the same event.
     pub fn poll_within(
         &mut self,
         keys: &Keys,
@@ -230,7 +230,8 @@ impl Watchers {
         let through = self.collect_fired_triggers(keys);
 
         let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
-        // A watcher that is still due catches up, and may read old values from the disk.
+        // A watcher with unsent events from earlier polls is catching up, and may read old values
+        // from the disk.
         if !self.unsynced.is_empty()
             || self.fired_triggers.len() + ticking > MAX_QUICK_POLL_WATCHERS
         {
@@ -247,9 +248,10 @@ impl Watchers {
         self.respond(keys, through, WaitPolicy::NoWait, has_memory).ok()
     }
 
-    /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
+    /// Takes the stream's newly fired triggers. Returns the last revision that both they and `keys`
+    /// cover.
     fn collect_fired_triggers(&mut self, keys: &Keys) -> Revision {
-        // This comes first, so that no hit up to it can be missing.
+        // Read this revision first, so that no trigger that fired up to it can be missing.
         let noted = self.index.fired_through();
         self.fired_triggers.append(&mut self.listener.take_fired_triggers());
         noted.min(keys.revision())
@@ -323,7 +325,8 @@ impl Watchers {
         Ok(responses)
     }
 
-    /// Makes the watchers due that have a hit or a periodic notification.
+    /// Schedules the watchers whose trigger has fired, or whose periodic progress notification is
+    /// due.
     fn schedule(&mut self) {
         for FiredTrigger { id, serial, first } in std::mem::take(&mut self.fired_triggers) {
             // The watcher may be cancelled, and another may have its ID.

@@ -1,5 +1,6 @@
-//! Keeps the events that a watcher has read last. Watchers of one range are woken together, so the
-//! next one often wants the same. The history never changes, so they cannot be outdated.
+//! Caches the events that a watcher has read last. Watchers of one range are woken together, so the
+//! next watcher often wants the same events. The history never changes, so the cache cannot become
+//! stale.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
@@ -17,14 +18,14 @@ const MAX_BYTES: usize = 64 << 10;
 #[derive(PartialEq)]
 pub struct EventQuery {
     pub revisions: RangeInclusive<Revision>,
-    /// The events after this revision show their previous versions; `None`: none does.
+    /// The events after this revision include the key's previous version. `None` if no event does.
     pub prev_kv_after: Option<Revision>,
     pub filters_puts: bool,
     pub filters_deletions: bool,
     pub range: Arc<KeyRange>,
 }
 
-/// The last selection, with all its events. A stream does without them rather than wait.
+/// The last query, with all its events. A stream bypasses the cache rather than wait for its lock.
 #[derive(Default)]
 pub struct EventCache(Mutex<Option<(EventQuery, Vec<SharedEvent>)>>);
 

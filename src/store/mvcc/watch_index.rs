@@ -23,20 +23,20 @@ use crate::watch_ranges::RangeMap;
 /// The most changes, new triggers and fired triggers that count as little work, each.
 const MAX_QUICK_ADVANCE_STEPS: usize = 128;
 
-/// Tells a trigger from all others of its index.
+/// A number that identifies a trigger within its watch index.
 pub(crate) type TriggerId = u64;
 
 /// A trigger that has fired.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FiredTrigger {
-    /// The ID of its watcher.
+    /// The ID of the trigger's watcher.
     pub id: i64,
     pub serial: TriggerId,
-    /// No change in its range came before this revision.
+    /// A lower bound on the revision of the first change in the trigger's range.
     pub first: Revision,
 }
 
-/// Receives the hits of one stream.
+/// Receives the fired triggers of one watch stream.
 pub(crate) struct Listener {
     fired_triggers: Mutex<Vec<FiredTrigger>>,
     wake: Box<dyn Fn() + Send + Sync>,
@@ -47,19 +47,19 @@ impl Listener {
         Arc::new(Listener { fired_triggers: Mutex::default(), wake: Box::new(wake) })
     }
 
-    /// The hits since the last call.
+    /// Takes the triggers that have fired since the last call.
     pub fn take_fired_triggers(&self) -> Vec<FiredTrigger> {
         std::mem::take(&mut locked(&self.fired_triggers))
     }
 }
 
-/// Who is told when a trigger fires.
+/// The watcher that is notified when a trigger fires.
 struct TriggerOwner {
     listener: Arc<Listener>,
     id: i64,
 }
 
-/// A trigger as its owner knows it.
+/// A watcher's handle for its trigger, which fires once at the next change in the watched range.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trigger {
     pub serial: TriggerId,
@@ -73,16 +73,16 @@ enum TriggerChange {
     Remove(Arc<KeyRange>),
 }
 
-/// What the streams and the index tell each other. Each use takes a moment.
+/// The state that the watch streams and the index share. Its lock is held only briefly.
 #[derive(Default)]
 struct Inbox {
     edits: BTreeMap<TriggerId, TriggerChange>,
     last_serial: TriggerId,
-    /// The index has taken the edits for all changes up to this revision.
+    /// The index has taken the new and removed triggers for all changes up to this revision.
     claimed_through: Revision,
-    /// The index has fired the triggers for all changes up to this one.
+    /// The index has fired the triggers for all changes up to this revision.
     fired_through: Revision,
-    /// The latest of them that has fired a trigger.
+    /// The latest revision that has fired a trigger.
     last_woken_revision: Revision,
     /// The streams to wake when `fired_through` grows.
     waiting: Vec<Arc<Listener>>,
@@ -92,7 +92,8 @@ struct Inbox {
 #[derive(Default)]
 struct Triggers {
     ranges: RangeMap<BTreeMap<TriggerId, TriggerOwner>>,
-    /// The streams that have new hits. They are woken when all hits of a revision are there.
+    /// The streams with newly fired triggers. They are woken when all triggers of a revision have
+    /// fired.
     to_wake: Vec<Arc<Listener>>,
     /// The latest revision that has fired a trigger.
     last_woken_revision: Revision,
@@ -108,12 +109,12 @@ struct Shared {
     topic_counts: TopicCounts,
 }
 
-/// What a member's node must know about its watchers and subscriptions.
+/// The summary of a member's watchers and subscriptions that its node needs for commit notices.
 #[derive(Clone, Debug)]
 pub struct WatchInterest {
-    /// What the watchers wait for.
+    /// The hashed key prefixes that are watched.
     pub topics: Arc<Topics>,
-    /// The latest revision that has woken one of them.
+    /// The latest revision that has woken a watcher.
     pub last_woken_revision: Revision,
 }
 
@@ -169,7 +170,8 @@ impl WatchIndex {
         true
     }
 
-    /// Takes the edits for the changes in `keys`. Returns the first new revision, if there is one.
+    /// Takes the streams' new and removed triggers before the changes in `keys` are processed.
+    /// Returns the first new revision, if there is one.
     fn claim(&self, triggers: &mut Triggers, keys: &Keys) -> Option<Revision> {
         let mut inbox = locked(&self.0.inbox);
         let first = inbox.fired_through + 1;
@@ -216,7 +218,7 @@ impl WatchIndex {
         Subscription { index: self.clone(), listener, range, trigger, _topic_share }
     }
 
-    /// The listeners have the hits of all changes up to this revision.
+    /// The triggers have fired for all changes up to this revision.
     pub(crate) fn fired_through(&self) -> Revision {
         locked(&self.0.inbox).fired_through
     }
@@ -255,7 +257,7 @@ impl WatchIndex {
 /// The ID of a subscription, which is the only watcher of its listener.
 const SUBSCRIBER: i64 = 0;
 
-/// A watcher that needs no events.
+/// An internal watcher that is only woken by changes, and gets no events.
 pub struct Subscription {
     index: WatchIndex,
     listener: Arc<Listener>,
@@ -265,8 +267,8 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// The first revision that may have changed its range, if there is one. The caller must then
-    /// look at the latest view, because only changes after that one wake it again.
+    /// The first revision that may have changed the subscribed range, if there is one. The caller
+    /// must then read the latest state, because only later changes wake it again.
     pub fn take(&mut self) -> Option<Revision> {
         let hit = self.listener.take_fired_triggers().pop()?;
         self.trigger = self.index.set(&self.listener, SUBSCRIBER, &self.range);

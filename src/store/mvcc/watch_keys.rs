@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A watcher is usual if its key and the end of its range have at most this size together.
 const MAX_USUAL_BYTES: usize = 1 << 10;
-/// What the keys of all other watchers may have together.
+/// The most bytes that the keys of all watchers with long keys may take together.
 const MAX_LONG_BYTES: usize = 32 << 20;
 
 /// The size of the long keys of all watchers. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct KeyBudget(Arc<AtomicUsize>);
 
-/// One watcher's part of a [`KeyBudget`]. Dropping it gives that back.
+/// One watcher's part of the [`KeyBudget`]. Dropping it returns that part.
 #[derive(Debug)]
 pub struct KeyShare {
     budget: KeyBudget,

@@ -10,7 +10,8 @@ use crate::list::{List, Marked};
 /// A smaller hash table is not worth shrinking.
 const MIN_CAPACITY: usize = 1_024;
 
-/// A search for a key skips the ranges that end before it.
+/// A range's mark is its end, so that a search for a key can skip the ranges that end before the
+/// key.
 impl Marked for Arc<KeyRange> {
     type Mark = RangeEnd;
 

@@ -21,7 +21,8 @@ pub const RESPONSE_BYTES: u64 = 256 << 10;
 /// The most revisions in one response, as in etcd.
 const RESPONSE_REVISIONS: usize = 1_000;
 
-/// Says whether the member has memory for responses with this many bytes (rule R87).
+/// A callback that says whether the member has memory for responses with this many bytes
+/// (rule R87).
 pub type HasMemory<'a> = &'a dyn Fn(u64) -> bool;
 
 /// Why a poll has not returned the next events.
@@ -58,9 +59,9 @@ pub struct Watcher {
     _shares: (KeyShare, TopicRegistration),
     /// The watcher's latest trigger in the index.
     pub trigger: Trigger,
-    /// The first revision whose events it may still get.
+    /// The first revision whose events the watcher may still get.
     pub next_revision: Revision,
-    /// The compacted revision at its creation. Nothing before it may be sent.
+    /// The compacted revision when the watcher was created. No earlier event may be sent.
     compacted: Revision,
     /// Whether the watcher got events since the last tick.
     pub is_active: bool,
@@ -68,7 +69,7 @@ pub struct Watcher {
     pub is_progress_due: bool,
 }
 
-/// What one poll reads.
+/// The state and the limits that one poll of a watcher uses.
 #[derive(Clone, Copy)]
 pub struct PollContext<'a> {
     pub keys: &'a Keys,
@@ -83,7 +84,8 @@ pub struct PollContext<'a> {
 /// Whether a poll may wait for values.
 #[derive(Clone, Copy)]
 pub enum WaitPolicy {
-    /// A value counts as being repaired if it is not at hand, or would make the response large.
+    /// The poll must not wait. It fails with `Error::Repairing` if a value is not in memory, or if
+    /// the response would be large.
     NoWait,
     WaitForDisk,
 }
@@ -112,7 +114,7 @@ impl<'a> PlannedEvent<'a> {
     }
 }
 
-/// The events of one response, as the index has them.
+/// The events of one response, before their values are loaded.
 #[derive(Default)]
 struct ResponsePlan<'a> {
     events: Vec<PlannedEvent<'a>>,
@@ -241,7 +243,8 @@ impl Watcher {
             filters_deletions: filters.contains(&filter::NO_DELETE),
             range: self.range.clone(),
         };
-        // The index has noted nothing else for it, so it is up to date after these events.
+        // The index has found no further change for this watcher, so it is up to date after these
+        // events.
         let up_to_date = self.next_revision.max(through + 1);
         if let Some(events) = cache.get(&wanted) {
             reading.reserve(events.iter().map(|event| event.encoded_len() as u64).sum())?;

@@ -1,9 +1,10 @@
-//! What a request costs, in units of one small write.
+//! Estimates the cost of a request for admission control. One unit of cost is one small write.
 
 use crate::api::{RangeRequest, Request};
 use crate::state::{Keys, RangeSizes};
 
-/// Each of these takes a member about as long as one small write.
+/// This many bytes, compared keys or changed keys each take a member about as long as one small
+/// write.
 const BYTES_PER_COST_UNIT: u64 = 6_000;
 const COMPARED_KEYS_PER_COST_UNIT: u64 = 256;
 const CHANGED_KEYS_PER_COST_UNIT: u64 = 4;
@@ -12,7 +13,7 @@ const CHANGED_KEYS_PER_COST_UNIT: u64 = 4;
 const LARGE_RANGE_KEYS: u64 = 100;
 /// A read of one key is large if its value has this size.
 pub const LARGE_VALUE_BYTES: u64 = 64 << 10;
-/// Sorting fewer bytes takes only milliseconds.
+/// A sort of this many bytes is large. Sorting fewer takes only milliseconds.
 const LARGE_SORT_BYTES: u64 = 4 << 20;
 
 /// The memory of a decoded operation or comparison, besides its keys and values.
@@ -28,22 +29,25 @@ fn count_txn_ops(request: &Request) -> u64 {
     1 + txn.compare.len() as u64 + txn.operations().map(count_txn_ops).sum::<u64>()
 }
 
-/// Whether ranges of these `sizes` sort so many values that they must take turns.
+/// Whether ranges of these `sizes` sort so many bytes that such reads must be queued to limit their
+/// concurrency.
 pub const fn is_large_sort(sizes: RangeSizes) -> bool {
     sizes.sorted_bytes >= LARGE_SORT_BYTES
 }
 
-/// What a request of this size costs.
+/// The admission cost of a request of this size, in units of one small write.
 pub const fn cost_of(bytes: u64) -> u64 {
     1 + bytes / BYTES_PER_COST_UNIT
 }
 
-/// What applying `request` to `keys` adds to that. A few bytes can name many keys.
+/// The further admission cost of applying `request` to `keys`. A request of a few bytes can touch
+/// many keys.
 pub fn cost_to_apply(request: &Request, keys: &Keys) -> u64 {
     work_in_compared_keys(request, keys) / COMPARED_KEYS_PER_COST_UNIT
 }
 
-/// In compared keys. The ranges of a write are read later, by a thread of its client.
+/// The work of applying `request`, in units of one compared key. Range reads inside a write count
+/// little, because the client's thread reads them later.
 fn work_in_compared_keys(request: &Request, keys: &Keys) -> u64 {
     const CHANGE: u64 = COMPARED_KEYS_PER_COST_UNIT / CHANGED_KEYS_PER_COST_UNIT;
     match request {

@@ -1,4 +1,5 @@
-//! Lets a window of requests in, and the others wait fairly (rule R87).
+//! A gate applies backpressure: it admits requests up to a concurrency limit, and queues the others
+//! fairly (rule R87).
 
 use laconic_raft::Micros;
 
@@ -8,7 +9,7 @@ use super::window::{CompletedWrite, ConcurrencyLimit};
 
 /// The most requests that may wait at a gate.
 pub const MAX_WAITING: usize = 10_000;
-/// The most memory that they may take.
+/// The most memory that the requests waiting at a gate may take.
 pub const MAX_WAITING_BYTES: u64 = 64 << 20;
 
 struct WaitingRequest<T> {
@@ -17,10 +18,11 @@ struct WaitingRequest<T> {
     request: T,
 }
 
-/// Guards one resource. A waiting request is a `T`.
+/// Limits the requests in progress for one resource, and queues the rest. `T` is the type of a
+/// waiting request.
 pub struct AdmissionGate<T> {
     window: ConcurrencyLimit,
-    /// The cost of the requests that were let in, and have not ended.
+    /// The total cost of the admitted requests that have not finished.
     cost_in_progress: u64,
     queue: FairQueue<WaitingRequest<T>>,
     waiting_bytes: u64,
@@ -47,7 +49,8 @@ impl<T> AdmissionGate<T> {
         is_admitted
     }
 
-    /// Lets `request` wait. A full queue drops the latest requests of its heaviest flow.
+    /// Queues `request`. If the queue is full, the newest requests of the flow with the most queued
+    /// work are dropped.
     pub fn enqueue(&mut self, flow: Flow, cost: u64, bytes: u64, request: T) -> QueuePosition {
         self.waiting_bytes += bytes;
         let place = self.queue.push(flow, cost, WaitingRequest { cost, bytes, request });
@@ -62,19 +65,21 @@ impl<T> AdmissionGate<T> {
         self.waiting_bytes -= self.queue.remove(place).map_or(0, |waiting| waiting.bytes);
     }
 
-    /// Tells the window how long an admitted write has taken.
+    /// Reports the latency of a finished write to the adaptive concurrency limit.
     pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite) {
-        // A queue that would fit into the window is no flood: such load gains from larger batches.
+        // A queue that would fit into the window is not overload: such a load gains from larger
+        // batches.
         let waiting_cost = self.queue_length() as u64 + cost_of(self.waiting_bytes);
         self.window.on_write_completed(now, ended, waiting_cost > self.window.size());
     }
 
-    /// An admitted request has turned out to have this much more `cost`.
+    /// Adds `cost` to an admitted request that has turned out to be more expensive than estimated.
     pub const fn charge(&mut self, cost: u64) {
         self.cost_in_progress += cost;
     }
 
-    /// Frees the `cost` of an admitted request, and calls `admit` for those that fit now.
+    /// Frees the `cost` of a finished request, and calls `admit` for each waiting request that now
+    /// fits.
     pub fn release(&mut self, cost: u64, mut admit: impl FnMut(T)) {
         self.cost_in_progress -= cost;
         while self.has_capacity()

@@ -1,16 +1,18 @@
 //! Self-clocked fair queueing (Golestani, INFOCOM 1994).
 //!
 //! Each request gets the virtual time at which it would end if all flows were served at once. The
-//! earliest goes first. The latest belongs to the flow with the most work in the queue.
+//! request with the earliest time goes first. The latest time belongs to the flow with the most
+//! work in the queue.
 
 use std::collections::BTreeMap;
 
-/// Requests that wait behind each other. Clients get equal shares, and so do the parts of a client.
+/// A flow in the sense of fair queueing: requests that are served in order. Clients get equal
+/// shares, and so do the flows of one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flow {
-    /// Stands for the client.
+    /// A number that identifies the client.
     pub client: u64,
-    /// Stands for its connection and its resource.
+    /// A number that identifies the client's connection and the requested resource.
     pub subflow: u64,
 }
 
@@ -31,14 +33,15 @@ struct QueuedRequest<T> {
 #[derive(Default)]
 struct FlowBacklog {
     count: usize,
-    /// The virtual time at which its last one ends.
+    /// The virtual finish time of the flow's last request.
     virtual_finish: u64,
 }
 
 /// A queue in which a request waits behind its own flow, and hardly behind others.
 pub struct FairQueue<T> {
     waiting: BTreeMap<QueuePosition, QueuedRequest<T>>,
-    /// By client and part. Only flows with waiting requests are here.
+    /// The backlog of each flow, by client and then by subflow. Only flows with waiting requests
+    /// are listed.
     backlogs: BTreeMap<u64, BTreeMap<u64, FlowBacklog>>,
     virtual_time: u64,
     serial: u64,
@@ -89,7 +92,7 @@ impl<T> FairQueue<T> {
         self.remove(place)
     }
 
-    /// Takes the latest request of the heaviest flow.
+    /// Removes the newest request of the flow that has the most work in the queue.
     pub fn pop_heaviest(&mut self) -> Option<T> {
         self.remove(*self.waiting.last_key_value()?.0)
     }
@@ -100,7 +103,7 @@ impl<T> FairQueue<T> {
         let parts = self.backlogs.get_mut(&flow.client).expect("its client has a backlog");
         let backlog = parts.get_mut(&flow.subflow).expect("its flow has a backlog");
         backlog.count -= 1;
-        // A flow does not pay for what was refused.
+        // A flow is not charged for a request that was dropped from the queue.
         if backlog.virtual_finish == place.virtual_finish {
             backlog.virtual_finish = start;
         }

@@ -1,4 +1,4 @@
-//! Keeps the writes under each prefix within its rate.
+//! Rate-limits the writes under each key prefix.
 //!
 //! The log has no clock, so the member that gets a write decides. Each member charges its token
 //! bucket with the writes of all members, which the state counts. Writes that several members admit
@@ -13,10 +13,10 @@ use crate::state::{Limits, MAX_MEMBERS};
 
 #[derive(Debug)]
 struct TokenBucket {
-    /// The writes that may begin now. It holds a second's worth.
+    /// How many writes may begin now. The bucket holds at most one second's worth.
     tokens: f64,
     filled_at: Micros,
-    /// The state's count of writes at that time.
+    /// The state machine's count of writes under the prefix at the time `filled_at`.
     writes_at_refill: u64,
     /// The writes that this member has admitted, and that have not ended.
     in_progress: u64,
@@ -27,7 +27,7 @@ impl TokenBucket {
         let rate = used.limit.writes_per_second as f64;
         let earned = now.since(self.filled_at).as_seconds() * rate;
         let spent = used.writes.saturating_sub(self.writes_at_refill) as f64;
-        // A larger debt would be from the time of a higher limit.
+        // Cap the debt, because a larger one can only stem from an earlier, higher limit.
         self.tokens = (self.tokens + earned - spent).clamp(-rate * MAX_MEMBERS as f64, rate);
         self.filled_at = now;
         self.writes_at_refill = used.writes;
@@ -77,7 +77,8 @@ impl RateLimiter {
         Ok(prefixes)
     }
 
-    /// A write under these `prefixes` has ended. If it has put a key, the state counts it now.
+    /// Records that a write under these `prefixes` has finished. If the write has put a key, the
+    /// state machine's count now includes it.
     pub fn on_write_completed(&mut self, prefixes: &[Bytes]) {
         for prefix in prefixes {
             self.bucket(prefix).in_progress -= 1;

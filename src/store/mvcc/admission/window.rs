@@ -1,26 +1,28 @@
-//! How much work may be in progress at once.
+//! An adaptive concurrency limit (the *window*) for the requests that a member admits.
 
 use laconic_raft::Micros;
 
-/// A window suits a cluster whose quickest request takes at most this long.
+/// The smallest window is large enough for a cluster whose quickest request takes at most this
+/// long.
 const MAX_BASE_LATENCY: Micros = Micros::from_millis(10);
 /// The window grows to at most what the cluster finishes in this time. On a saturated link, more
 /// would only delay the renewals of leases, which can expire after 2 s.
 const MAX_BACKLOG_TIME: Micros = Micros::from_millis(400);
-/// On a slow disk, a write needs longer than that: it waits for the sync in progress, for its own,
-/// and at times for the end of a segment. So the backlog may be this many syncs.
+/// On a slow disk, a write needs longer than `MAX_BACKLOG_TIME`: it waits for the fsync in
+/// progress, for its own, and at times for the closing of a segment. So the backlog may last this
+/// many fsyncs.
 const MAX_BACKLOG_SYNCS: u64 = 3;
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
 const MAX_WRITES: u64 = 4_096;
-/// A write's *bulk* is its cost beyond that of a small write. This much is about the 7 MB that can
-/// be on their way to a follower (rule R52). More would only wait at the leader for a further sync,
-/// ahead of every quiet client.
+/// The most *bulk* in progress, where a write's bulk is its cost beyond that of a small write. This
+/// much is about the 7 MB that can be in flight to a follower (rule R52). More would only wait at
+/// the leader for a further fsync, and delay every client with a light load.
 const MAX_BULK: u64 = 1_200;
-/// The size is chosen anew after this time.
+/// The window's size is recomputed at this interval.
 const RESIZE_PERIOD: Micros = Micros::from_millis(100);
-/// In the smallest window, a request is assumed to take at most this many times as long as its
-/// path. Any further delay shows that the path itself has become slower.
+/// With the smallest window, a request is assumed to take at most this many times its latency
+/// without load. Any further delay shows that the disk or the network has become slower.
 const MAX_SLOWDOWN: u64 = 4;
 
 /// A write that has succeeded.
@@ -34,28 +36,30 @@ pub struct CompletedWrite {
     pub batch_time: Micros,
 }
 
-/// The cost that may be in progress. It keeps the CPUs busy, and leaves little to queue up in the
-/// log. A slow disk, a long link or a batch wait delays even the quickest request, and needs that
-/// much more in progress for the same rate.
+/// An adaptive limit on the total cost of the requests in progress. The limit keeps the CPUs busy,
+/// and leaves little to queue up in the log. A slow disk, a long link or a batching delay slows
+/// even the quickest request, so more must be in progress for the same throughput.
 ///
-/// Under a flood, even the quickest request waits behind the others in the window, and each sync
-/// has more bytes. A window that followed those times would grow on its own backlog, so it keeps
-/// the times from before the flood.
+/// Under overload, even the quickest request waits behind the others in the window, and each fsync
+/// has more bytes. A window that followed those latencies would grow on its own backlog, so it
+/// keeps the latencies from before the overload.
 #[derive(Debug)]
 pub struct ConcurrencyLimit {
     min: u64,
     max: u64,
     max_bulk: u64,
     size: u64,
-    /// The quickest request that has ended in this period.
+    /// The lowest latency of a request that has finished in this period.
     min_latency: Micros,
     /// How long a write takes when it waits behind no other, and its [`CompletedWrite::batch_time`]
     /// then.
     base_latency: Micros,
     batch_time: Micros,
-    /// How long a write of the present flood would take in the smallest window.
+    /// The estimated latency of a write of the present overload if the window had its smallest
+    /// size.
     overloaded_base_latency: Micros,
-    /// The cost of the requests that have ended in this period, and their bulk.
+    /// The total cost of the requests that have finished in this period, and the part of it that
+    /// exceeds the cost of small writes.
     completed_cost: u64,
     completed_bulk: u64,
     period_began: Micros,
@@ -95,7 +99,8 @@ impl ConcurrencyLimit {
         self.size
     }
 
-    /// A write has ended `now`. The window `is_flooded` if more writes wait than it can hold.
+    /// Adapts the window to a write that has finished at `now`. `is_flooded` is set if more writes
+    /// wait than the window can hold.
     pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite, is_flooded: bool) {
         let CompletedWrite { cost, latency: took, batch_time } = ended;
         self.min_latency = self.min_latency.min(took);
@@ -121,7 +126,7 @@ impl ConcurrencyLimit {
         let for_bulk = (self.max_bulk * self.completed_cost)
             .checked_div(self.completed_bulk)
             .unwrap_or(self.max);
-        // One stall must not let a whole flood in.
+        // At most double the size, so that one stall cannot let a whole overload in.
         self.size = wanted.min(backlog).min(for_bulk).min(2 * self.size).clamp(self.min, self.max);
         self.min_latency = Micros::NEVER;
         self.completed_cost = 0;
@@ -129,9 +134,9 @@ impl ConcurrencyLimit {
         self.period_began = now;
     }
 
-    /// Updates the estimated times. Under a flood, a window of twice the smallest size may itself
-    /// have doubled a measured time. So an estimate then rises only to the measurement divided by
-    /// the window's growth. A shorter measurement always lowers the estimate.
+    /// Updates the estimated latencies. Under overload, a window of twice the smallest size may
+    /// itself have doubled a measured time. So an estimate then rises only to the measurement
+    /// divided by the window's growth. A shorter measurement always lowers the estimate.
     fn update_estimates(&mut self, batch_time: Micros, is_flooded: bool) {
         let follow =
             |known: Micros, new: Micros| known.clamp(Micros(new.0 * self.min / self.size), new);

@@ -167,8 +167,9 @@ pub mod alarm {
 }
 
 impl AlarmMember {
-    /// Closes a store for a move (rule R77). CORRUPT is the only alarm that stops every change of
-    /// keys and leases, in etcd too. The member ID spells "move".
+    /// The alarm that makes a store read-only while its data is migrated to another cluster
+    /// (rule R77). CORRUPT is the only alarm that stops every change of keys and leases, in etcd
+    /// too. The member ID spells "move".
     pub const CLOSED_FOR_MIGRATION: AlarmMember =
         AlarmMember { member_id: 0x6d6f_7665, alarm: alarm::CORRUPT };
 }

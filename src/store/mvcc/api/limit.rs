@@ -3,7 +3,8 @@
 use prost::Message;
 use prost::bytes::Bytes;
 
-/// What a prefix may use. A 0 means no limit of that kind, so two remove the limit.
+/// The quota and the write rate limit of a key prefix. 0 means no limit of that kind, and setting
+/// both to 0 removes the limit.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Limit {
     #[prost(bytes = "bytes", tag = "1")]
@@ -14,15 +15,15 @@ pub struct Limit {
     pub writes_per_second: u64,
 }
 
-/// A limit, and what its prefix uses.
+/// The limit of a key prefix, with the prefix's current usage.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct LimitUse {
     #[prost(message, required, tag = "1")]
     pub limit: Limit,
-    /// What the prefix's current and its uncompacted versions cost towards the quota.
+    /// The bytes that the prefix's current and uncompacted versions count towards the quota.
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
-    /// The requests that have put a key under it since the limit was set.
+    /// How many requests have put a key under the prefix since the limit was set.
     #[prost(uint64, tag = "3")]
     pub writes: u64,
 }

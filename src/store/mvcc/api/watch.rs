@@ -31,7 +31,8 @@ struct EventWithEncoding {
 }
 
 impl SharedEvent {
-    /// Keeps its encoding from now on. For a single watcher, that would only be one more copy.
+    /// Encodes the event and caches the bytes for all watchers. For a single watcher, the cache
+    /// would only be one more copy.
     pub(crate) fn encode_once(&self) {
         self.0.bytes.get_or_init(|| self.0.event.encode_to_vec());
     }

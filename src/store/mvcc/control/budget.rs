@@ -1,9 +1,11 @@
-//! What a cluster may spend, and what its controller reports about that.
+//! The operator's limits on a cluster's messages, fsyncs and written bytes (its budget), and the
+//! controller's reports about them.
 
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
-/// Something that a budget limits. Its amounts are always in the unit of its name.
+/// A resource that a budget limits. Amounts are always in the unit of the resource's
+/// [`name`](Resource::name).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Resource {
     /// The messages of all members per second.
@@ -18,7 +20,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// All of them, each at the index of its number.
+    /// All resources, each at the index of its discriminant.
     pub const ALL: [Resource; 3] = [Resource::Messages, Resource::Syncs, Resource::Bytes];
 
     /// The resource's key in profiles, reports and metrics.
@@ -30,7 +32,7 @@ impl Resource {
         }
     }
 
-    /// The seconds in its unit of time.
+    /// The length of the resource's unit of time, in seconds.
     pub const fn seconds(self) -> f64 {
         match self {
             Resource::Messages | Resource::Syncs => 1.0,
@@ -39,20 +41,20 @@ impl Resource {
     }
 }
 
-/// What a cluster may spend of each [`Resource`]; `None` where there is no limit.
+/// The limit for each [`Resource`] of a cluster, or `None` where there is no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Budget {
-    /// Of [`Resource::Messages`].
+    /// The most messages that all members together may send per second.
     pub messages_per_second: Option<u64>,
-    /// Of [`Resource::Syncs`].
+    /// The most fsyncs that all members together may do per second.
     pub syncs_per_second: Option<u64>,
-    /// Of [`Resource::Bytes`].
+    /// The most bytes that the busiest member may write per day.
     pub bytes_per_day: Option<u64>,
 }
 
 impl Budget {
-    /// No write waits longer for a budget, whatever the goals allow.
+    /// The longest time that a write is delayed to keep a budget, whatever the latency goals allow.
     pub const MAX_WAIT: Micros = Micros::from_seconds(1);
 
     /// Whether the budget limits nothing.
@@ -70,11 +72,11 @@ impl Budget {
 /// How a cluster has recently complied with one limit.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LimitCompliance {
-    /// What is limited.
+    /// The limited resource.
     pub resource: Resource,
     /// The limit.
     pub allowed: f64,
-    /// What was spent.
+    /// The measured usage, in the unit of the limit.
     pub spent: f64,
     /// Set while the limit cannot be met.
     pub shortfall: Option<Shortfall>,
@@ -85,17 +87,17 @@ pub struct LimitCompliance {
 pub struct Shortfall {
     /// The smallest limit that could be met within the goals.
     pub smallest: f64,
-    /// What keeps the cluster from spending less.
+    /// The reason why the cluster cannot use less.
     pub obstacle: Obstacle,
 }
 
-/// What keeps a cluster from spending less.
+/// The reason why a cluster cannot use less of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Obstacle {
     /// Writes would have to wait longer than this.
     LongestWait(Micros),
-    /// The writes come one after the other, so none could join another.
+    /// The writes come one after the other, so they cannot be batched.
     SerialWrites,
     /// Most of the spending does not depend on the number of batches.
     FixedCosts,
@@ -107,7 +109,7 @@ pub enum Obstacle {
     Heartbeats,
 }
 
-/// What a decision sets.
+/// The settings that the budget controller has chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BudgetSetting {
@@ -115,14 +117,15 @@ pub enum BudgetSetting {
     Batches {
         /// The time from one batch to the next.
         gap_us: u64,
-        /// The longest wait of a write, which can end a gap early.
+        /// The longest time that a write waits. A batch leaves after this time even if the gap is
+        /// not over.
         wait_us: u64,
     },
     /// The timers.
     Timers {
         /// The heartbeat interval.
         heartbeat_us: u64,
-        /// The failover that it allows.
+        /// The failover time that this heartbeat interval allows.
         failover_us: u64,
     },
 }
@@ -130,11 +133,11 @@ pub enum BudgetSetting {
 /// A decision that follows from a budget. A negative saving is a cost.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BudgetDecision {
-    /// What the decision sets.
+    /// The settings that were chosen.
     pub choice: BudgetSetting,
-    /// The decision's reason: the balance of the limit that it follows.
+    /// The limit and the usage that caused the decision.
     pub reason: LimitCompliance,
-    /// What the decision should save of that resource, if the load stays the same.
+    /// The predicted saving of the limited resource, if the load stays the same.
     pub predicted_saving: f64,
     /// How much less was spent in the next few seconds; `None` until those have passed.
     pub measured_saving: Option<f64>,

@@ -1,10 +1,10 @@
-//! Decides how long a leader's writes wait for each other (rules R59 and R85).
+//! Decides how long a leader delays writes to batch them (rules R59 and R85).
 //!
-//! After each window, the leader asks two questions. Can the writers share batches? If not, no
-//! write waits. And which gap between batches would have kept the budget? The gap is the longest
-//! that any window has needed within [`GAP_RETENTION`]. So the gap rises at once, and falls only
-//! when an old need expires: it cannot swing. A lighter load does not feel the old gap, because it
-//! leaves tokens over.
+//! After each measurement window, the leader asks two questions. Are there concurrent writers that
+//! can share batches? If not, no write waits. And which gap between batches would have kept the
+//! budget? The leader uses the longest gap that any window has needed within [`GAP_RETENTION`]. So
+//! the gap rises at once, and falls only when an old window expires, which prevents oscillation.
+//! The old gap does not delay a lighter load, because that load leaves tokens in the token bucket.
 
 use std::collections::VecDeque;
 
@@ -20,26 +20,31 @@ use super::spending::SpendingMeter;
 use super::timers::TimerPlan;
 
 const WINDOW: Micros = Micros::from_seconds(4);
-/// A window ends this early if a new load has used up its whole budget.
+/// A measurement window ends after only this time if a new load has used up the window's whole
+/// budget.
 const SHORTEST_WINDOW: Micros = Micros::from_seconds(1);
-/// How long a window's need for a gap counts. A job that runs every minute keeps its gap.
+/// How long the controller remembers the gap between batches that a window needed. This is long
+/// enough for a job that runs every minute.
 const GAP_RETENTION: Micros = Micros::from_seconds(75);
 /// The reports and the heartbeats follow the windows that have ended within this time.
 const REPORT_WINDOW: Micros = Micros::from_seconds(15);
-/// Spending and gaps within this share of their aim change nothing.
+/// The controller ignores deviations of the usage or of the batch gap that are within this fraction
+/// of their target.
 const TOLERANCE: f64 = 0.04;
-/// A limit counts as one that cannot be met if two recent windows this far apart say so.
+/// A limit is reported as unreachable if two recent measurement windows this far apart show that.
 const MIN_SHORTFALL_TIME: Micros = Micros::from_seconds(6);
-/// A shortfall is reported again when its figure has changed by this factor.
+/// An unreachable limit is reported again when the smallest reachable value has changed by this
+/// factor.
 const SHORTFALL_REPORT_FACTOR: f64 = 1.25;
 /// Heartbeats are at most this many times as frequent as the failover goal needs.
 const MAX_HEARTBEAT_SPEEDUP: u64 = 4;
 /// Heartbeats may always take this share of the messages, because appends replace them under load.
 const HEARTBEAT_SHARE: f64 = 0.1;
-/// More heartbeats, or spare followers, may fill at most this share of their room.
+/// Extra heartbeats, or appends to spare followers, may use at most this fraction of the budget
+/// that is available to them.
 const MAX_HEADROOM_SHARE: f64 = 0.8;
 
-/// The limits that the goals set on a decision.
+/// The bounds that the operator's latency and failover goals put on the budget controller.
 #[derive(Clone, Copy, Debug)]
 pub struct GoalBounds {
     /// How long a write may wait.
@@ -52,7 +57,7 @@ pub struct GoalBounds {
     pub followers: usize,
 }
 
-/// What one window needed to keep one limit.
+/// The gap between batches that one measurement window would have needed to stay within one limit.
 #[derive(Clone, Copy, Debug)]
 struct RequiredGap {
     compliance: LimitCompliance,
@@ -63,7 +68,8 @@ impl RequiredGap {
     fn of(load: &Load, forecast: &Forecast, resource: Resource, allowed: f64) -> RequiredGap {
         let spent = load.cost(resource).total;
         let least = forecast.min_spending(resource).min(spent);
-        // The last few percent would cost the longest waits.
+        // Aim slightly above the minimum, because saving the last few percent would cost the
+        // longest waits.
         let aim = allowed.max(least * (1.0 + TOLERANCE / 2.0));
         let shortfall = Shortfall { smallest: least, obstacle: forecast.obstacle(resource) };
         let shortfall = Some(shortfall).filter(|_| least > allowed * (1.0 + TOLERANCE));
@@ -77,32 +83,34 @@ impl RequiredGap {
 #[derive(Debug)]
 struct PastWindow {
     ended_at: Micros,
-    /// In the order of the budget's limits.
+    /// The gap that this window needed for each limit, in the order of the budget's limits.
     required_gaps: Vec<RequiredGap>,
-    /// The messages per second that were no heartbeats.
+    /// The messages per second other than heartbeats.
     other_messages: f64,
 }
 
-/// A leader's work on its batches and its budget.
+/// The leader's controller that paces batches and heartbeats so that the cluster stays within its
+/// budget.
 #[derive(Debug)]
 pub struct BudgetController {
     budget: Budget,
     pub(crate) spending: SpendingMeter,
     pub(crate) pacer: Pacer,
     concurrency_detector: ConcurrencyDetector,
-    /// The gap that each window has needed, and when that window ended.
+    /// The gap between batches that each recent window needed, and when that window ended.
     required_gaps: VecDeque<(Micros, Micros)>,
     /// How many times as frequent the heartbeats are as the failover goal needs.
     heartbeat_speedup: u64,
     recent_windows: VecDeque<PastWindow>,
-    /// For each limit: the latest balance, and the shortfall that was last reported.
+    /// For each limit, the latest usage, and the shortfall that was last reported.
     compliance: Vec<(LimitCompliance, Option<Shortfall>)>,
     /// The decisions whose saving the present window measures.
     unmeasured_decisions: Vec<BudgetDecision>,
 }
 
 impl BudgetController {
-    /// Begins with `rate`, which has the gap of the previous leader.
+    /// Creates the controller with `rate`, which carries over the previous leader's gap between
+    /// batches.
     pub(crate) fn new(now: Micros, budget: Budget, rate: BatchRate) -> BudgetController {
         let unspent = |(resource, allowed)| {
             (LimitCompliance { resource, allowed, spent: 0.0, shortfall: None }, None)
@@ -142,7 +150,8 @@ impl BudgetController {
         self.heartbeat_speedup
     }
 
-    /// Whether the leader `me` should [`BudgetController::decide`].
+    /// Whether the measurement window of the leader `me` is over, so that it should call
+    /// [`BudgetController::decide`].
     pub(crate) fn is_window_over(&self, now: Micros, me: Member) -> bool {
         let length = self.spending.length(now);
         let is_used_up = |(resource, allowed): (Resource, f64)| {
@@ -189,7 +198,8 @@ impl BudgetController {
         news
     }
 
-    /// Finds out who has written, and sets how long writes may wait in vain.
+    /// Determines whether the window had concurrent writers, and from that how long writes may wait
+    /// without being joined by others.
     fn classify_writers(&mut self, now: Micros, load: &Load) -> WriterConcurrency {
         let is_exceeded = |(resource, allowed)| load.cost(resource).total > allowed;
         let should_save = self.budget.is_empty() || self.budget.limits().any(is_exceeded);
@@ -270,7 +280,8 @@ impl BudgetController {
         })
     }
 
-    /// Updates the balance of the limit at `place`. Returns it if its outlook has changed.
+    /// Updates the usage of the limit at `place`. Returns the usage if the limit has become
+    /// reachable or unreachable, or its shortfall has changed notably.
     fn update_compliance(&mut self, place: usize) -> Option<LimitCompliance> {
         let of_window =
             |it: &PastWindow| Some((it.ended_at, it.required_gaps[place].compliance.shortfall?));
@@ -283,7 +294,8 @@ impl BudgetController {
         if is_lasting || balance.shortfall.is_some() {
             let by_size =
                 |one: &Shortfall, other: &Shortfall| one.smallest.total_cmp(&other.smallest);
-            // The first of several windows was before the leader could save anything.
+            // Skip the first of several windows, because it passed before the leader could save
+            // anything.
             let first = usize::from(shortfalls.len() > 2);
             balance.shortfall = shortfalls.into_iter().skip(first).max_by(by_size);
         }

@@ -1,28 +1,31 @@
-//! What the writes of one window would have cost at another batch rate. It replays their real
-//! arrivals, so bursts and evenly spaced writes need no model.
+//! Predicts what the writes of one measurement window would have cost at another batch rate. The
+//! forecast replays their real arrival times, so bursts and evenly spaced writes need no model.
 
 use laconic_raft::Micros;
 
 use super::budget::{Obstacle, Resource};
 use super::pacing::BatchRate;
 
-/// A gap of more than this many longest waits saves next to nothing more.
+/// The longest gap between batches, as a multiple of a write's longest wait. A longer gap saves
+/// almost nothing more.
 const MAX_GAP_IN_WAITS: u64 = 4;
-/// The precision of a gap.
+/// The resolution of the search for a gap between batches.
 const GAP_STEP_US: u64 = 100;
-/// A commit takes time too, so batches wait for at most this share of it.
+/// The largest fraction of the time that batches are assumed to wait. It is below 1 because commits
+/// take time too.
 const MAX_WAITING_SHARE: f64 = 0.99;
 
 /// The spending on one resource.
 #[derive(Clone, Copy, Debug)]
 pub struct Cost {
     pub total: f64,
-    /// The part that is taken to fall with the number of batches. It is rather too high, so the
-    /// controller approaches its aim from one side, and does not swing around it.
+    /// The part of the total that is assumed to be proportional to the number of batches. The
+    /// estimate errs on the high side, so the controller approaches its target from one side and
+    /// does not oscillate.
     pub for_batches: f64,
 }
 
-/// What has arrived in one window, and what that has cost.
+/// The writes that arrived in one measurement window, and the resources that they used.
 #[derive(Debug)]
 pub struct Load {
     pub seconds: f64,
@@ -32,11 +35,11 @@ pub struct Load {
     /// The share of the time in which a write was in flight.
     pub busy_share: f64,
     pub own_syncs: f64,
-    /// Per second.
+    /// The heartbeat messages per second.
     pub heartbeat_messages: f64,
-    /// What has caused most of the messages that do not belong to a batch.
+    /// The cause of most of the messages that do not belong to a batch.
     pub main_message_source: Obstacle,
-    /// By [`Resource`].
+    /// The usage of each resource, indexed by [`Resource`].
     pub costs: [Cost; 3],
 }
 
@@ -50,7 +53,8 @@ impl Load {
     }
 }
 
-/// A load, and the batch rate at which it was served.
+/// Predicts the resource usage at other batch rates, from a load and the rate at which it was
+/// served.
 pub struct Forecast<'a> {
     load: &'a Load,
     rate: BatchRate,
@@ -62,7 +66,7 @@ pub struct Forecast<'a> {
 }
 
 impl Forecast<'_> {
-    /// The batches of `load` have `waited` that long in all.
+    /// Creates the forecast for `load`, whose batches have `waited` that long in total.
     pub fn new(load: &Load, rate: BatchRate, waited: Micros, can_share: bool) -> Forecast<'_> {
         let waiting_share = (waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
         // Writes that arrive during a sync share the next one, without any gap.
@@ -80,12 +84,13 @@ impl Forecast<'_> {
         if gap >= self.rate.gap {
             return replayed.min(1.0);
         }
-        // Clients that wait for their answers would write sooner, which no replay shows.
+        // Closed-loop clients would write sooner with a shorter gap, which a replay of their
+        // arrivals cannot show.
         let freed = self.waiting_share * (1.0 - gap.0 as f64 / self.rate.gap.0 as f64);
         replayed.max(1.0 / (1.0 - freed))
     }
 
-    /// What would be spent of `resource` with this `gap`.
+    /// The predicted usage of `resource` with this `gap` between batches.
     pub fn spending(&self, resource: Resource, gap: Micros) -> f64 {
         let Cost { total, for_batches } = self.load.cost(resource);
         total + for_batches * (self.batch_factor(gap) - 1.0)
@@ -95,12 +100,12 @@ impl Forecast<'_> {
         Micros(MAX_GAP_IN_WAITS * self.rate.longest_wait.0)
     }
 
-    /// The least that could be spent of `resource`.
+    /// The lowest usage of `resource` that batching could reach.
     pub fn min_spending(&self, resource: Resource) -> f64 {
         self.spending(resource, self.longest_gap())
     }
 
-    /// Why no less could be spent.
+    /// The reason why the usage of `resource` cannot fall any further.
     pub fn obstacle(&self, resource: Resource) -> Obstacle {
         let Cost { total, for_batches } = self.load.cost(resource);
         if self.load.writes == 0.0 || total - for_batches > self.min_spending(resource) / 2.0 {

@@ -1,20 +1,20 @@
-//! What the operator wants.
+//! The operator's goals for failover time, batching delay and resource usage.
 
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
 use super::budget::Budget;
 
-/// What the operator wants.
+/// The operator's goals for failover time, batching delay and resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Goals {
-    /// How soon a dead leader must be replaced. `None`: the election timeout is pinned.
+    /// How soon a dead leader must be replaced. `None` means that the election timeout is pinned.
     pub failover: Option<Micros>,
     /// How long a write may wait to share its messages and its sync with others.
     pub batch_wait: Micros,
     /// The heartbeat interval, if it is pinned.
     pub heartbeat: Option<Micros>,
-    /// What the cluster may spend.
+    /// The limits on the cluster's messages, fsyncs and written bytes.
     #[serde(default, skip_serializing_if = "Budget::is_empty")]
     pub budget: Budget,
 }
@@ -32,7 +32,8 @@ impl Goals {
         self.failover.is_none() || self.heartbeat.is_some()
     }
 
-    /// The shortest goal for the time of a request at which a `batch_wait` is not called slow.
+    /// The smallest latency goal under which requests that wait for `batch_wait` are not reported
+    /// as slow.
     pub const fn min_latency_goal(batch_wait: Micros) -> Micros {
         Micros(batch_wait.0.saturating_mul(3))
     }

@@ -1,10 +1,13 @@
-//! The server's controller. The operator states [`Goals`], and it sets the timers and the batching
-//! from what the member measures. The core chooses the followers by their round trips (rule R26).
+//! The server's tuning controller. The operator states [`Goals`], and the controller sets the
+//! timers and the batching from the member's measurements. The core chooses the followers by their
+//! round trips (rule R26).
 //!
-//! `budget_controller` decides when batches leave. It measures the `spending`, asks `sharing` about
-//! the writers, makes a `forecast` for each limit of the [`Budget`], and sets the `pacing`.
+//! `budget_controller` decides when batches are sent. It measures the resource usage (`spending`),
+//! detects concurrent writers (`sharing`), makes a `forecast` for each limit of the [`Budget`], and
+//! sets the batch rate (`pacing`).
 //!
-//! `spares` decides how many followers a leader asks, and `placement` which member should lead.
+//! `spares` decides how many followers beyond a quorum a leader asks, and `placement` which member
+//! should lead.
 
 mod budget;
 mod budget_controller;

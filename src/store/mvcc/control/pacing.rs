@@ -5,14 +5,15 @@
 //! `--batch-wait`, each batch waits for that time, or until its writes stop coming.
 //!
 //! In both cases, writes wait only while the pacer has wait credit. A write that *overlaps* another
-//! proves that there are several clients, and renews the wait credit. Waits in vain use it up.
+//! proves that there are several clients, and renews the wait credit. Waiting without being joined
+//! by another write uses the credit up.
 
 use laconic_raft::Micros;
 
 /// How many tokens the bucket holds.
 const BUCKET_TOKENS: u64 = 8;
-/// Independent writes leave a pause of this many mean spacings once in 3,000 times. After such a
-/// pause, no further write is expected.
+/// After a pause of this many mean inter-arrival times, no further write is expected for the batch.
+/// Independent writes leave such a pause only once in 3,000 times.
 const PAUSE_IN_SPACINGS: u64 = 8;
 const SHORTEST_PAUSE: Micros = Micros::from_millis(1);
 
@@ -31,12 +32,12 @@ impl BatchRate {
         self.gap.min(self.longest_wait)
     }
 
-    /// When the batch leaves that a write opens `now`, if the next token is due at `token_at`.
+    /// The time at which a batch that begins `now` is sent, if the next token is due at `token_at`.
     fn due_at(self, now: Micros, token_at: Micros) -> Micros {
         token_at.clamp(now, now + self.longest_wait)
     }
 
-    /// When the token after that one is due, if the batch has `left_at` that time.
+    /// When the token after the one at `token_at` is due, if the batch was sent at `left_at`.
     fn next_token_at(self, token_at: Micros, left_at: Micros) -> Micros {
         let oldest = left_at.since(Micros((BUCKET_TOKENS - 1) * self.gap.0));
         token_at.clamp(oldest, left_at) + self.gap
@@ -65,14 +66,15 @@ struct OpenBatch {
     latest_end: Micros,
 }
 
-/// When the next batch leaves.
+/// Decides when the next batch is sent.
 #[derive(Debug, Default)]
 pub struct Pacer {
     pub rate: BatchRate,
     token_at: Micros,
     /// The mean time between the writes of a batch; `None` under a budget.
     mean_interarrival_time: Option<Micros>,
-    /// How long writes may wait in vain after two have overlapped, and how much of that is left.
+    /// The wait credit: how long writes may wait without being joined by others after two writes
+    /// have overlapped, and how much of that time is left.
     wait_credit: Micros,
     wait_credit_left: Micros,
     open_batch: Option<OpenBatch>,
@@ -81,20 +83,22 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    /// A pacer that waits for the first overlap. Without a budget, it needs no tokens.
+    /// Creates a pacer that delays no write until two writes overlap. Without a budget, the pacer
+    /// uses no tokens.
     pub fn new(rate: BatchRate, has_budget: bool) -> Pacer {
         let wait_credit = Micros(PAUSE_IN_SPACINGS * rate.longest_wait.0);
         let spacing = (!has_budget).then_some(rate.longest_wait);
         Pacer { rate, mean_interarrival_time: spacing, wait_credit, ..Pacer::default() }
     }
 
-    /// Lets writes wait in vain for as long as suits writes with this mean `spacing`.
+    /// Sets how long writes may wait without being joined by others, to suit writes with this mean
+    /// inter-arrival time (`spacing`).
     pub fn set_wait_credit_for(&mut self, spacing: Micros) {
         self.wait_credit = Micros(PAUSE_IN_SPACINGS * spacing.min(self.rate.longest_wait).0);
         self.wait_credit_left = self.wait_credit;
     }
 
-    /// No write waits until two have overlapped again.
+    /// Stops delaying writes until two writes overlap again.
     pub const fn await_overlap(&mut self) {
         self.wait_credit_left = Micros(0);
     }
@@ -137,8 +141,8 @@ impl Pacer {
         Some(batch.latest_end.min(batch.newest_at + pause))
     }
 
-    /// Lets the waiting writes go if they are due. Returns whether none has to wait any more. A
-    /// batch that `is_full` still waits for its token.
+    /// Releases the waiting writes if their batch is due. Returns whether no write has to wait any
+    /// more. Even a batch that `is_full` waits for its token.
     pub fn release(&mut self, now: Micros, is_full: impl FnOnce() -> bool) -> bool {
         let Some((batch, due_at)) = self.open_batch.zip(self.due_at()) else { return true };
         if now < due_at && !(self.mean_interarrival_time.is_some() && is_full()) {
@@ -151,7 +155,8 @@ impl Pacer {
         self.total_wait += left_at.since(batch.opened_at);
         if !self.was_joined {
             self.wait_credit_left = self.wait_credit_left.since(left_at.since(batch.opened_at));
-            // The pause may have been too short for the present load.
+            // No write joined the batch, perhaps because it waited too briefly for the present
+            // load.
             let longer = |mean: Micros| Micros(4 * mean.0).max(SHORTEST_PAUSE);
             self.mean_interarrival_time =
                 self.mean_interarrival_time.map(|mean| longer(mean).min(self.rate.longest_wait));

@@ -12,12 +12,13 @@ const LONGEST_PAUSE: Micros = Micros::from_seconds(5);
 /// The pauses of all members.
 #[derive(Debug, Default)]
 pub struct ProcessPauses {
-    /// When each is forgotten, and its length. Each is longer than all that came after it.
+    /// The recent pauses, each as its expiry time and its length. Each pause is longer than all
+    /// later ones.
     recent: VecDeque<(Micros, Micros)>,
 }
 
 impl ProcessPauses {
-    /// Notes a pause that has just ended.
+    /// Records a pause that has just ended.
     pub fn record(&mut self, now: Micros, length: Micros) {
         if length <= LONGEST_PAUSE {
             self.recent.retain(|(forgotten_at, other)| now < *forgotten_at && *other > length);

@@ -8,18 +8,19 @@ use laconic_raft::Micros;
 
 use super::forecast::Load;
 
-/// Writes that overlap less than this share of what chance would bring are mostly one client's.
+/// If writes overlap less than this fraction of what independent writes would, they mostly come
+/// from one serial client.
 const MIN_OVERLAP_SHARE: f64 = 0.3;
-/// If chance would bring fewer overlaps, their lack proves nothing.
+/// If independent writes would overlap fewer times than this, a lack of overlaps proves nothing.
 const SIGNIFICANT_OVERLAPS: f64 = 3.0;
-/// The time after a trial doubles, from the first of these to the second.
+/// The time between two trials of delaying writes doubles from the minimum to the maximum.
 const MIN_BACKOFF: Micros = Micros::from_seconds(8);
 const MAX_BACKOFF: Micros = Micros::from_seconds(300);
 
-/// What a window shows about its writers.
+/// Whether the writes of a measurement window came from concurrent clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriterConcurrency {
-    /// There are several writers, or that is worth a trial.
+    /// There are several writers, or it is worth delaying writes as a trial to find out.
     Several,
     /// Nearly all writes are those of one serial client.
     Serial,
@@ -27,7 +28,7 @@ pub enum WriterConcurrency {
     Unknown,
 }
 
-/// The trials so far.
+/// Detects concurrent writers, and schedules the trials in which writes are delayed to expose them.
 #[derive(Debug, Default)]
 pub struct ConcurrencyDetector {
     backoff: Micros,
@@ -35,7 +36,8 @@ pub struct ConcurrencyDetector {
 }
 
 impl ConcurrencyDetector {
-    /// Judges the `load` of a window that ends now. Only one that `should_save` gets a trial.
+    /// Classifies the `load` of a window that ends now. Writes are delayed as a trial only if the
+    /// leader `should_save` resources.
     pub fn classify(&mut self, now: Micros, load: &Load, should_save: bool) -> WriterConcurrency {
         let by_chance = load.writes * load.busy_share;
         if load.overlaps > MIN_OVERLAP_SHARE * by_chance {

@@ -10,9 +10,11 @@ use laconic_raft::{Member, MemberSet, Micros, Round};
 use crate::measure::ExtraFollowerReason;
 use crate::state::RANKS;
 
-/// A shorter delay is ordinary scheduling.
+/// A reply that is delayed by less than this is not late, because ordinary scheduling explains the
+/// delay.
 const SHORTEST_DELAY: Micros = Micros::from_millis(10);
-/// Two late answers among this many begin to show in the 99th percentile.
+/// Spare followers are used once two of this many replies are late, because that begins to show in
+/// the 99th percentile.
 const LATE_REPLY_WINDOW: u64 = 300;
 /// A late answer is forgotten after this many further answers, or else after this time.
 const FORGET_AFTER_REPLIES: u64 = 600;
@@ -36,7 +38,7 @@ struct LateReply {
     answers: u64,
 }
 
-/// The appends with which one batch or one confirmation has left.
+/// The appends that were sent together for one batch or one confirmation of leadership.
 #[derive(Debug)]
 struct FanOut {
     at: Micros,
@@ -52,20 +54,21 @@ impl FanOut {
     }
 }
 
-/// What a leader knows about late answers.
+/// Tracks late replies, from which a leader decides whether to ask more followers than a quorum
+/// needs.
 #[derive(Debug, Default)]
 pub struct SpareFollowers {
     pending_rounds: [Option<PendingRound>; RANKS],
     answers: u64,
     /// Each follower's last late answer, until that is forgotten.
     late_replies: [Option<LateReply>; RANKS],
-    /// Whether late answers are so frequent that spares pay.
+    /// Whether late replies are so frequent that asking spare followers is worthwhile.
     are_worthwhile: bool,
     fan_outs: VecDeque<FanOut>,
 }
 
 impl SpareFollowers {
-    /// An append that wants an answer has left.
+    /// Records that an append which wants a reply was sent.
     pub fn on_append_sent(&mut self, now: Micros, to: Member, round: Round) {
         self.pending_rounds[to.rank()].get_or_insert(PendingRound {
             round,
@@ -79,7 +82,8 @@ impl SpareFollowers {
         self.pending_rounds[member.rank()] = None;
     }
 
-    /// A follower has answered `round`. `usual` gives its usual round trip, if quorums use it.
+    /// Records that a follower has answered `round`. `usual` returns the follower's usual round
+    /// trip, if quorums use that follower.
     pub fn on_answer(
         &mut self,
         now: Micros,
@@ -120,7 +124,8 @@ impl SpareFollowers {
         self.are_worthwhile &= self.late_replies.iter().any(Option::is_some);
     }
 
-    /// The followers that each need a spare, because they have recently been late.
+    /// The followers that have recently replied late. The leader asks one spare follower for each
+    /// of them.
     pub fn recently_late_followers(&self) -> MemberSet {
         if !self.are_worthwhile {
             return MemberSet::EMPTY;
@@ -131,7 +136,8 @@ impl SpareFollowers {
             .collect()
     }
 
-    /// Notes an append for a batch or a confirmation. Returns how many followers have got that now.
+    /// Records an append for a batch or a confirmation of leadership. Returns how many followers
+    /// have now been sent that batch or confirmation.
     pub fn count_request(
         &mut self,
         now: Micros,
@@ -161,8 +167,8 @@ impl SpareFollowers {
         1
     }
 
-    /// Notes an answer to `round`. If its request was counted, this returns why that went to
-    /// several followers, and how many answers it has got now.
+    /// Records a reply to `round`. If the request was counted, returns why it went to several
+    /// followers, and how many replies it has now.
     pub fn count_answer(&mut self, round: Round) -> Option<(ExtraFollowerReason, usize)> {
         let place = self.fan_outs.partition_point(|it| it.end_round() <= round);
         let fan_out = self.fan_outs.get_mut(place).filter(|it| it.first_round <= round)?;

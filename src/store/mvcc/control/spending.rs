@@ -1,4 +1,5 @@
-//! Measures at a leader what its whole cluster spends, window by window.
+//! Measures at a leader the messages, fsyncs and written bytes of its whole cluster, window by
+//! window.
 //!
 //! The leader sends or receives nearly every message itself. Its followers add their
 //! [`DiskCounters`] to the frames that they send anyway, so measuring costs no message.
@@ -14,22 +15,25 @@ use crate::measure::Purpose;
 
 /// Writes that arrive closer together count as one arrival, which bounds a window's memory.
 const RESOLUTION: Micros = Micros(500);
-/// A snapshot is charged over about this time. It must not look like a jump in the load.
+/// The bytes of a snapshot are spread over about this time, so that a snapshot does not look like a
+/// jump in the load.
 const SPREAD_SECONDS: f64 = 120.0;
-/// About what a write adds to the next snapshot. That much is set aside in advance.
+/// About how many bytes a write adds to the next snapshot. These bytes are charged to the budget in
+/// advance.
 const SNAPSHOT_BYTES_PER_WRITE: f64 = 64.0;
 
-/// What one member has reported about its disk.
+/// One member's reports of its fsyncs and written bytes.
 #[derive(Debug)]
 struct DiskReports {
     /// The last report before this window, and the latest one, each with its time.
     first: (Micros, DiskCounters),
     latest: (Micros, DiskCounters),
-    /// The bytes beside its log that no window has been charged for.
+    /// The bytes that the member has written outside its log, and that no window has been charged
+    /// for yet.
     uncharged_bytes: f64,
 }
 
-/// What one disk has spent per second.
+/// One disk's fsyncs and written bytes per second.
 #[derive(Default)]
 struct DiskRates {
     syncs: f64,
@@ -71,7 +75,7 @@ struct Window {
     /// For how long a write was in flight.
     busy_time: Micros,
     own_syncs: u64,
-    /// The syncs that the answers of members without a meter imply.
+    /// The fsyncs inferred from the acknowledgements of members that send no disk counters.
     implied_syncs: u64,
     messages: u64,
     batch_messages: u64,
@@ -81,7 +85,7 @@ struct Window {
     other_messages: u64,
 }
 
-/// What a leader has measured.
+/// The leader's measurement of the cluster's messages, fsyncs and written bytes.
 #[derive(Debug)]
 pub struct SpendingMeter {
     window: Window,
@@ -101,7 +105,7 @@ impl SpendingMeter {
         now.since(self.window.since)
     }
 
-    /// The leader's part of what this window has spent.
+    /// How much of `resource` the leader itself has used in this window.
     pub fn own_count(&self, resource: Resource, me: Member) -> u64 {
         let added =
             |disk: &DiskReports| disk.latest.1.log_bytes.saturating_sub(disk.first.1.log_bytes);
@@ -163,7 +167,7 @@ impl SpendingMeter {
         }
     }
 
-    /// The meter of `member`, which may be the leader, shows this now.
+    /// Records the latest disk counters of `member`, which may be the leader.
     pub fn on_meter(&mut self, now: Micros, member: Member, meter: DiskCounters) {
         let report = (now, meter);
         let new = DiskReports { first: report, latest: report, uncharged_bytes: 0.0 };

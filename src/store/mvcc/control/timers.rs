@@ -8,7 +8,8 @@ use super::goals::Goals;
 use super::pauses::ProcessPauses;
 use crate::state::RANKS;
 
-/// The longest election timeout, and the heartbeat interval, in percent of the shortest timeout.
+/// The longest election timeout and the heartbeat interval, each in percent of the shortest
+/// election timeout.
 const MAX_TIMEOUT_PERCENT: u64 = 112;
 const HEARTBEAT_PERCENT: u64 = 70;
 /// A longer delay is a fault, not a property of the network or the disk.
@@ -39,14 +40,14 @@ impl WindowedMinimum {
     }
 }
 
-/// What a decision about the timers is based on.
+/// The measured delays from which the timers are chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delays {
     /// The round trip to the slowest follower that an election would need.
     pub round_trip: Micros,
     /// Whether the round trip was measured under load, so that it includes a sync.
     pub is_loaded: bool,
-    /// The time of a sync here.
+    /// The duration of an fsync on this member.
     pub sync: Micros,
     /// The longest recent time in which a member's process did not run.
     pub pause: Micros,
@@ -60,7 +61,7 @@ impl Delays {
     }
 }
 
-/// The timers for some delays.
+/// The election timeout and heartbeat interval that suit the measured delays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimerPlan {
     /// The shortest election timeout.
@@ -77,7 +78,8 @@ impl TimerPlan {
         Micros(pause.0 * 3 / 2)
     }
 
-    /// The timers that meet `goal`, or else the shortest that cause no needless elections.
+    /// Chooses the timers that meet the failover `goal`, or else the shortest timers that cause no
+    /// needless elections.
     pub fn new(goal: Micros, pinned: Option<Micros>, delays: Delays, tuning: &Tuning) -> TimerPlan {
         let trip = delays.round_trip.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
         let sync = delays.sync.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
@@ -104,7 +106,7 @@ impl TimerPlan {
     }
 
     /// These timers with up to `speedup` times as many heartbeats. The timeout falls by as much as
-    /// their interval, so a heartbeat may be as late as before (rule R85).
+    /// the heartbeat interval, so a heartbeat may be as late as before (rule R85).
     #[must_use]
     pub fn sped_up(self, speedup: u64, shortest_timeout: Micros) -> TimerPlan {
         let wanted = self.heartbeat.since(Micros(self.heartbeat.0 / speedup));
@@ -117,7 +119,8 @@ impl TimerPlan {
     }
 }
 
-/// The measurements of one member, and its decisions as the leader.
+/// Measures a member's round trips, fsyncs and pauses, and chooses the timers while the member
+/// leads.
 #[derive(Debug, Default)]
 pub struct TimerController {
     round_trips: [WindowedMinimum; RANKS],
@@ -143,14 +146,14 @@ impl TimerController {
         }
     }
 
-    /// Forgets the rounds that `members` may never answer.
+    /// Stops timing the pending rounds of `members`, which may never answer them.
     pub fn forget_rounds(&mut self, members: MemberSet) {
         for member in members.iter() {
             self.pending_rounds[member.rank()] = None;
         }
     }
 
-    /// An append that wants an answer has left.
+    /// Records that an append which wants a reply was sent.
     pub fn on_append_sent(&mut self, now: Micros, to: Member, round: Round) {
         self.pending_rounds[to.rank()].get_or_insert((round, now));
     }
@@ -212,7 +215,7 @@ impl TimerController {
         now >= self.next_decision_at
     }
 
-    /// The next tuning on the way to `plan`; `None` if the present one is close enough.
+    /// The next settings on the way to `plan`. `None` if the present settings are close enough.
     pub fn step(
         &mut self,
         now: Micros,
@@ -227,7 +230,7 @@ impl TimerController {
         // the heartbeat interval that the followers still know.
         let wanted = Micros(plan.timeout.0.max(timeout * 4 / 5));
         let mut next = TimerController::with_timeout(tuning, wanted, goals);
-        // A budget's heartbeats must be frequent before the timeout is short.
+        // Under a message budget, heartbeats must become frequent before the timeout becomes short.
         if wanted == plan.timeout || goals.budget.messages_per_second.is_some() {
             next.heartbeat_interval_us = next.heartbeat_interval_us.min(plan.heartbeat.0);
         }
@@ -236,8 +239,9 @@ impl TimerController {
         if is_near(timeout, wanted.0) && is_near(heartbeat, next.heartbeat_interval_us) {
             return None;
         }
-        // The followers must hear of this step before the next. Early heartbeats end with it, so
-        // that can take the usual share of the timeout that they know.
+        // The followers must learn of this change before the next one. The change also ends early
+        // heartbeats, so that can take the usual fraction of the timeout that the followers still
+        // use.
         self.next_decision_at = now + Micros(heartbeat.max(timeout * HEARTBEAT_PERCENT / 100));
         next.check().is_ok().then_some(next)
     }

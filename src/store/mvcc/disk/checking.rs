@@ -1,4 +1,4 @@
-//! Reads the state file and the log outside a start, and changes neither.
+//! Checks the state file and the log while a member runs or is stopped, without changing them.
 
 use std::sync::Arc;
 
@@ -30,8 +30,8 @@ pub(crate) fn check_files(storage: &ValueStorage, me: Member) {
     let owner = owner_of(me);
     let log_finding = || Some(check_log(files.device(), &owner).err()?.to_string());
     let Some(finding) = state_file_error(files).or_else(log_finding) else { return };
-    // The memory has all that those files have. A save that replaces the log's last segment
-    // replaces them all.
+    // Everything in the damaged files is also in memory. Mark the log's last segment as bad,
+    // because the snapshot that replaces that segment rewrites them all.
     let all = files.list().unwrap_or_default();
     if let Some(last_segment) = all.into_iter().rfind(|file| file.is_segment()) {
         storage.damage().mark_bad(last_segment, finding);

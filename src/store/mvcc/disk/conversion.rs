@@ -3,10 +3,12 @@
 //! The file `identity` in the data directory decides what a start finds. It is replaced in one
 //! step:
 //!
-//! 1. While it is the member's identity, no file has left its place, and earlier versions can run.
-//! 2. Then it is a marker that lists the files to move. Earlier versions take it for a damaged
-//!    identity, and do not start. After an interruption, the next start goes on with the list.
-//! 3. At the end it is a marker without a list.
+//! 1. While the file is the member's identity, no file has left its place, and earlier versions can
+//!    run.
+//! 2. Then the file is a marker that lists the files to move. Earlier versions take it for a
+//!    damaged identity, and do not start. After an interruption, the next start goes on with the
+//!    list.
+//! 3. At the end the file is a marker without a list.
 //!
 //! A file gets its new name as a hard link, and loses its old name only after that is synced.
 
@@ -30,22 +32,22 @@ pub const MARKER: &str = "This is a data folder of Laconic. The member's files a
 /// The words before a file's name in that list.
 const MOVE: &str = "move ";
 const LINK: &str = "link ";
-/// The size of the reserve in all earlier versions.
+/// The size of the file that reserves disk space, in all earlier versions.
 const RESERVE_BYTES: u64 = 12 << 20;
 
 /// A number in a file's name that is at least this large is a date, as in `log-20261229`.
 const MIN_DATE: u64 = 19_700_101;
 
-/// What a data directory has beside its subdirectory.
+/// The kinds of files that a data directory has outside its subdirectory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// No file of a store, and no marker.
     Unmarked,
-    /// The files of an earlier version.
+    /// The files of an earlier version, which used no subdirectory.
     OldLayout(OwnedFiles),
-    /// What is left of these files, because their move was interrupted.
+    /// The files of an earlier version whose move into the subdirectory was interrupted.
     MoveInterrupted(OwnedFiles),
-    /// The marker.
+    /// Only the marker file, which keeps earlier versions from starting.
     Marked,
 }
 
@@ -76,7 +78,7 @@ impl Layout {
     }
 
     /// Moves the files of this layout into the subdirectory, and leaves the marker. Returns the
-    /// files that also stay in their old place, because they may be somebody else's.
+    /// files that also stay in their old place, because they may belong to another program.
     ///
     /// # Errors
     /// Any I/O error. Nothing is lost then, and the next call goes on.
@@ -109,7 +111,8 @@ impl Layout {
     }
 }
 
-/// Writes the marker into a directory without a store. Any other file of that name does as well.
+/// Writes the marker into a directory without a store. An existing file of that name is kept,
+/// because it also keeps earlier versions from starting.
 fn write_marker_if_absent(files: &mut dyn Files) -> io::Result<()> {
     match files.read(IDENTITY) {
         Err(error) if error.kind() == ErrorKind::NotFound => write_marker(files, IDENTITY, MARKER),
@@ -117,10 +120,10 @@ fn write_marker_if_absent(files: &mut dyn Files) -> io::Result<()> {
     }
 }
 
-/// Puts the marker in the place of the identity. Returns the files that it lists.
+/// Replaces the identity file with a marker that lists the files to move. Returns those files.
 fn begin_conversion(files: &mut dyn Files, mut claims: OwnedFiles) -> io::Result<OwnedFiles> {
     if claims.certain.iter().any(|name| name == RESERVE) {
-        // A full disk needs this room now, and the start makes the reserve again.
+        // A full disk needs the reserved space now. The start creates the reserve file again.
         files.remove(RESERVE)?;
         files.sync_folder()?;
     }
@@ -129,7 +132,8 @@ fn begin_conversion(files: &mut dyn Files, mut claims: OwnedFiles) -> io::Result
     }
     claims.certain.retain(|name| name != RESERVE && name != IDENTITY);
     claims.possible.retain(|name| name != IDENTITY);
-    // An earlier version can start from the copy, so that must go before any other file.
+    // An earlier version could start from the copy of the identity, so move that copy before any
+    // other file.
     claims.certain.sort_by_key(|name| name != IDENTITY_COPY);
     let moved = claims.certain.iter().map(|name| format!("{MOVE}{name}\n"));
     let linked = claims.possible.iter().map(|name| format!("{LINK}{name}\n"));
@@ -168,7 +172,8 @@ pub fn write_marker(files: &mut dyn Files, name: &str, text: &str) -> io::Result
 }
 
 /// Whether an earlier version may have left a file or directory of this `name`, with keys or values
-/// in it. No content proves whose such a file is, so a conversion neither moves nor deletes it.
+/// in it. No content proves that such a file belongs to the store, so a conversion neither moves
+/// nor deletes it.
 pub fn may_be_old_data_file(name: &str) -> bool {
     let has_values = |name: &str| {
         let number = SEGMENT.number(name).or(VALUES.number(name));
@@ -192,8 +197,9 @@ pub fn is_identity(start: &[u8]) -> bool {
     start.len() >= IDENTITY_MAGIC.len() && differences.map(u8::count_ones).sum::<u32>() <= 1
 }
 
-/// The files of an earlier version among `names`; `None` if nothing shows that it has run here.
-/// Files whose content proves nothing come before those that vouch for them.
+/// Finds the files of an earlier version among `names`. Returns `None` if nothing shows that such a
+/// version has run here. Files that cannot be recognised by their content are listed before the
+/// files that refer to them.
 fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<OwnedFiles>> {
     let has = |wanted: &&str| names.iter().any(|name| name == wanted);
     let mut claims = claims::of_log(directory, names)?;
@@ -206,7 +212,7 @@ fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<Own
     if claims.certain.is_empty() {
         return Ok(None);
     }
-    // A member can do without these two, so a file that cannot be read stays.
+    // A member does not need these two files, so one that cannot be read is left in place.
     let begins_with = |name, start: &[u8]| {
         has(&name) && start_of(directory, name, start.len()).is_ok_and(|found| found == start)
     };

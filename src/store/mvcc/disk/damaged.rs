@@ -7,23 +7,25 @@ use laconic_wal::{Files, aside};
 
 use crate::values::{FileId, ValueFiles};
 
-/// A member that has recovered keeps damaged files of the size of this many smallest segments.
-/// With its small files, that is the part of the slack that no clean-up counts (rule R65).
+/// A member that has recovered keeps damaged files up to the size of this many minimal segments.
+/// Together with the member's small files, this is the part of the allowed disk overhead that
+/// garbage collection ignores (rule R65).
 const QUARANTINE_SEGMENTS: u64 = 7;
 
-/// Damage that a member has found at its start, and repairs. Each has a line about it.
+/// Damage that a member has found and repaired at its start. Each variant holds a line that
+/// describes the damage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Repair {
-    /// In a segment, the log's snapshot or the term file.
+    /// Damage in a log segment, the log's snapshot or the term file.
     Log(String),
-    /// In the state file.
+    /// Damage in the state file.
     StateFile(String),
-    /// In one of the two files that say who the member is.
+    /// Damage in one of the two files that hold the member's identity.
     Identity(String),
 }
 
 impl Repair {
-    /// The label under which it is counted.
+    /// The metric label under which the repair is counted.
     pub const fn kind(&self) -> &'static str {
         match self {
             Repair::Log(_) => "log",
@@ -45,7 +47,8 @@ pub(super) const fn max_quarantine_bytes(values: &ValueFiles) -> u64 {
     QUARANTINE_SEGMENTS * values.segment_bytes() as u64
 }
 
-/// Removes what only a member with a loss needs, and most of the damaged files.
+/// Removes most of the quarantined files, and the data that was needed only while the log had lost
+/// entries.
 pub(super) fn remove_repair_leftovers(values: &ValueFiles) -> io::Result<()> {
     aside::trim(values.volume(), max_quarantine_bytes(values))
 }

@@ -1,4 +1,5 @@
-//! Chooses the files that a save empties (rule R65).
+//! Garbage collection: chooses the files whose live values a snapshot copies elsewhere, so that the
+//! files can be deleted (rule R65).
 //!
 //! A file is *sparse* when less than half of it is in use. So each copied byte frees at least two,
 //! and the bytes written do not depend on the size of the state. Defragmentation goes further.
@@ -8,7 +9,8 @@ use std::io;
 
 use crate::values::{FileId, ValueFiles};
 
-/// One save copies as much as this many of the smallest segments, or four times the state file.
+/// One snapshot copies at most as many bytes as this many minimal segments, or four times the state
+/// file if that is more.
 const MAX_GC_COPY_SEGMENTS: u64 = 32;
 
 /// Why a snapshot is saved, and so how hard it tries to free space.
@@ -18,15 +20,17 @@ pub enum SnapshotPurpose {
     ShortenLog,
     /// The directory is too large, or has damage.
     CollectGarbage,
-    /// An operator has asked for it. A file is sparse if a tenth of it is garbage.
+    /// An operator has asked for defragmentation. A file is then collected if a tenth of it is
+    /// garbage.
     Defragment,
 }
 
-/// A file that a save may empty. The most urgent sorts first.
+/// A file that garbage collection may empty. The most urgent file sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct GcCandidate {
     reason: CollectReason,
-    /// The emptiest file frees most for its cost.
+    /// The fraction of the file that is in use. The emptiest file frees the most space for the
+    /// bytes copied.
     used_per_mille: u64,
     used_bytes: u64,
     file: FileId,
@@ -36,34 +40,34 @@ struct GcCandidate {
 enum CollectReason {
     Damaged,
     Sparse,
-    /// Emptying it frees nothing. But there would be more and more of such files.
+    /// The file is very small. Emptying it frees nothing, but such files would otherwise pile up.
     Tiny,
 }
 
-/// The files that one save could empty.
+/// The files that garbage collection could empty during one snapshot.
 #[derive(Debug)]
 pub struct GcCandidates(Vec<GcCandidate>);
 
-/// The files that one save will empty.
+/// The files that garbage collection will empty during one snapshot.
 #[derive(Debug, Default)]
 pub struct CollectionPlan {
     pub files: BTreeSet<FileId>,
-    /// What the save copies out of them.
+    /// The bytes of live values that must be copied out of these files.
     pub bytes: u64,
     /// Whether the plan leaves out a file that is bad or sparse.
     pub is_partial: bool,
 }
 
 impl GcCandidates {
-    /// Finds them among the files with this `usage`.
+    /// Finds the files worth collecting, given the bytes in use of each file (`usage`).
     pub fn find(
         files: &ValueFiles,
         usage: &BTreeMap<FileId, u64>,
         bad_files: &BTreeSet<FileId>,
         purpose: SnapshotPurpose,
     ) -> io::Result<GcCandidates> {
-        // The rest of the log's last segment is no garbage. While the log grows, that is also true
-        // of the segment that this state ends in.
+        // The unused rest of the log's last segment is not garbage. While the log grows, that is
+        // also true of the segment in which this state ends.
         let segments = match purpose {
             SnapshotPurpose::ShortenLog => usage.keys().copied().collect(),
             SnapshotPurpose::CollectGarbage | SnapshotPurpose::Defragment => files.list()?,
@@ -74,7 +78,7 @@ impl GcCandidates {
 
         let mut found = Vec::new();
         for (&file, &used_bytes) in usage {
-            // A file that is missing has no garbage. Whoever reads its values reports the damage.
+            // A missing file has no garbage. A read of its values will report the damage.
             let size = files.volume().size(&file.name()).unwrap_or(0);
             let used_per_mille = (used_bytes * 1_000).checked_div(size).unwrap_or(u64::MAX);
             let reason = if bad_files.contains(&file) {
@@ -94,7 +98,7 @@ impl GcCandidates {
         Ok(GcCandidates(found))
     }
 
-    /// The room that it takes to free anything at all.
+    /// The free disk space that is needed to collect even the first file.
     pub fn min_free_bytes(&self) -> u64 {
         self.0.first().map_or(0, |first| first.used_bytes)
     }
@@ -104,7 +108,8 @@ impl GcCandidates {
         // The limit keeps one save short. It grows with the state file, which each save writes
         // anew.
         let limit = (MAX_GC_COPY_SEGMENTS * segment_bytes).max(4 * state_file_bytes);
-        // Clients go on writing, so they keep half of the room, unless nothing else would fit.
+        // Clients keep writing, so leave them half of the free space, unless no file would fit
+        // otherwise.
         let budget = limit.min(room / 2);
         let mut plan = CollectionPlan::default();
         for candidate in &self.0 {

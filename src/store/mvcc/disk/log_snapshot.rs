@@ -1,5 +1,5 @@
-//! Writes the *log snapshot*, which replaces the log's oldest segments, beside the log's writes.
-//! That takes two syncs, for which no client should wait.
+//! Writes the *log snapshot*, which replaces the log's oldest segments, concurrently with the log's
+//! writes. Writing it takes two fsyncs, for which no client should wait.
 
 use std::sync::{Arc, Mutex};
 
@@ -17,8 +17,8 @@ pub struct LogSnapshot {
     installs_before: u64,
 }
 
-/// Counts the snapshots from a leader. Each writes a log snapshot too, and must not meet an older
-/// one.
+/// Counts the snapshots installed from a leader. Each installation writes a log snapshot too, so it
+/// must cancel the writing of an older one.
 #[derive(Clone, Debug, Default)]
 pub(super) struct InstallCounter(Arc<Mutex<u64>>);
 

@@ -23,9 +23,9 @@ use crate::values::{FileId, OpenFile, ValueFiles, ValueStorage};
 /// Whether the log may still write to its last segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogState {
-    /// A copy of that segment would miss the next write.
+    /// The log is writing, so a copy of the last segment would miss the next write.
     Writing,
-    /// The log has failed, or its directory was away.
+    /// The log has failed, or its directory was missing.
     Stopped,
 }
 
@@ -48,7 +48,8 @@ struct FaultyFile {
     last_segment: FileId,
 }
 
-/// Looks after the files that the next start needs. All threads of a member share it.
+/// Checks and restores the files that the next start needs. All threads of a member share one
+/// instance.
 #[derive(Debug, Default)]
 pub struct NeededFiles {
     /// A thread holds this lock until its copies are synced.
@@ -76,7 +77,8 @@ impl NeededFiles {
     /// again.
     pub fn repair(&self, keys: &Keys, log: LogState) -> io::Result<()> {
         let storage = storage_of(keys);
-        // `are_intact` takes a held lock for a repair in progress, so a mere check takes no lock.
+        // `are_intact` treats a held lock as a repair in progress, so a mere check must not take
+        // the lock.
         if find_faulty_files(storage.files()).is_empty() {
             return Ok(());
         }
@@ -87,7 +89,8 @@ impl NeededFiles {
             let text = format!("{path}: {}", finding.fault);
             let copied = copy_back_if_possible(storage.files(), &finding, log);
             let file = FileId::of(&finding.name);
-            // The log cannot close a deleted segment, so a start would take its copy for damaged.
+            // The log cannot finalize a deleted segment, so the next start would consider a copy of
+            // it damaged.
             let first_segment = storage.files().current().older().first_segment;
             let is_in_log = file.is_some_and(|it| it.is_segment() && it.number() >= first_segment);
             if matches!(copied, Ok(true)) && !is_in_log {
@@ -112,7 +115,8 @@ fn open_file(files: &ValueFiles, name: &str) -> Option<OpenFile> {
     }
 }
 
-/// Returns whether the file is back in its place.
+/// Restores a deleted file from its open descriptor, if that is safe. Returns whether the file is
+/// back in its place.
 fn copy_back_if_possible(
     files: &ValueFiles,
     finding: &FaultyFile,
@@ -158,7 +162,8 @@ fn find_faulty_files(files: &ValueFiles) -> Vec<FaultyFile> {
     found
 }
 
-/// `None` if the log is not open yet, or the directory cannot be listed.
+/// Finds the needed files that are deleted, replaced or truncated. Returns `None` if the log is not
+/// open yet, or the directory cannot be listed.
 fn scan_files(files: &ValueFiles) -> Option<Vec<FaultyFile>> {
     let last_segment = files.current().last_segment()?;
     let saved_index = files.current().saved_index();
@@ -167,7 +172,8 @@ fn scan_files(files: &ValueFiles) -> Option<Vec<FaultyFile>> {
     let mut names = files.volume().files().and_then(|mut directory| directory.names()).ok()?;
     names.sort_unstable();
 
-    // Only an open file can still give its values. The scrub finds the others.
+    // Only a file that is still open can be restored. The background scrub finds the other missing
+    // files.
     let with_values = open.into_iter().filter(|file| older.with_values.contains(file));
     let in_log = (older.first_segment..=last_segment.number()).map(FileId::segment);
     let mut needed = BTreeSet::from_iter(with_values.chain(in_log).map(FileId::name));

@@ -20,10 +20,11 @@ use crate::snapshot::Snapshot;
 use crate::state::{Keys, Members, NEVER_COMPACTED, RANKS, State};
 use crate::values::{FileId, ValueFiles, ValueStorage};
 
-/// A start keeps as much of the applied log in memory as this many of the smallest segments.
+/// At startup, a member keeps as much of the applied log in memory as fits into this many minimal
+/// segments.
 const IN_MEMORY_LOG_SEGMENTS: u64 = 4;
 
-/// Some entries that follow a snapshot.
+/// The number and size of the log entries after a snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LogGrowth {
     /// The number of entries.
@@ -39,7 +40,7 @@ impl LogGrowth {
     }
 }
 
-/// What a member reads from its disk when it starts.
+/// The state that a member reads from its disk when it starts.
 #[derive(Clone, Debug)]
 pub struct RecoveredState {
     /// The core's state.
@@ -59,14 +60,14 @@ pub struct RecoveredState {
     pub has_dropped_torn_write: bool,
     /// Whether the log has segments of an earlier version, which have no parity (rule R78).
     pub lacks_parity: bool,
-    /// What the log has lost to damage, and has not got back yet (rule R67).
+    /// The entries that the log has lost to damage and has not recovered yet (rule R67).
     pub loss: Option<Loss>,
     /// The damage that this start has found.
     pub repairs: Vec<Repair>,
 }
 
 impl RecoveredState {
-    /// Adds what was done to the log before it was opened.
+    /// Adds the `repairs` that were made to the log before it was opened.
     pub(super) fn add(&mut self, repairs: ParityRepairs) {
         self.torn_write = repairs.torn.or(self.torn_write.take());
         for (file, at) in repairs.restored {
@@ -86,10 +87,11 @@ pub(super) fn handle(values: &ValueFiles) -> Result<Box<dyn Files>, StoreError> 
     volume.files().map_err(|source| StoreError::System { file: volume.path_of(""), source })
 }
 
-/// Applies the log while it is read. So a start needs no memory for the whole log.
+/// Applies the log while it is being read, so that a start needs no memory for the whole log.
 struct Replay {
     state: State,
-    /// Whether the next entry needs a damaged value. The member goes on from there once it runs.
+    /// Whether the next entry needs a damaged value. The member applies the rest of the log once it
+    /// is running and can fetch a copy.
     is_blocked: bool,
     replayed: LogGrowth,
     retained_log_bytes: u64,
@@ -200,7 +202,7 @@ impl<F: Files> Disk<F> {
         initial: &Members,
         id: u64,
     ) -> Result<(Disk<F>, RecoveredState), StoreError> {
-        // The first write may need a new segment.
+        // Free some disk space, because the first write may need a new segment.
         let made = values.space().make_room(values.segment_bytes() as u64);
         made.map_err(|source| failed(&directory, "", source))?;
         let found = read_state(&mut directory, values, initial)?;
@@ -222,7 +224,8 @@ impl<F: Files> Disk<F> {
         };
         let on_batch = |stored: &mut Stored, at, batch: &Unstored| {
             record_positions(&positions, at, batch);
-            // Otherwise this is a log that the snapshot was about to replace.
+            // If the log lacks the snapshot's last entry, it is an old log that the snapshot was
+            // about to replace.
             if stored.log.holds(last) {
                 replay.catch_up(stored);
             }
@@ -261,7 +264,7 @@ impl<F: Files> Disk<F> {
         let replaced = log.replaced_term_file();
         repairs.extend(replaced.map(|file| Repair::Log(format!("{file}: damaged or missing"))));
         let used = if loss.is_some() {
-            // Any file may have the last copy of something.
+            // The log has lost entries, so any file may hold the last copy of some data.
             values.list()
         } else {
             damaged::remove_repair_leftovers(values).map(|()| lengths.into_keys().collect())

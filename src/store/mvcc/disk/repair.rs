@@ -63,8 +63,9 @@ impl<F: Files> Disk<F> {
         Ok((disk, recovered))
     }
 
-    /// Like [`Disk::open_repairing`], after that has failed with `cause`, and the member has learnt
-    /// what `all` other members know about its term. `id` is a random number.
+    /// Like [`Disk::open_repairing`], for a second attempt after that function has failed with
+    /// `cause`. `all` is what the other members have reported about this member's term. `id` is a
+    /// random number.
     ///
     /// # Errors
     /// See [`Disk::open_repairing`].
@@ -91,7 +92,7 @@ impl<F: Files> Disk<F> {
 /// The last entry that a member which cannot start would keep with `--force-new-cluster`.
 ///
 /// # Errors
-/// Any I/O error that is no damage.
+/// Any I/O error that does not indicate damage.
 pub fn readable_end(
     values: &Arc<ValueFiles>,
     restart: Restart<'_>,
@@ -181,7 +182,7 @@ fn rebuild(
     let Some(rebuilt) = salvage.rebuild(rows, restart.first_incarnation) else {
         return Err(StartupFailure::TermLost(cause));
     };
-    // Nobody wants an empty store in place of a damaged one.
+    // Refuse to replace a damaged store with an empty one, even if the operator accepts a loss.
     let skips_lost_value = restart.accepts_loss && rebuilt.log().last_index() > 0;
     if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !skips_lost_value) {
         return Err(StartupFailure::LostOnlyCopy {
@@ -190,9 +191,10 @@ fn rebuild(
         });
     }
 
-    // The new log may need any amount of room. The start makes the reserve again.
+    // The new log may need any amount of space, so release the reserve. The start creates the
+    // reserve again.
     values.space().make_room(u64::MAX).map_err(|source| failed(&files, "", source))?;
-    // The new log must not meet a state file that it does not continue.
+    // Remove an unusable state file, because the new log does not continue it.
     if has_bad_state_file {
         for index in state_files(&mut files)? {
             let name = STATE.name(index);
@@ -242,7 +244,7 @@ fn read_base(
     if trailer::restore(files, &name, &found).map_err(|source| failed(files, &name, source))? {
         return read(files);
     }
-    // A file of 0.2.0 can locate one damaged byte.
+    // A state file of version 0.2.0 has a checksum that can locate one damaged byte.
     let mut content = found.content;
     let Some(correction) = ErrorLocator::correction(&content) else { return Ok(None) };
     let mut toggle = |files: &mut Box<dyn Files>| {
@@ -253,7 +255,7 @@ fn read_base(
     toggle(files)?;
     let base = read(files)?;
     if base.is_none() {
-        // The checksums disagree, so the file had other damage. It stays as it was found.
+        // The checksums still disagree, so the file had other damage. Undo the correction.
         toggle(files)?;
     }
     Ok(base)

@@ -13,11 +13,12 @@ use crate::apply::replay;
 use crate::state::{Members, Revision, State};
 use crate::values::ValueFiles;
 
-/// A member may have started this often without reaching another.
+/// The most starts that a member is assumed to have made without reaching another member.
 const MAX_UNSEEN_STARTS: u32 = 1_024;
 
-/// Whether a member that has joined in the incarnation `since` may have used `incarnation` before.
-/// That needs a [`TermBound`], which misses a start that no other member has stored.
+/// Whether a member that joined in the incarnation `since` may have used the number `incarnation`
+/// before. That is possible only after it took its incarnation from a [`TermBound`], which misses
+/// any start that no other member has stored.
 pub(crate) const fn may_reuse_incarnation(incarnation: u32, since: u32) -> bool {
     incarnation > since + MAX_UNSEEN_STARTS
 }
@@ -25,25 +26,26 @@ pub(crate) const fn may_reuse_incarnation(incarnation: u32, since: u32) -> bool 
 /// Why a member cannot start on its files.
 #[derive(Debug)]
 pub enum StartupFailure {
-    /// For a reason other than damage.
+    /// The start failed for a reason other than damage.
     Failed(StoreError),
     /// Entries are lost, and the member is alone in its cluster.
     LostOnlyCopy {
         /// The damage.
         cause: StoreError,
-        /// What is left without those entries.
+        /// The data that is left without the lost entries.
         intact: IntactPrefix,
     },
     /// Both the end of the log and the term file are lost. The member may have voted in any term,
     /// so it needs the [`TermBound`] of all others.
     TermLost(StoreError),
-    /// Another member has known a later start. This one needs the [`TermBound`] too (rule R80).
+    /// Another member knows of a later start, so the data directory is an old copy. This member
+    /// then also needs the others' [`TermBound`] (rule R80).
     Outdated,
     /// The directory is outdated, and may have another history than the cluster.
     Forked,
 }
 
-/// What a member does whose files are [`StartupFailure`].
+/// The next step of a member after a [`StartupFailure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryStep {
     /// The member waits for the [`TermBound`] of all other members, and opens its files with that.
@@ -55,7 +57,7 @@ pub enum RecoveryStep {
 }
 
 impl StartupFailure {
-    /// What the member of `restart` does next.
+    /// The next step for the member that `restart` describes.
     pub const fn next_step(&self, restart: Restart<'_>) -> RecoveryStep {
         match self {
             StartupFailure::TermLost(_) if restart.accepts_loss => RecoveryStep::ContinueAlone,
@@ -67,10 +69,10 @@ impl StartupFailure {
     }
 }
 
-/// What a member keeps if it gives up the entries that its log has lost.
+/// The part of its data that a member keeps if it gives up the entries that its log has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IntactPrefix {
-    /// The last index before the damage. 0: nothing is left.
+    /// The last index before the damage. 0 means that nothing is left.
     pub index: Index,
     /// The revision at that index.
     pub revision: Revision,
@@ -81,7 +83,8 @@ pub struct IntactPrefix {
 }
 
 impl IntactPrefix {
-    /// What is left of `state`, the `log` that continues it, and that log's `loss`.
+    /// Computes the data that is left from `state`, the `log` that continues it, and that log's
+    /// `loss`.
     pub fn of(state: State, log: &Log, loss: &Loss) -> IntactPrefix {
         let entries = log.range(state.index + 1, log.last_index());
         let State { index, keys, .. } = replay(state, entries);
@@ -97,7 +100,7 @@ impl From<StoreError> for StartupFailure {
     }
 }
 
-/// A member that has run on its files before.
+/// The parameters for restarting a member on its existing files.
 #[derive(Clone, Copy, Debug)]
 pub struct Restart<'a> {
     /// The member's rank.
@@ -108,7 +111,7 @@ pub struct Restart<'a> {
     pub initial_members: &'a Members,
     /// Whether the member has had other members, and all of them were removed.
     pub is_last_member: bool,
-    /// Whether the operator lets it go on alone, with whatever it has left.
+    /// Whether the operator allows the member to continue alone, with whatever data it has left.
     pub accepts_loss: bool,
 }
 
@@ -118,25 +121,26 @@ impl Restart<'_> {
     }
 }
 
-/// What other members know that bounds the past of one that has lost its term. Every term begins
-/// with a candidate that stores it, so the highest term of all others is at least its own.
+/// Upper bounds, reported by the other members, for a member that has lost its term file. Every
+/// term begins with a candidate that persists it, so the highest term of all others is at least the
+/// lost term.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct TermBound {
     #[prost(uint64, tag = "1")]
     term: Term,
-    /// The latest known incarnation of that member.
+    /// The latest known incarnation of the member that has lost its term.
     #[prost(uint32, tag = "2")]
     incarnation: u32,
-    /// The longest promise that they ask for.
+    /// The longest promise not to vote that the other members ask for as leaders.
     #[prost(uint64, tag = "3")]
     promise_us: u64,
 }
 
 impl TermBound {
-    /// What a member assumes that goes on alone. No other member relies on its votes then.
+    /// The bounds for a member that continues alone. No other member relies on its votes then.
     pub const ALONE: TermBound = TermBound { term: 1, incarnation: 0, promise_us: 0 };
 
-    /// What `raft` knows about `member`.
+    /// The bounds that `raft` can report for `member`.
     pub fn of(raft: &Raft, member: Member) -> TermBound {
         let tuning = raft.tuning();
         TermBound {
@@ -146,7 +150,7 @@ impl TermBound {
         }
     }
 
-    /// What two members know together.
+    /// Combines the bounds of two members by taking the maximum of each.
     #[must_use]
     pub fn merge(self, other: TermBound) -> TermBound {
         TermBound {
@@ -156,8 +160,8 @@ impl TermBound {
         }
     }
 
-    /// Replaces the lost term file. This must be what all other members know. `id` is a random
-    /// number.
+    /// Writes a new term file from these bounds, which must combine the reports of all other
+    /// members. `id` is a random number.
     pub(super) fn store(
         self,
         values: &ValueFiles,

@@ -1,4 +1,4 @@
-//! Saves a state. On the way it stores the repaired values, and empties the files that
+//! Saves a snapshot of the state. This also stores the repaired values, and empties the files that
 //! `garbage_collection` has chosen.
 
 use std::collections::BTreeSet;
@@ -14,7 +14,8 @@ use crate::snapshot::Snapshot;
 use crate::state::Keys;
 use crate::values::{FileId, ValueCopier, ValueLocation, ValueStorage, Version};
 
-/// A save leaves the log room for this many of the smallest segments, before it copies anything.
+/// Garbage collection copies values only if that leaves the log free space for this many minimal
+/// segments.
 const SPARE_SEGMENTS: u64 = 2;
 
 /// A snapshot to save.
@@ -25,7 +26,7 @@ pub struct SaveJob {
     pub(crate) purpose: SnapshotPurpose,
 }
 
-/// How a save has ended, for the member that asked for it.
+/// The result of saving a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SaveResult {
     /// The snapshot is saved, and another would free no more space.
@@ -50,7 +51,7 @@ impl SaveResult {
     }
 }
 
-/// What [`save`] has written.
+/// Describes the files that [`save`] has written.
 #[derive(Clone, Debug)]
 pub struct SavedSnapshot {
     /// The size of the state file and the copies.
@@ -59,7 +60,7 @@ pub struct SavedSnapshot {
     pub(super) result: SaveResult,
     /// The files that the state needs.
     pub(super) used_files: BTreeSet<FileId>,
-    /// The bad files from which nothing more can be rescued.
+    /// The damaged files from which all readable values have been copied.
     pub(super) salvaged_files: BTreeSet<FileId>,
     /// The log snapshot for this state, once that is written.
     pub(super) log_snapshot: Option<laconic_wal::Snapshot>,
@@ -101,8 +102,8 @@ fn save_for(snapshot: &Snapshot, purpose: SnapshotPurpose) -> Result<SavedSnapsh
     saved.bytes += written.map_err(|source| failed(&STATE.name(snapshot.state.index), source))?;
     files.current().close();
 
-    // Retiring would remove the older state files too. But that takes time, which the log's thread
-    // does not have.
+    // Remove the older state files here. `Disk::retire` would do that too, but it would delay the
+    // log's thread.
     state_file::remove_before(files, snapshot.state.index).map_err(|source| failed("", source))?;
     Ok(saved)
 }
@@ -199,11 +200,12 @@ fn move_values(
         }
 
         if read.is_ok() {
-            // Even damaged bytes are copied, so that their file can go. The checksum stays.
+            // Even damaged bytes are copied, so that their file can be deleted. The value keeps its
+            // checksum, so the damage stays detectable.
             copier.add(versions, &value)?;
             moved_bytes += value.len();
         } else {
-            // The error may pass, and this may be the last copy.
+            // Keep the file: the error may be temporary, and this may be the value's last copy.
             unreadable.insert(location.file());
         }
     }

@@ -33,7 +33,7 @@ pub fn is_unfinished(file: &str) -> bool {
     file.strip_suffix(UNFINISHED).and_then(|name| STATE.number(name)).is_some()
 }
 
-/// The version before the current one.
+/// The previously encoded key version. The next version is stored as a difference to it.
 #[derive(Default)]
 struct PreviousVersion {
     key: Vec<u8>,
@@ -41,7 +41,7 @@ struct PreviousVersion {
     location: i64,
 }
 
-/// Small differences of either sign become small numbers.
+/// ZigZag encoding: maps small differences of either sign to small unsigned numbers.
 const fn zigzag(difference: i64) -> u64 {
     (difference << 1 ^ difference >> 63) as u64
 }
@@ -117,7 +117,8 @@ pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
     written
 }
 
-/// Removes the state files before `index`. One that stays is removed after the next save.
+/// Removes the state files before `index`. A file that cannot be removed is tried again after the
+/// next snapshot.
 pub fn remove_before(values: &ValueFiles, index: Index) -> io::Result<()> {
     let mut directory = values.volume().files()?;
     for name in directory.names()? {
@@ -164,7 +165,7 @@ fn write_and_rename(
     Ok(size + trailer.len())
 }
 
-/// What follows the chunks of a state file.
+/// The state of the parity trailer that follows the chunks of a state file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrailerState {
     Parity,
@@ -177,7 +178,7 @@ struct Reader {
     file: Arc<dyn ReadAt>,
     at: u64,
     size: u64,
-    /// Of all that was read.
+    /// The parity trailer computed from all bytes read so far.
     trailer: Trailer,
 }
 
@@ -187,7 +188,7 @@ impl Reader {
         Ok(Reader { file: volume.open(name)?, at: 0, size: volume.size(name)?, trailer })
     }
 
-    /// Judges the rest of the file.
+    /// Checks the rest of the file against the computed trailer.
     fn finish(self) -> TrailerState {
         if self.size - self.at <= size_of::<u64>() as u64 {
             return TrailerState::OfEarlierVersion;
@@ -224,11 +225,11 @@ pub fn check(values: &ValueFiles, name: &str) -> io::Result<()> {
     }
 }
 
-/// What the content of a file says about its claim to be a member's state file.
+/// Whether a file with the name of a state file really is one, judging by its content.
 pub enum StateFileMatch {
     /// The file's head states the index in its name.
     Intact,
-    /// The file may have such a head, beneath some damage.
+    /// The file may be a state file with a damaged head.
     Damaged,
     /// The file is no state file, or a copy of a state file under another name.
     Foreign,
@@ -247,7 +248,8 @@ fn stated_index(input: impl Read) -> io::Result<Index> {
     Snapshot::read_index(&mut chunks)
 }
 
-/// Judges the file that has the name of the state at `index`, and changes nothing.
+/// Checks whether the file with the name of the state at `index` is that state file. Changes
+/// nothing.
 pub fn classify_file(volume: &dyn Volume, index: Index) -> io::Result<StateFileMatch> {
     let name = STATE.name(index);
     match Reader::open(volume, &name).and_then(stated_index) {
@@ -275,7 +277,7 @@ pub fn classify_file(volume: &dyn Volume, index: Index) -> io::Result<StateFileM
 pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet<FileId>> {
     let mut chunks = ChunkReader::open(Reader::open(volume, name)?)?;
     let mut files = BTreeSet::new();
-    // The first version of this file has the values itself.
+    // In the first format, the state file contains the values, so it refers to no other file.
     if chunks.magic == crate::snapshot::MAGIC {
         return Ok(files);
     }
@@ -294,10 +296,10 @@ pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet
     Ok(files)
 }
 
-/// What a state file has.
+/// The content of a state file.
 pub struct StateFile {
     pub snapshot: Snapshot,
-    /// How long each file with its values must be.
+    /// The minimum length of each file that holds values of this state.
     pub lengths: BTreeMap<FileId, u64>,
     pub trailer_state: TrailerState,
 }
@@ -334,7 +336,8 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
 /// Converts a state file of 0.1.3, which has the values themselves. Those are copied to files
 /// of their own, and the state file is replaced last. So a crash leaves the old file or the new.
 fn migrate(values: &Arc<ValueFiles>, chunks: ChunkReader<&mut Reader>) -> io::Result<()> {
-    // That version had no files of copies, so any are from an interrupted conversion.
+    // Version 0.1.3 had no files of copied values, so any such file is from an interrupted
+    // conversion.
     for file in values.list()? {
         if !file.is_segment() {
             values.remove(file)?;

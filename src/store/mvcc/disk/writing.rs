@@ -17,15 +17,16 @@ use super::state_file;
 use crate::snapshot::Snapshot;
 use crate::values::{FileId, LogPositions, OpenFile, ValueFiles, ValueLocation};
 
-/// A segment has up to this many times the least size.
+/// A segment is at most this many times the minimum segment size.
 const MAX_SEGMENT_GROWTH: usize = 16;
-/// Segments grow by the least size for each so many files, so that a large store has few.
+/// Segments grow by the minimum segment size for every this many files, so that a large store has
+/// few files.
 const FILES_PER_GROWTH: usize = 4;
 /// Segments also grow to hold this many writes like the recent ones, because closing one costs a
 /// sync.
 const WRITES_PER_SEGMENT: usize = 8;
 
-/// More than a batch takes besides its commands, and more than each entry adds to that.
+/// Upper bounds for the bytes that the log adds to each batch, and to each entry.
 const BATCH_OVERHEAD_BYTES: usize = 512;
 const ENTRY_OVERHEAD_BYTES: usize = 32;
 
@@ -70,19 +71,21 @@ impl FileCount {
 pub struct Disk<F> {
     log: Store<F>,
     values: Arc<ValueFiles>,
-    /// Where the current state learns the locations of its values.
+    /// The file locations of the log's entries, from which the current state learns where its
+    /// values are.
     positions: Arc<LogPositions>,
     count: FileCount,
     /// The index of the newest complete state file; 0 if there is none.
     saved_index: Index,
-    /// A write that would change nothing after the last one.
+    /// An empty write that repeats the state of the last write.
     last_write: Unstored,
     /// The size of the largest recent write. Each later write lowers it a little.
     recent_bytes: usize,
     /// The size of the segment that was made in advance. The directory's size includes it already.
     prepared_bytes: usize,
     installs: InstallCounter,
-    /// Whether the directory has [`Flag::DroppedTornWrite`].
+    /// Whether the directory has [`Flag::DroppedTornWrite`], which says that a torn write was
+    /// dropped that may have been acknowledged.
     pub(super) has_dropped_torn_write: bool,
 }
 
@@ -97,7 +100,7 @@ pub(crate) fn failed(directory: &impl Files, name: &str, source: io::Error) -> S
     StoreError::System { file: directory.path(name), source }
 }
 
-/// Notes where a batch that begins at the byte `at` of `segment` has its commands.
+/// Records where a batch that begins at the byte `at` of `segment` has its commands.
 pub(super) fn record_positions(
     positions: &LogPositions,
     (segment, at): (u64, usize),
@@ -181,7 +184,8 @@ impl<F: Files> Disk<F> {
         }
 
         if ends_recovery {
-            // What was kept for the recovery may go only when its end is durable.
+            // The files that were kept for the recovery may be deleted only when the recovery's end
+            // is durable.
             self.log.sync()?;
             damaged::remove_repair_leftovers(&self.values)
                 .map_err(|source| failed(self.log.files(), "", source))?;
@@ -216,8 +220,9 @@ impl<F: Files> Disk<F> {
         Ok(())
     }
 
-    /// The size of a segment for writes of `bytes`, on a disk with this much `free`. It is 0 if the
-    /// disk is nearly full, because a large segment would take the room of the clean-up.
+    /// The size of a segment for writes of `bytes`, on a disk with this much `free` space. The
+    /// result is 0 if the disk is nearly full, because a large segment would take the space that
+    /// garbage collection needs.
     fn segment_bytes(&self, bytes: usize, free: u64) -> usize {
         let smallest = self.values.segment_bytes();
         let most = (free / smallest as u64 / MAX_SEGMENT_GROWTH as u64)
@@ -278,7 +283,7 @@ impl<F: Files> Disk<F> {
     /// Any I/O error. The member must then stop.
     pub fn sync(&mut self) -> Result<(), StoreError> {
         if self.recent_bytes > self.log.room_in_segment() {
-            // This is no reason to give up the reserve.
+            // Preallocating a segment is no reason to release the reserved disk space.
             let free = self.values.space().make_room(0).unwrap_or(0);
             let size = self.segment_bytes(self.recent_bytes, free);
             if size > self.recent_bytes {
@@ -293,9 +298,9 @@ impl<F: Files> Disk<F> {
         self.log.sync()
     }
 
-    /// Adds an empty write before a member stops. No damage to the write before it can then look
-    /// like a power loss (rule R79). It stores `commit`, so that no leader can replace the entries
-    /// up to there (rule R81).
+    /// Appends an empty write before a member stops, so that damage to the last real write cannot
+    /// be mistaken for a torn write after a power loss (rule R79). The write stores `commit`, so
+    /// that no leader can replace the entries up to there (rule R81).
     ///
     /// # Errors
     /// Any I/O error.
@@ -337,9 +342,10 @@ impl<F: Files> Disk<F> {
         Ok(log_snapshot.map(|log_snapshot| self.installs.plan(log_snapshot)))
     }
 
-    /// Ends the log's last segment, so that the next snapshot can replace it. That is necessary if
-    /// the `saved` snapshot has found it damaged, or if a clean-up meets one that a single large
-    /// write has stretched. A clean-up also frees a segment that was made in advance.
+    /// Closes the log's last segment, so that the next snapshot can replace it. That is necessary
+    /// if the `saved` snapshot has found the segment damaged, or if garbage collection finds that a
+    /// single large write has made it oversized. Garbage collection also frees a preallocated
+    /// segment.
     fn close_bad_segment(&mut self, saved: &mut SavedSnapshot) -> Result<(), StoreError> {
         if saved.purpose != SnapshotPurpose::ShortenLog {
             self.log.remove_prepared()?;
@@ -377,8 +383,9 @@ impl<F: Files> Disk<F> {
         if is_newest {
             self.saved_index = snapshot.state.index;
             let storage = storage(snapshot);
-            // The last list may name files of this snapshot, if it was arriving when that was made.
-            // So the list must go now, even if a step below fails.
+            // The last list of unused files may name files of this snapshot, if the snapshot was
+            // still arriving when the list was made. So clear the list now, even if a step below
+            // fails.
             self.values.clear_unused();
 
             if let Some(log_snapshot) = &saved.log_snapshot {
@@ -389,7 +396,8 @@ impl<F: Files> Disk<F> {
             }
 
             let (first_segment, _) = self.log.segments();
-            // A rescued file is still used only for values that cannot be read from it.
+            // A damaged file whose readable values were copied is still referenced only for its
+            // unreadable values.
             self.values
                 .current()
                 .set_older(first_segment, &saved.used_files - &saved.salvaged_files);
@@ -413,10 +421,11 @@ impl<F: Files> Disk<F> {
         file.is_segment() && file.number() >= first_segment
     }
 
-    /// The files that neither the log needs, nor a state whose values are in `used`.
+    /// The files that neither the log nor the state needs. `used` has the files with the state's
+    /// values.
     fn unused_files(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
         let mut all = self.values.list().map_err(|source| failed(self.log.files(), "", source))?;
-        // A file that somebody has deleted keeps its space until it is closed.
+        // A file that was deleted from outside keeps its disk space until it is closed.
         all.extend(self.values.list_open());
         Ok(all.difference(used).copied().filter(|file| !self.is_in_log(*file)).collect())
     }

@@ -22,14 +22,15 @@ use writer::{Pair, Writer};
 
 /// No revision gets this large. Larger ones could overflow later.
 pub const MAX_REVISION: Revision = 1 << 60;
-/// The key of a version is its revision, `_`, and its place in the revision. A deletion adds `t`.
+/// The length of a version's key in etcd's database: its main revision, `_`, and its sub-revision.
+/// A deletion adds `t`.
 const REVISION_BYTES: usize = 17;
 /// A compaction is scheduled first, and finished when its versions are gone.
 const COMPACTION_KEYS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
-/// A bucket of our own. etcd keeps it, and never reads it.
+/// Laconic's own bucket for the limits by prefix. etcd keeps the bucket, and never reads it.
 const LIMITS_BUCKET: &str = "laconicLimits";
 
-/// All of a database but the versions.
+/// The content of an etcd database apart from the key versions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DatabaseMetadata {
     /// The oldest revision that can be read, or [`NEVER_COMPACTED`].
@@ -40,7 +41,7 @@ pub struct DatabaseMetadata {
     pub auth: Auth,
     /// The limits by prefix, in the order of their prefixes.
     pub limits: Vec<Limit>,
-    /// Whether a move has closed the store.
+    /// Whether the store was made read-only for a migration.
     pub is_closed: bool,
 }
 
@@ -72,7 +73,7 @@ fn decode<T: Message + Default>(bytes: Vec<u8>) -> io::Result<T> {
     T::decode(prost::bytes::Bytes::from(bytes)).map_err(damaged)
 }
 
-/// What a trial run has found out about a file.
+/// The page layout of a database file, computed by a dry run of the writer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Layout(Meta);
 
@@ -106,7 +107,7 @@ pub fn write(
     mut out: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<Layout> {
     let mut file = Writer::new(layout.0, &mut out)?;
-    // The revision of the last version, and its place in that revision.
+    // The main revision and the sub-revision of the last version.
     let last = Cell::new((0, 0));
     let pairs = versions.map(|version| {
         let version = version?;
@@ -124,7 +125,8 @@ pub fn write(
         key.push(b't');
         Ok((key, KeyValue { key: version.key, ..KeyValue::default() }.encode_to_vec()))
     });
-    // etcd's tools take the revision from the last key. An empty version carries it if none does.
+    // etcd's tools take the store's revision from the last key. If no real version has that
+    // revision, add an empty one.
     let mark = std::iter::once_with(|| {
         let is_needed = last.get().0.max(1) < head.compacted;
         is_needed.then(|| Ok((revision_key(head.compacted, 0), Vec::new())))
@@ -180,7 +182,8 @@ fn small_buckets(head: &DatabaseMetadata) -> [(&'static str, Vec<Pair>); 9] {
     ]
 }
 
-/// A database that is being read. Its members, and all alarms but that of a move, are ignored.
+/// An etcd database that is being read. Its members are ignored, and so are all alarms except the
+/// one that marks a migration.
 pub struct Database<R>(Reader<R>);
 
 impl<R: Read + Seek> Database<R> {
@@ -206,7 +209,7 @@ impl<R: Read + Seek> Database<R> {
         self.0.bytes()
     }
 
-    /// The size of its free pages.
+    /// The size of the database's free pages.
     ///
     /// # Errors
     /// If the input fails or is damaged.
@@ -226,7 +229,7 @@ impl<R: Read + Seek> Database<R> {
         self.0.bucket(bucket)?.into_iter().flatten().collect()
     }
 
-    /// Reads all but the versions. Each lease gets its whole time again.
+    /// Reads everything except the key versions. Each lease gets its full TTL again.
     ///
     /// # Errors
     /// If the input fails or is damaged.

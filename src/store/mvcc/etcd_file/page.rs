@@ -8,8 +8,9 @@ use std::io::{self, ErrorKind};
 
 /// A node's page number (8 bytes), kind (2), number of elements (2) and further pages (4).
 pub const HEADER_BYTES: usize = 16;
-/// In a branch: the key's offset from the element (4), its size (4), and the child's page (8).
-/// In a leaf: flags, the key's offset, its size, and the size of the value behind it (4 each).
+/// The size of an element. In a branch, it has the key's offset from the element (4 bytes), the
+/// key's size (4), and the child's page (8). In a leaf, it has flags, the key's offset, the key's
+/// size, and the size of the value behind the key (4 each).
 pub const ELEMENT_BYTES: usize = 16;
 
 pub const BRANCH: u16 = 0x01;
@@ -60,7 +61,7 @@ impl Meta {
         [&bytes[..], &checksum(&bytes).to_le_bytes()].concat()
     }
 
-    /// `None` if it was not written completely.
+    /// Decodes a meta page. Returns `None` if the page was not written completely.
     pub fn decode(bytes: &[u8; META_BYTES]) -> Option<Meta> {
         let word = |at| number(bytes, at, 8).ok();
         let meta = Meta {

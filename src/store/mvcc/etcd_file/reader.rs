@@ -25,7 +25,7 @@ struct Node {
 pub struct Pairs<'a, R> {
     reader: &'a mut Reader<R>,
     path: Vec<Node>,
-    /// How many more pages may be read. This ends a cycle.
+    /// How many more pages may be read. The limit stops a cycle in a damaged file.
     pages_left: u64,
     last_key: Option<Vec<u8>>,
 }

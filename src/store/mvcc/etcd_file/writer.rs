@@ -22,7 +22,8 @@ impl Level {
     /// How many of the first pairs make a full node, if any do. A node takes further pages until
     /// little of them is unused, so the file is no larger than etcd's own (rule R76).
     fn full_node(&self) -> Option<usize> {
-        // Some pairs stay, because they may be all that the level's last node gets.
+        // Keep some pairs back, so that the level's last node also gets the minimum number of
+        // elements.
         let count = self.pairs.len().checked_sub(MIN_ELEMENTS).filter(|it| *it >= MIN_ELEMENTS)?;
         let staying = &self.pairs[count..];
         let used = HEADER_BYTES + self.bytes - staying.iter().map(size_of).sum::<usize>();
@@ -42,7 +43,7 @@ pub struct Writer<'a> {
     pages: u64,
     /// The unfinished tree, leaves first.
     levels: Vec<Level>,
-    /// The flags of its values.
+    /// The bbolt flags for the values of the unfinished tree.
     flags: u32,
     buckets: Vec<Pair>,
 }
@@ -73,7 +74,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Ends the file, and returns what its first pages must say.
+    /// Ends the file, and returns the content that its meta pages must have.
     pub fn finish(mut self) -> io::Result<Meta> {
         let mut buckets = std::mem::take(&mut self.buckets);
         buckets.sort();
@@ -135,7 +136,7 @@ impl<'a> Writer<'a> {
         self.write(if height == 0 { LEAF } else { BRANCH }, pairs.len() as u16, &table)
     }
 
-    /// Returns the number of the first page.
+    /// Writes one node, and returns the number of its first page.
     fn write(&mut self, kind: u16, count: u16, body: &[u8]) -> io::Result<u64> {
         let first = self.pages;
         let pages = (HEADER_BYTES + body.len()).div_ceil(PAGE_BYTES);

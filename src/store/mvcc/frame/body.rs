@@ -11,10 +11,10 @@ use super::repair::{FetchRequest, FetchResponse};
 use super::survey::SurveyStep;
 use crate::topics::Topics;
 
-/// A question for the leader. It is answered only after the leader has confirmed its role.
+/// A query that only the leader can answer. The leader first confirms its leadership with a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Oneof)]
 pub enum Query {
-    /// Gives the lease with this ID its full time again.
+    /// Renews the lease with this ID for its full TTL.
     #[prost(int64, tag = "3")]
     Renew(i64),
     /// How long the lease with this ID has left.
@@ -25,19 +25,19 @@ pub enum Query {
     IsCaughtUp(u64),
 }
 
-/// What the leader has found for a read or a [`Query`].
+/// The leader's result for a read or a [`Query`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadResult {
     /// A plain read may be answered from the state.
     Confirmed,
     /// The lease is renewed.
     Renewed {
-        /// The seconds that it has now.
+        /// The lease's new time to live, in seconds.
         ttl: i64,
     },
     /// The lease is running.
     TimeToLive {
-        /// The whole seconds that it has left.
+        /// The lease's remaining time to live, in whole seconds.
         seconds: i64,
     },
     /// The lease does not exist.
@@ -51,7 +51,7 @@ pub enum ReadResult {
 /// A follower's request for the commit index, perhaps with a query.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct ReadIndexRequest {
-    /// The asker's incarnation.
+    /// The incarnation (number of the start) of the requesting follower.
     #[prost(uint32, tag = "1")]
     pub incarnation: u32,
     /// The request's number in that incarnation.
@@ -68,13 +68,14 @@ pub struct ReadIndexResponse {
     /// The request.
     #[prost(message, required, tag = "1")]
     pub request: ReadIndexRequest,
-    /// An index with every write that was answered before the request.
+    /// The read index: it covers every write that was acknowledged before the request.
     #[prost(uint64, tag = "2")]
     pub index: u64,
     /// The [`ReadResult`] as a number, whose meaning depends on the query.
     #[prost(int64, tag = "3")]
     value: i64,
-    /// The leader's commit index, if `index` is an announced one after it (rule R93).
+    /// The leader's commit index, if `index` is higher because followers may have committed early
+    /// (rule R93).
     #[prost(uint64, optional, tag = "4")]
     committed: Option<Index>,
 }
@@ -95,7 +96,8 @@ impl ReadIndexResponse {
         ReadIndexResponse { request: ask, index, value, committed: None }
     }
 
-    /// This answer from a leader whose followers may have served the entries up to `announced`.
+    /// Raises the read index to `announced`, because followers may have committed and served the
+    /// entries up to there early (rule R93).
     #[must_use]
     pub const fn with_early_commit_index(self, announced: Index) -> ReadIndexResponse {
         if announced <= self.index {
@@ -104,12 +106,13 @@ impl ReadIndexResponse {
         ReadIndexResponse { index: announced, committed: Some(self.index), ..self }
     }
 
-    /// The index that a read of users and roles needs. No announced entry changes those.
+    /// The read index for a read of users and roles. Entries that followers commit early never
+    /// change those, so the leader's commit index is enough.
     pub fn index_for_users(&self) -> Index {
         self.committed.unwrap_or(self.index)
     }
 
-    /// The index that the asker must apply before it answers its client.
+    /// The index that the requesting follower must apply before it answers its client.
     pub const fn needed_index(&self) -> Index {
         match self.result() {
             // A renewal returns nothing of the state, so a slow apply must not delay it.
@@ -118,7 +121,7 @@ impl ReadIndexResponse {
         }
     }
 
-    /// What the leader has found.
+    /// Decodes the leader's result.
     pub const fn result(&self) -> ReadResult {
         match (self.request.query, self.value) {
             (None, _) => ReadResult::Confirmed,
@@ -136,11 +139,11 @@ impl ReadIndexResponse {
 pub enum Body {
     /// A message of the core.
     Raft(RaftMessage),
-    /// Commands for the leader of the frame's term (rule R49).
+    /// Proposals that a follower forwards to the leader of the frame's term (rule R49).
     Forward(Vec<Arc<[u8]>>),
-    /// A request to the leader.
+    /// A ReadIndex request to the leader.
     ReadIndexRequest(ReadIndexRequest),
-    /// The answer to that request.
+    /// The leader's response to a ReadIndex request.
     ReadIndexResponse(ReadIndexResponse),
     /// A snapshot follows.
     Snapshot,
@@ -148,17 +151,19 @@ pub enum Body {
     Alive,
     /// A request for copies of damaged values.
     FetchRequest(FetchRequest),
-    /// The answer to that request.
+    /// The response to a request for copies of damaged values.
     FetchResponse(FetchResponse),
     /// A request for the receiver's state, if that has applied the log up to this index.
     StateRequest(Index),
-    /// The request's answer: a snapshot follows, from a member that need not be the leader.
+    /// The response to a request for the state: a snapshot follows, from a member that need not be
+    /// the leader.
     StateResponse,
     /// The sender's process has not run for this long (rule R58).
     Paused(Micros),
-    /// The topics of a follower's watchers, for the leader of the frame's term (rule R75).
+    /// The key ranges that a follower's clients watch, for the leader of the frame's term
+    /// (rule R75).
     WatchedTopics(Arc<Topics>),
-    /// A step of the survey that has this number in the frame's term.
+    /// A step of the leader's latency survey (rule R92) that has this number in the frame's term.
     Survey(u64, SurveyStep),
 }
 
@@ -168,7 +173,7 @@ impl Body {
         matches!(self, Body::Snapshot | Body::StateResponse)
     }
 
-    /// How records show the message.
+    /// The message's kind and cause, as the records show them.
     pub fn kind_and_why(&self) -> (Kind, Why) {
         match self {
             Body::Raft(message) => (message.kind(), message.why()),

@@ -24,18 +24,18 @@ pub(super) const READ_INDEX_REQUEST: u32 = 17;
 pub(super) const READ_INDEX_RESPONSE: u32 = 18;
 pub(super) const SNAPSHOT: u32 = 19;
 pub(super) const ALIVE: u32 = 20;
-/// These came with version 3.
+/// The following kinds were added in version 3 of the peer protocol.
 const FETCH_REQUEST: u32 = 21;
 const FETCH_RESPONSE: u32 = 22;
 const STATE_REQUEST: u32 = 23;
 const STATE: u32 = 24;
 const PAUSED: u32 = 25;
 const WATCHING: u32 = 26;
-/// These go only to members that have sent [`FrameExtension::sync_us`].
+/// The following kinds are sent only to members that have sent [`FrameExtension::sync_us`].
 const PING: u32 = 27;
 const PONG: u32 = 28;
 const REPORT: u32 = 29;
-/// This goes only to members that have sent a [`SurveyReport`].
+/// This kind is sent only to members that have sent a [`SurveyReport`].
 const TEST_BANDWIDTH: u32 = 30;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
@@ -54,7 +54,7 @@ pub(super) struct FrameFields {
     /// The entry before an append, the last one of a candidate, or the last acknowledged one.
     #[prost(uint64, tag = "6")]
     pub index: u64,
-    /// The term of that entry, or of the election that a pre-vote's answer is about.
+    /// The term of the entry at `index`, or of the election that a pre-vote's answer is about.
     #[prost(uint64, tag = "7")]
     pub other_term: u64,
     #[prost(uint64, tag = "8")]
@@ -130,7 +130,7 @@ struct OnlyKind {
     kind: u32,
 }
 
-/// Whether only members that repair each other can read this encoded frame.
+/// Whether this encoded frame is of a kind that only versions with repair between members can read.
 pub fn needs_repairs(frame: &[u8]) -> bool {
     OnlyKind::decode(frame).is_ok_and(|OnlyKind { kind }| kind >= FETCH_REQUEST)
 }
@@ -223,8 +223,9 @@ impl FrameFields {
         }
     }
 
-    /// A leader of version 0.5 reads this kind as the time of the sender's commits. It ignores the
-    /// clients, so it gets a time for which it never moves leadership.
+    /// Makes this frame a report. A leader of version 0.5 reads a report as the sender's commit
+    /// latency, and ignores the clients. So the frame states a latency for which that leader never
+    /// transfers leadership.
     fn of_report(self) -> FrameFields {
         FrameFields { kind: REPORT, round_trip_us: Micros::NEVER.0, ..self }
     }

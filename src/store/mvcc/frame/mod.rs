@@ -21,7 +21,7 @@ pub const VERSION: u32 = 5;
 pub const USERS_SINCE: u32 = 2;
 /// The first version that has limits by prefix.
 pub const LIMITS_SINCE: u32 = 4;
-/// The first version in which a full prefix has an overdraft.
+/// The first version in which a prefix at its quota may take some extra bytes (its overdraft).
 pub const OVERDRAFT_SINCE: u32 = 5;
 /// The first version in which members repair each other.
 pub const REPAIRS_SINCE: u32 = 3;

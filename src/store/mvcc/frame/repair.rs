@@ -5,7 +5,7 @@ use prost::Message;
 use crate::api::Bytes;
 use crate::values::Version;
 
-/// A version whose value the sender cannot read.
+/// A key version whose value the sender cannot read.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DamagedVersion {
     /// The version's key.
@@ -29,15 +29,15 @@ impl DamagedVersion {
 /// A request for copies of values.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct FetchRequest {
-    /// The number that the answer repeats.
+    /// The number of this request, which the response repeats.
     #[prost(uint64, tag = "1")]
     pub round: u64,
-    /// The versions.
+    /// The key versions whose values are requested.
     #[prost(message, repeated, tag = "2")]
     pub versions: Vec<DamagedVersion>,
 }
 
-/// The value of a [`DamagedVersion`] version.
+/// An intact copy of the value of a [`DamagedVersion`].
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct ValueCopy {
     /// The version's revision.
@@ -57,10 +57,10 @@ pub struct FetchResponse {
     /// The number of the request.
     #[prost(uint64, tag = "1")]
     pub round: u64,
-    /// The last entry that the sender had applied when it looked.
+    /// The sender's applied index when it looked up the values.
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
-    /// The values that it has.
+    /// The requested values that the sender could read.
     #[prost(message, repeated, tag = "3")]
     pub copies: Vec<ValueCopy>,
 }

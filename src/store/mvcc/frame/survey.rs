@@ -1,17 +1,19 @@
-//! The messages with which members find the best place for leadership (rule R92).
+//! The messages with which members find the leader that gives the clients the lowest latency
+//! (rule R92).
 
 use std::collections::BTreeMap;
 
 use laconic_raft::Micros;
 use prost::Message;
 
-/// What a voter has found in a survey. A member of version 0.5 sends an empty one.
+/// A voter's report of its round trips, fsync time and load, from which the leader looks for a
+/// better leader. A member of version 0.5 sends an empty report.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct SurveyReport {
     /// The round trip to each other voter, by rank.
     #[prost(btree_map = "uint32, uint64", tag = "1")]
     pub round_trips_us: BTreeMap<u32, u64>,
-    /// The usual time of its syncs.
+    /// The voter's usual fsync time.
     #[prost(uint64, tag = "2")]
     pub sync_us: u64,
     /// How many reads the voter's clients have made since its last report.
@@ -25,7 +27,7 @@ pub struct SurveyReport {
     pub offers_to_lead: bool,
 }
 
-/// A message of a survey, or about the move that has followed one.
+/// A message of a latency survey, or about the leadership transfer that followed a survey.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SurveyStep {
     /// The sender times this link. A ping from the leader also begins the receiver's measurement.
@@ -42,6 +44,6 @@ pub enum SurveyStep {
     },
     /// A voter has timed all its links.
     Report(SurveyReport),
-    /// The sender's clients are worse off since leadership has moved.
+    /// The sender's clients have been slower since the leadership transfer.
     LatencyRegression,
 }

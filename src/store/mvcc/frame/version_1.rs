@@ -35,8 +35,8 @@ struct Envelope {
 /// The ID that names no member.
 const UNKNOWN_MEMBER: u32 = 0xFFFF;
 
-/// The frame as bytes; `None` if version 1 has no such frame. Its members form no chains, so no
-/// acknowledgement is a repeated one.
+/// Encodes the frame. Returns `None` if version 1 has no such frame. Members of version 1 relay no
+/// appends along chains, so repeated acknowledgements need no encoding.
 pub fn encode(frame: &Frame) -> Option<Vec<u8>> {
     let fields = FrameFields::of(frame);
     let json = to_json(&fields).map_or(Vec::new(), |json| json.to_string().into_bytes());
@@ -46,7 +46,8 @@ pub fn encode(frame: &Frame) -> Option<Vec<u8>> {
     (kind != ALIVE).then(|| envelope.encode_to_vec())
 }
 
-/// Each kind of message ignores the keys of the others.
+/// Encodes a message of the core as JSON. The object has the keys of all kinds, because each kind
+/// ignores the keys of the others.
 fn to_json(fields: &FrameFields) -> Option<Value> {
     let id = |rank: u32| format!("{rank:04X}");
     let accepted = Vec::from_iter((0..32).filter(|rank| fields.accepted >> rank & 1 == 1).map(id));

@@ -1,16 +1,16 @@
 //! Finds the items with certain keys in a list that is not sorted by key, such as the history.
 //!
-//! A search sorts the positions in each node that it passes as a whole, and leaves that order in
-//! the node. Later searches then skip the node's other items, in every clone that shares it. So
-//! writes pay nothing for this index, and it is freed with its nodes.
+//! A search sorts the items of each tree node that it covers completely by key, and caches that
+//! order in the node. Later searches then skip the node's other items, in every clone that shares
+//! it. So writes pay nothing for this index, and it is freed with its nodes.
 
 use std::cell::Cell;
 use std::ops::Range;
 
 use super::tree::{Content, List, Marked, child_at};
 
-/// Larger nodes get no order, so that a position fits into two bytes and sorting takes a few
-/// milliseconds.
+/// The order by key is cached only for nodes up to this size, so that a position fits into two
+/// bytes and sorting takes a few milliseconds.
 const MAX_ORDERED_ITEMS: usize = 1 << 15;
 
 /// An item with a key.
@@ -20,9 +20,9 @@ pub trait Keyed: Marked {
 
 /// The keys to find.
 pub struct KeyFilter<'a, F> {
-    /// The lowest of them.
+    /// The lowest wanted key.
     pub start: &'a [u8],
-    /// Whether a key is wanted. The wanted keys follow each other.
+    /// Tests whether a key is wanted. The wanted keys must form one contiguous range.
     pub contains: F,
     /// Counts the items that are looked at, and the nodes that are searched.
     pub steps: &'a Cell<u64>,
@@ -50,7 +50,8 @@ impl<T: Keyed> List<T> {
             let (node, first) = self.node_at(at, end);
             let offsets = at - first..node.len().min(end - first);
             at += offsets.len();
-            // The nodes at both ends change often, and would lose their order.
+            // The nodes at both ends of the list change often, which would discard their cached
+            // order.
             let is_inner = first > 0 && first + node.len() < self.len();
             let uses_order = is_inner && offsets.len() == node.len();
             Some(if uses_order {

@@ -6,15 +6,16 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// Long keys must not make a branch large. Those that differ only later are compared whole.
+/// The longest common prefix that is stored, so that long keys cannot make a branch large. Keys
+/// that differ only later are compared in full.
 const MAX_PREFIX_BYTES: usize = 256;
 
-/// Stands for some sorted keys.
+/// A compact summary of a branch's sorted separator keys.
 #[derive(Clone, Debug)]
 pub(super) struct Separators {
-    /// What all of them begin with.
+    /// The common prefix of all the keys.
     prefix: Box<[u8]>,
-    /// The next eight bytes of each.
+    /// The eight bytes of each key that follow the prefix.
     heads: Vec<u64>,
 }
 
@@ -27,7 +28,7 @@ fn head(bytes: &[u8]) -> u64 {
 }
 
 impl Separators {
-    /// `None` if there are no `keys`.
+    /// Summarises the sorted `keys`. Returns `None` if there are none.
     pub fn of(keys: &[&[u8]]) -> Option<Separators> {
         let (first, last) = (keys.first()?, keys.last()?);
         let pairs = first.iter().zip(*last).take(MAX_PREFIX_BYTES);
@@ -36,7 +37,8 @@ impl Separators {
         Some(Separators { prefix: first[..shared].into(), heads })
     }
 
-    /// These, with `key` inserted at `place`. `None` if it lacks their prefix.
+    /// A copy of these separators with `key` inserted at `place`. `None` if the key lacks their
+    /// prefix.
     pub fn with_inserted(&self, place: usize, key: &[u8]) -> Option<Separators> {
         let rest = key.strip_prefix(&*self.prefix)?;
         let (lower, upper) = self.heads.split_at(place);
@@ -44,8 +46,8 @@ impl Separators {
         Some(Separators { prefix: self.prefix.clone(), heads })
     }
 
-    /// The places of the keys that these bytes cannot tell from `key`. The earlier ones are lower
-    /// than it, and the later ones are higher.
+    /// The positions of the separators that the stored bytes cannot distinguish from `key`. Earlier
+    /// separators are lower than `key`, and later ones are higher.
     pub fn tied_range(&self, key: &[u8]) -> Range<usize> {
         let (start, rest) = key.split_at(key.len().min(self.prefix.len()));
         match start.cmp(&self.prefix) {

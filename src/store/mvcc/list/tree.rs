@@ -11,17 +11,19 @@ use super::separators::Separators;
 
 /// The most items of a leaf, and the most children of a branch.
 const MAX_NODE_WIDTH: usize = 32;
-/// How many items a full node makes room for at a time.
+/// A node's capacity grows by this many items at a time.
 const CAPACITY_STEP: usize = 8;
 
 /// An item of a [`List`].
 pub trait Marked: Clone {
-    /// What [`List::marked`] searches by. A list that is never searched like that uses `()`.
+    /// The value whose maximum each node stores, so that [`List::marked`] can skip subtrees. A list
+    /// that is never searched like that uses `()`.
     type Mark: Clone + Ord + Default + std::fmt::Debug;
 
     fn mark(&self) -> Self::Mark;
 
-    /// The key that its list is sorted by first, if it is. [`List::search_key`] needs that.
+    /// The item's primary sort key, if the list is sorted by key. [`List::search_key`] needs this
+    /// key.
     fn sort_key(&self) -> Option<&[u8]> {
         None
     }
@@ -50,10 +52,11 @@ impl<T: Marked> Clone for Content<T> {
 #[derive(Clone, Debug)]
 struct Node<T: Marked> {
     content: Content<T>,
-    /// In a branch with sort keys, those of the last item of each child but the last. They seldom
-    /// change, so the copies of a node share them.
+    /// In a branch with sort keys, the key of the last item of each child except the last child.
+    /// These keys seldom change, so the copies of a node share them.
     separators: Option<Arc<Separators>>,
-    /// The positions of its items, sorted by their keys. Only [`List::with_keys`] computes them.
+    /// The positions of the node's items, sorted by their keys. Only [`List::with_keys`] computes
+    /// them.
     order_by_key: OnceLock<Box<[u16]>>,
 }
 
@@ -61,7 +64,7 @@ struct Node<T: Marked> {
 #[derive(Clone, Debug)]
 pub struct List<T: Marked> {
     len: usize,
-    /// No item has a higher mark.
+    /// An upper bound on the marks of all items in this subtree.
     mark: T::Mark,
     node: Arc<Node<T>>,
 }
@@ -105,7 +108,7 @@ fn insert_into<I>(items: &mut Vec<I>, at: usize, item: I) -> Option<Vec<I>> {
 }
 
 impl<T: Marked> Content<T> {
-    /// This reads from each child.
+    /// Computes the separator keys of a branch. This reads from each child.
     fn separators(&self) -> Option<Arc<Separators>> {
         let Content::Branch(children) = self else { return None };
         let (_, separated) = children.split_last()?;
@@ -149,7 +152,7 @@ impl<T: Marked> List<T> {
         list
     }
 
-    /// Where this node keeps the order of its items, until it changes.
+    /// The cached order of this node's items by key. A change of the node clears the cache.
     pub(super) fn order_by_key(&self) -> &OnceLock<Box<[u16]>> {
         &self.node.order_by_key
     }
@@ -291,7 +294,8 @@ impl<T: Marked> List<T> {
         upper.map(List::of)
     }
 
-    /// Returns the item that `item` replaces. It must have the same sort key.
+    /// Replaces the item at `at` with `item`, which must have the same sort key. Returns the old
+    /// item.
     pub fn replace(&mut self, at: usize, item: T) -> T {
         // A mark that is too high only costs a search some time, so it is not lowered here.
         let mark = item.mark();
@@ -360,8 +364,8 @@ impl<T: Marked> List<T> {
         self.marked(positions, |_| true)
     }
 
-    /// The items at `positions` that may have a high mark. It skips whole leaves, so it returns
-    /// some items with low marks too.
+    /// The items at `positions` whose mark may satisfy `is_high`. Only whole leaves are skipped, so
+    /// some items with lower marks are returned too.
     pub fn marked<F: Fn(&T::Mark) -> bool>(
         &self,
         positions: Range<usize>,
@@ -385,7 +389,7 @@ impl<T: Marked> List<T> {
         leaves.flatten()
     }
 
-    /// What [`List::marked`] does at the position `at`.
+    /// Whether [`List::marked`] visits or skips the items from the position `at` on.
     fn step_from(&self, at: usize, is_high: &impl Fn(&T::Mark) -> bool) -> Step<'_, T> {
         if !is_high(&self.mark) {
             return Step::Skip(self.len - at);

@@ -1,13 +1,13 @@
-//! What one member saw of a change of leader.
+//! Collects what one member observed of a change of leader, to explain the change to the operator.
 
 use laconic_raft::{Deposed, Member, Micros, Term};
 use serde::{Deserialize, Serialize};
 
-/// A pause explains the end of a leadership for this long.
+/// A pause of the process is taken as the cause of a step-down that follows within this time.
 const PAUSE_ATTRIBUTION_WINDOW: Micros = Micros::from_millis(500);
 const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
 
-/// What the former leader knows about its own end.
+/// The cause of a step-down, as the former leader knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StepDownCause {
@@ -19,20 +19,20 @@ pub enum StepDownCause {
     Paused(Micros),
     /// The leader kept running, but no quorum answered.
     CutOff,
-    /// The leader kept running, and learned that the others had moved on.
+    /// The leader kept running, and learned of a higher term.
     Outvoted,
 }
 
-/// What a leader's last append says about its end (rule R38).
+/// The reason for stepping down that a leader states in its last append (rule R38).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resignation {
     /// The leader has chosen to transfer its role. Versions up to 0.4.0 always say this.
     Transfer,
-    /// No majority answers it.
+    /// No majority answers the leader.
     LostMajority,
 }
 
-/// What one member saw of a change of leader.
+/// One member's observations of a change of leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderChange {
     /// The new leader's term.
@@ -45,7 +45,8 @@ pub struct LeaderChange {
     pub at: Micros,
     /// For how long the member had heard no leader.
     pub silence: Micros,
-    /// Whether the former leader's connection closed before this member gave it up.
+    /// Whether the connection to the former leader closed before this member considered that leader
+    /// dead.
     pub has_closed: bool,
     /// Whether the former leader announced a transfer.
     pub was_announced: bool,
@@ -54,7 +55,7 @@ pub struct LeaderChange {
     pub has_lost_majority: bool,
     /// Set if this member is the former leader.
     pub own_cause: Option<StepDownCause>,
-    /// The longest time that one of its requests has waited, or waited in vain.
+    /// The longest time that a request at this member has waited, including requests that failed.
     pub longest_wait: Micros,
 }
 
@@ -76,9 +77,9 @@ pub struct LeaderEvidence {
     own_cause: Option<StepDownCause>,
     step_down_reason: Option<Deposed>,
     last_pause: Option<Pause>,
-    /// Until when a transfer counts as the one that a stalled disk has started.
+    /// Until this time, a leadership transfer is attributed to a stalled disk.
     stall_handover_until: Option<Micros>,
-    /// The longest wait of a request that has failed since the leader last did its work.
+    /// The longest wait of a request that has failed since the leader last made progress.
     longest_failed_wait: Micros,
     /// When a new leader was last found.
     leader_found_at: Micros,
@@ -105,7 +106,8 @@ impl LeaderEvidence {
         }
     }
 
-    /// The leader does its work, so no request has failed for the lack of one.
+    /// Records that the leader makes progress, so earlier requests did not fail for lack of a
+    /// leader.
     pub const fn on_progress(&mut self) {
         self.longest_failed_wait = Micros(0);
     }
@@ -124,13 +126,14 @@ impl LeaderEvidence {
     /// The connection to `member` has closed.
     pub fn on_connection_closed(&mut self, member: Member) {
         let is_leader = self.leader.is_some_and(|(leader, _)| leader == member);
-        // A connection that closes after the leader was given up is an effect, not the cause.
+        // If the connection closes after the leader was considered dead, that is an effect and not
+        // the cause.
         if is_leader && !self.has_leader_timed_out {
             self.has_connection_closed = true;
         }
     }
 
-    /// The leader has not answered an inquiry.
+    /// Records that the leader has not answered this follower's liveness checks.
     pub const fn on_leader_timed_out(&mut self) {
         self.has_leader_timed_out = true;
     }
@@ -165,7 +168,8 @@ impl LeaderEvidence {
         self.step_down_reason == Some(Deposed::NoQuorum)
     }
 
-    /// An append that is read right after a pause may have waited since that pause began.
+    /// Since when the leader has been silent. An append that is read right after a pause of this
+    /// process may have waited since that pause began.
     fn silent_since(&self) -> Micros {
         match self.last_pause {
             Some(Pause { ended_at, length })

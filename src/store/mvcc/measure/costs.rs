@@ -1,4 +1,5 @@
-//! A member's messages and syncs, and the minimum for the requests that really arrived.
+//! Counts a member's messages and fsyncs, and computes their theoretical lower bound for the
+//! requests that really arrived.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use crate::frame::Body;
 /// Why a leader asks more followers than a quorum needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExtraFollowerReason {
-    /// Some answers have been late (rule R90).
+    /// Some replies have been late, so spare followers are asked to cut the tail latency
+    /// (rule R90).
     Spares,
     /// A follower may serve the entries before the leader has committed them (rule R93).
     ThirdCopy,
@@ -22,11 +24,11 @@ pub enum ExtraFollowerReason {
 pub enum Purpose {
     /// New entries for a quorum, or their acknowledgement.
     Write,
-    /// The confirmation of the leader for a read.
+    /// A round with a quorum that confirms leadership for a read.
     Confirm,
-    /// Writes on their way to the leader.
+    /// Writes that a follower forwards to the leader.
     Forward,
-    /// A read or a renewal on its way to the leader, or the leader's answer.
+    /// A ReadIndex request or lease renewal that is sent to the leader, or the leader's response.
     Ask,
     /// A notice that tells a follower what is committed, or tells the leader which commits a
     /// follower waits for.
@@ -64,7 +66,7 @@ impl Purpose {
     }
 }
 
-/// Some messages.
+/// The number and the total size of some messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// The number of messages.
@@ -73,7 +75,7 @@ pub struct Traffic {
     pub bytes: u64,
 }
 
-/// What a member has spent since its start.
+/// A member's counts of messages, fsyncs, written bytes and related events since its start.
 #[derive(Clone, Debug, Default)]
 pub struct CostCounters {
     /// The messages that the member has sent.
@@ -95,35 +97,42 @@ pub struct CostCounters {
     pub overlapping_writes: u64,
     /// The leases that the member has let expire as the leader.
     pub expired_leases: u64,
-    /// The expired leases that the member had renewed before.
+    /// The expired leases that this leader had renewed at least once.
     pub expired_renewed_leases: u64,
-    /// The lapsed leases that had no key.
+    /// The expired leases that had been renewed, and that had no key.
     pub expired_renewed_without_keys: u64,
-    /// The member's part of the cluster's minimum.
+    /// This member's part of the cluster's theoretical lower bound.
     pub lower_bound: CostLowerBound,
 }
 
-/// What no protocol could avoid if its leader commits, and it tolerates f failed members, gives
-/// each message one of these purposes, and serves each request and watcher as soon as this cluster
-/// did. The cluster's minimum is the sum over its members. [`DisjointRequests`] has the proof.
+/// A lower bound on the messages, fsyncs and bytes of any protocol in which a leader commits, that
+/// tolerates f failed members, that gives each message one of these purposes, and that serves each
+/// request and watcher as soon as this cluster did. The cluster's bound is the sum over its
+/// members. A *round* here is a request that overlaps no other counted request;
+/// [`DisjointRequests`] has the proof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CostLowerBound {
-    /// f + 1 for each round at the leader: f members must hear of it, and the leader of them.
+    /// The messages to reach a quorum: f + 1 for each non-overlapping request at the leader,
+    /// because f members must learn of the request, and the leader must hear back.
     pub quorum_messages: u64,
-    /// One to the leader for each round at a follower, and one back for each round of reads.
+    /// The messages between a follower and the leader: one for each non-overlapping request at a
+    /// follower, and one back for each non-overlapping read.
     pub follower_messages: u64,
-    /// One for each commit that a follower's watcher or writing client has waited for, unless a
-    /// message with another purpose has brought it. That follower counts it.
+    /// The commit notices: one for each commit that a follower's watcher or writing client has
+    /// waited for, unless another message has carried the commit index. The follower counts them.
     #[serde(default)]
     pub notice_messages: u64,
-    /// For each failover goal without a round, one to each live follower and f back. Every member
-    /// must find out in that time if it has lost its leader or its quorum (rule R72).
+    /// The heartbeats: one to each live follower and f back, for each idle period as long as the
+    /// failover goal. Every member must find out in that time if it has lost its leader or its
+    /// quorum (rule R72).
     pub idle_messages: u64,
-    /// f + 1 for each round of writes.
+    /// The fsyncs: f + 1 for each write that overlaps no other counted write.
     pub syncs: u64,
-    /// Each write is sent once to each member that gets it. The sender counts that.
+    /// The bytes sent if each write is sent once to each member that gets it. The sender counts
+    /// them.
     pub bytes_sent: u64,
-    /// Each write is stored once by each member that gets it. That member counts it.
+    /// The bytes written if each member stores each write that it gets once. That member counts
+    /// them.
     pub bytes_written: u64,
 }
 
@@ -145,7 +154,8 @@ impl CostLowerBound {
 }
 
 /// Finds the largest set of requests of which no two were waiting at the same time. No message or
-/// sync can serve two of them, because it must come after a request arrives and before it ends.
+/// sync can serve two such requests, because it must come after a request arrives and before it
+/// ends.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DisjointRequests {
     ended_at: Micros,
@@ -153,7 +163,8 @@ pub struct DisjointRequests {
 
 impl DisjointRequests {
     /// A request that arrived at `since` ends now. Adds it if it overlaps no request in the set,
-    /// and returns whether it did. Taking those that end first is optimal.
+    /// and returns whether it did. Greedily taking the requests that end first gives the largest
+    /// set.
     pub fn add(&mut self, since: Micros, now: Micros) -> bool {
         let is_new = since > self.ended_at;
         if is_new {

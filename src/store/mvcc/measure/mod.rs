@@ -1,6 +1,6 @@
-//! What a member measures in order to explain itself: its [`CostCounters`] beside their
-//! [`CostLowerBound`], the [`RequestTimeline`] of each request, and the evidence about each
-//! [`LeaderChange`].
+//! The measurements with which a member explains its behaviour: its [`CostCounters`] beside their
+//! lower bound ([`CostLowerBound`]), the [`RequestTimeline`] of each request, and the evidence
+//! about each [`LeaderChange`].
 
 mod changes;
 mod costs;

@@ -1,4 +1,4 @@
-//! Where the time of one request went.
+//! The breakdown of one request's latency.
 
 use std::sync::Arc;
 
@@ -7,28 +7,28 @@ use laconic_raft::{Index, Member, Micros};
 use crate::api::Bytes;
 use crate::operation::Operation;
 
-/// What a request waited for last, before the cluster had agreed on it.
+/// The last thing that a request waited for before it was committed or confirmed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Bottleneck {
-    /// The leader, to which it was forwarded.
+    /// The leader, to which the request was forwarded.
     #[default]
     Leader,
     /// This member's disk.
     Disk,
     /// The answer of this follower.
     Follower(Member),
-    /// Any quorum: it gave up waiting.
+    /// A quorum that did not answer before the request failed.
     Quorum,
 }
 
-/// How a commit, or the confirmation of some reads, came about.
+/// When and how a write was committed, or leadership was confirmed for some reads.
 #[derive(Clone, Copy, Debug)]
 pub struct Agreement {
-    /// When this member learned of it.
+    /// When this member learned of the commit or confirmation.
     pub at: Micros,
-    /// What had been missing.
+    /// The last thing that the commit or confirmation waited for.
     pub bottleneck: Bottleneck,
-    /// How many requests shared it.
+    /// How many requests shared the commit or confirmation.
     pub requests: u32,
 }
 
@@ -55,7 +55,7 @@ impl RequestProgress {
 pub struct LeaderWrite {
     /// Whether the write changes nothing but keys.
     pub changes_only_keys: bool,
-    /// The member at which its client waits.
+    /// The member at which the write's client waits.
     pub origin: Member,
     /// When the write arrived at the leader.
     pub arrived_at: Micros,
@@ -66,32 +66,33 @@ pub struct LeaderWrite {
 pub struct ExpensiveWrite {
     /// The write's entry.
     pub index: Index,
-    /// The member that it was sent to.
+    /// The member to which the client sent the write.
     pub origin: Member,
     /// The write's operation.
     pub operation: Operation,
     /// The write's first key, if it has one.
     pub key: Bytes,
-    /// The keys that it changed.
+    /// The number of keys that the write changed.
     pub changed_keys: u64,
     /// The size of the write.
     pub bytes: u64,
 }
 
-/// Where the time of one request went.
+/// The breakdown of one request's latency.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestTimeline {
-    /// Until it was proposed, or passed to the leader.
+    /// The time until the request was proposed, or forwarded to the leader.
     pub queue_time: Micros,
-    /// From leaving the queue until the cluster had agreed.
+    /// The time from leaving the queue until the request was committed, or confirmed if it is a
+    /// read.
     pub consensus_time: Micros,
-    /// What the agreement waited for.
+    /// The last thing that the commit or confirmation waited for.
     pub bottleneck: Bottleneck,
-    /// From the agreement until the state was recent enough to answer.
+    /// The time from the commit or confirmation until enough entries were applied to answer.
     pub apply_time: Micros,
-    /// Whether the cluster has agreed. Otherwise the request has failed.
+    /// Whether the request was committed or confirmed. Otherwise it has failed.
     pub is_agreed: bool,
-    /// How many requests shared its messages and syncs; 0 if it needed none.
+    /// How many requests shared this request's messages and fsyncs. 0 if it needed none.
     pub shared_by: u32,
     /// Whether there was no leader at some time.
     pub saw_election: bool,

@@ -1,4 +1,4 @@
-//! What a member asks its caller to do.
+//! The actions that a member's state machine asks its caller to perform.
 
 use laconic_raft::{Member, Micros};
 use laconic_records::Record;
@@ -17,8 +17,8 @@ use crate::state::Outcome;
 
 /// Something that the caller of a [`Node`](super::Node) must do.
 ///
-/// At most one write, one save, one apply job and one repair job are in progress at a time. They
-/// may run beside each other, and beside the node.
+/// At most one write, one snapshot save, one apply job and one repair job are in progress at a
+/// time. They may run concurrently with each other and with the node.
 #[derive(Debug)]
 pub enum Action {
     /// Send an encoded frame.
@@ -46,13 +46,14 @@ pub enum Action {
     ReplyToWrite(RequestId, Result<Outcome, Error>, RequestTimeline),
     /// Answer the client of a read or a query. The node's state is now recent enough for it.
     ReplyToRead(RequestId, Result<ReadResult, Error>, RequestTimeline),
-    /// Record a fact.
+    /// Emit a record of an event, for metrics and traces.
     Record(Record),
     /// Tell the operator what the controller has changed.
     TuningChanged(TuningChange),
     /// Tell the operator about the budget.
     Budget(Box<BudgetEvent>),
-    /// Tell the operator why leadership moves, or what the move has brought.
+    /// Tell the operator about a leadership transfer for lower latency, or about its measured
+    /// effect.
     Placement(PlacementEvent),
     /// Tell the operator about a change of leader.
     LeaderChanged(LeaderChange),
@@ -60,21 +61,21 @@ pub enum Action {
     Damage(DamageEvent),
 }
 
-/// A move of leadership to a member that serves the clients faster (rule R92).
+/// An event of a leadership transfer to a member that should serve the clients faster (rule R92).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlacementEvent {
     /// This leader begins the transfer.
     TransferStarted {
         /// The leader's successor.
         to: Member,
-        /// What the leader expects.
+        /// The latency gain that the leader expects.
         gain: LatencyGain,
     },
-    /// This member has timed the requests of its own clients since the move.
+    /// This member has measured the latency of its own clients since the transfer.
     TransferMeasured {
-        /// Which requests.
+        /// Whether reads or writes were measured.
         kind: RequestKind,
-        /// The requests' usual time before the move.
+        /// The requests' usual latency before the transfer.
         before: Micros,
         /// The requests' usual time now.
         after: Micros,
@@ -92,8 +93,8 @@ pub enum PlacementEvent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TuningChange {
-    /// These delays have led to new timers.
+    /// The controller has chosen new timers for these measured delays.
     Timers(Delays, TimerPlan),
-    /// Writes now wait for others for this long.
+    /// Writes now wait this long to be batched with others.
     BatchWait(Micros),
 }

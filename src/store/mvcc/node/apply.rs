@@ -10,7 +10,8 @@ use crate::api::{AlarmRequest, alarm, alarm_action};
 use crate::apply::{ApplyResult, OwnResult};
 use crate::command::Write;
 
-/// The most entries in one job. Its clients are answered only at its end.
+/// The most entries in one apply job. The limit exists because clients are answered only when the
+/// whole job is done.
 const MAX_JOB_ENTRIES: Index = 1_000;
 
 impl Node {
@@ -22,7 +23,7 @@ impl Node {
 
         let last = self.raft.commit().min(self.state.index + MAX_JOB_ENTRIES);
         let has_entries = last > self.state.index;
-        // A job without entries still frees what is compacted.
+        // Even a job without entries frees compacted versions.
         let has_memory_to_free =
             self.state.keys.needs_sweep() || self.now >= self.applier.deadline();
         if !has_entries && !has_memory_to_free {
@@ -68,7 +69,8 @@ impl Node {
             }
         }
         self.stats.forget_commits(self.state.index);
-        // The writes that took effect have just ended, so only lost ones are repeated.
+        // The writes that took effect have just been answered, so only the writes that were lost in
+        // the change of leader are proposed again.
         if self.applied_term() > term_before {
             self.requests.repeat_lost_writes(self.applied_term());
         }

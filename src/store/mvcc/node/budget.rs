@@ -18,12 +18,12 @@ impl Node {
             .filter(|_| !self.settings.goals.budget.is_empty())
     }
 
-    /// How long a batch can wait for more writes, plus the usual time of a sync here.
+    /// How long a batch can wait for more writes, plus this member's usual fsync time.
     pub fn batch_time(&self) -> Micros {
         self.longest_wait(Micros(0)) + self.timers.sync_time()
     }
 
-    /// The controller of a leader that is elected now; `None` if no write may wait.
+    /// Creates the budget controller for a newly elected leader. `None` if no write may be delayed.
     pub(super) fn new_budget_controller(&self) -> Option<Box<BudgetController>> {
         let goals = self.settings.goals;
         let may_wait = goals.batch_wait > Micros(0) || !goals.budget.is_empty();
@@ -32,12 +32,14 @@ impl Node {
         may_wait.then(|| Box::new(BudgetController::new(self.now, goals.budget, rate)))
     }
 
-    /// The kernel has counted this for the process. Under a budget, call it several times a second.
+    /// Passes in the kernel's disk counters for this process. With a budget, call this several
+    /// times a second.
     pub const fn on_disk_counted(&mut self, counted: DiskCounters) {
         self.stats.on_disk_counted(counted);
     }
 
-    /// Counts a leader's frame, and lets it carry the gap. A follower's frame carries its figures.
+    /// On a leader, counts an outgoing frame and adds the gap between batches to it. On a follower,
+    /// adds the member's disk counters.
     pub(super) fn account_frame(&mut self, frame: &mut Frame) {
         if let Some(budget_controller) = &mut self.leadership.budget_controller {
             budget_controller.spending.on_message(&frame.body);
@@ -47,7 +49,8 @@ impl Node {
         }
     }
 
-    /// Ends a window if that is due. It needs no timer, because heartbeats wake the leader.
+    /// Ends the budget's measurement window if that is due. No timer is needed, because heartbeats
+    /// wake the leader.
     pub(super) fn enforce_budget(&mut self) {
         let Some(mut budget_controller) = self.leadership.budget_controller.take() else { return };
         let me = self.origin.member;
@@ -85,7 +88,7 @@ impl Node {
         // A write at a follower takes two round trips, and may wait for the sync before its own.
         let commit = Micros(2 * (round_trip + self.timers.sync_time()).0);
         let for_latency = goal.since(commit).min(Micros(goal.0 / 2));
-        // A client that waits longer would make its member check on the leader.
+        // If a client waited longer, its member would begin to suspect that the leader is down.
         let for_stability = Micros(self.settings.leader_check_delay().0 / 2);
         let stated = Some(self.settings.goals.batch_wait).filter(|wait| *wait > Micros(0));
         for_latency.min(for_stability).min(stated.unwrap_or(Budget::MAX_WAIT))

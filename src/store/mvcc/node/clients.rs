@@ -16,7 +16,8 @@ use crate::error::Error;
 use crate::frame::{Body, Query, ReadIndexResponse};
 use crate::measure::RequestTimeline;
 
-/// On long links, confirmations overlap, and leave at least this far apart.
+/// On long links, several ReadIndex requests may be in flight. They are sent at least this far
+/// apart.
 const MIN_READ_INDEX_INTERVAL: Micros = Micros::from_millis(5);
 
 /// How a request ends.
@@ -24,7 +25,7 @@ const MIN_READ_INDEX_INTERVAL: Micros = Micros::from_millis(5);
 pub(super) enum RequestOutcome {
     /// A write's entry at this index was applied. The write's result may still be an error.
     Applied(Index),
-    /// A state is recent enough for the read.
+    /// The applied state is recent enough for the read.
     Read,
     /// The request was refused, or has timed out.
     Failed,
@@ -50,13 +51,13 @@ impl Node {
         self.start(now, ClientRequest::Read)
     }
 
-    /// Starts a linearizable read for a watch request. Only late notices make that read necessary
-    /// (rule R75), so it adds nothing to the minimum.
+    /// Starts a linearizable read for a watch request. That read is needed only because commit
+    /// notices may be delayed (rule R75), so it does not count towards the lower bound on messages.
     pub fn read_for_watch(&mut self, now: Micros) -> RequestId {
         self.start(now, ClientRequest::WatchRead)
     }
 
-    /// Starts a question to the leader. It ends with an [`Action::ReplyToRead`].
+    /// Starts a query that the leader must answer. It ends with an [`Action::ReplyToRead`].
     pub fn query(&mut self, now: Micros, query: Query) -> RequestId {
         self.start(now, ClientRequest::Query(query))
     }
@@ -71,7 +72,7 @@ impl Node {
         }
     }
 
-    /// How records name this member's request `id`.
+    /// The number that identifies this member's request `id` in the records.
     pub fn request_number(&self, id: RequestId) -> u64 {
         request_number(self.origin, id)
     }
@@ -91,8 +92,8 @@ impl Node {
         self.requests.oldest().map(|(_, since)| since)
     }
 
-    /// Fails every request that its client may repeat at another member (rule R72). A write that a
-    /// leader may have got goes on waiting.
+    /// Fails every request that its client may repeat at another member (rule R72). A write that
+    /// may have reached a leader keeps waiting, because it may still take effect.
     pub fn fail_retryable_requests(&mut self) {
         for id in self.requests.retryable_requests() {
             self.fail(id, Error::CutOff);
@@ -149,8 +150,8 @@ impl Node {
 
     /// Passes the new requests to the leader. Plain reads share one message, and so do writes.
     pub(super) fn dispatch_requests(&mut self) {
-        // A new member must not announce itself before the core has admitted it. The operator would
-        // count on it and make the next change.
+        // A new member must not publish its name and URLs before Raft has admitted it. Otherwise
+        // the operator would take it for a working member, and make the next membership change.
         let Some(leader) = self.raft.trusted_leader().filter(|_| self.raft.may_vote()) else {
             self.requests.prune_unsent();
             return;
@@ -186,7 +187,8 @@ impl Node {
         let sent_at = self.requests.awaits_confirmation_since()?;
         let costs_messages = self.raft.configuration().voters.len() > 1;
 
-        // A further question helps only on a long link, and not if the other end has stalled.
+        // A second ReadIndex request in flight helps only on a long link, and not if the leader has
+        // stalled.
         let is_on_its_way =
             sent_at + MIN_READ_INDEX_INTERVAL < self.requests.confirmation_overdue_at();
         let may_overlap = is_on_its_way && self.settings.goals.budget.messages_per_second.is_none();
@@ -209,14 +211,16 @@ impl Node {
 
     /// The leader of `term` has answered a read or a query.
     pub(super) fn on_read_index_response(&mut self, term: Term, answer: ReadIndexResponse) {
-        // A former leader may have announced an index that the log will not reach (rule R93).
+        // A former leader may have returned a read index that covers early commits, and that the
+        // log will never reach (rule R93).
         if term < self.raft.term() && answer.needed_index() > self.raft.commit() {
             return;
         }
 
         // An earlier start of this member had other requests with the same numbers.
         let is_own = answer.request.incarnation == self.origin.incarnation;
-        // The index of another history says nothing about this state (rule R81).
+        // If this member has diverged from the leader, the leader's read index says nothing about
+        // this member's state (rule R81).
         if is_own && !self.raft.has_diverged() {
             self.requests.on_answer(self.now, &answer, self.stats.input_source());
         }
@@ -291,7 +295,8 @@ impl Node {
         Some((work, timeline))
     }
 
-    /// Fails the requests that have timed out. If others are slow, checks on the leader.
+    /// Fails the requests that have timed out. If the remaining requests are slow, checks that the
+    /// leader is alive.
     pub(super) fn expire_requests(&mut self) {
         while let Some((id, since)) = self.requests.oldest()
             && self.now >= since + self.settings.request_timeout

@@ -1,5 +1,5 @@
-//! Brings commits to the followers: at once where a client or a watcher waits, and otherwise with a
-//! later message (rule R75).
+//! Tells followers about new commits: at once if a client or a watcher waits at the follower, and
+//! otherwise with a later message (rule R75).
 
 use laconic_raft::{Member, Micros};
 
@@ -13,8 +13,8 @@ impl Node {
     /// A leader sends each commit to each healthy follower within this time.
     pub const LONGEST_NOTICE_DELAY: Micros = LONGEST_NOTICE_DELAY;
 
-    /// Tells this member about its watchers. Call this before each turn, and have a turn soon after
-    /// a watcher is created.
+    /// Tells this member which keys its clients watch. Call this before each [`Node::turn`], and
+    /// run a turn soon after a watcher is created.
     pub fn set_watch_interest(&mut self, interest: WatchInterest) {
         self.stats.on_watchers_woken(interest.last_woken_revision);
         self.subscription.set_wanted(self.now, interest.topics);
@@ -24,7 +24,8 @@ impl Node {
     /// at once. Otherwise it must [`Node::read_for_watch`] first.
     pub fn on_progress_request(&mut self, now: Micros) -> bool {
         self.now = now;
-        // The other follower may be ahead of the leader, and so of all notices (rule R93).
+        // The other follower may have committed early, and so be ahead of the leader and of all its
+        // commit notices (rule R93).
         if self.early_commit_index_from_leader().is_some() {
             return false;
         }
@@ -33,7 +34,8 @@ impl Node {
         self.subscription.is_subscribed_to_all(self.raft.term())
     }
 
-    /// Sends a follower's topics to its leader, unless the leader knows them.
+    /// Sends the leader the key ranges that this follower's clients watch, unless the leader knows
+    /// them.
     pub(super) fn send_watched_topics(&mut self) {
         // A learner gets each commit anyway.
         if self.raft.is_leader() || !self.raft.may_vote() {
@@ -46,7 +48,7 @@ impl Node {
         }
     }
 
-    /// Notes a leader's new commits, and sends the notices that are due.
+    /// Records a leader's new commits, and sends the notices that are due.
     pub(super) fn send_commit_notices(&mut self) {
         if !self.raft.is_leader() {
             return;
@@ -70,7 +72,8 @@ impl Node {
         let commit = self.raft.commit();
         let mut writes = 0;
         while let Some((index, write)) = self.leadership.proposals.pop_committed(commit) {
-            // The write's client waits at its origin, so that member must hear of it at once.
+            // The write's client waits at the member that proposed it, so that member must learn of
+            // the commit at once.
             self.leadership.commit_notices.expedite(write.origin, index);
             self.stats.on_write_committed(self.now, &self.raft, write);
             writes += 1;
@@ -90,7 +93,7 @@ impl Node {
 
     /// When `follower`, which lacks a commit, must get a notice.
     pub(super) fn notice_due_at(&self, follower: Member) -> Micros {
-        // After an announcement, a notice is only needed if the follower's disk is slow.
+        // A follower that may commit early needs a notice only if its own disk is slow.
         let known = self.raft.commit_sent_to(follower).max(self.raft.announced_to(follower));
         self.leadership.commit_notices.due_at(follower, known)
     }

@@ -1,5 +1,6 @@
-//! Lets a follower answer its clients after one round trip (rule R93). The leader announces its own
-//! sync, and the follower commits as soon as it has synced too.
+//! Early commits let a follower answer its clients after one round trip (rule R93). The leader
+//! announces how far its own log is synced, and the follower commits as soon as it has synced that
+//! far too.
 
 use laconic_raft::{Index, Member};
 
@@ -14,12 +15,14 @@ impl Node {
         self.raft.commit().max(self.highest_early_commit_index())
     }
 
-    /// The highest index that this leader has announced; 0: none.
+    /// The highest index that this leader has allowed a follower to commit early, or 0 if there is
+    /// none.
     pub const fn highest_early_commit_index(&self) -> Index {
         self.leadership.early_commits.highest_index
     }
 
-    /// Decides whether this leader announces its syncs in this turn, and sends third copies.
+    /// Decides whether this leader allows early commits in this turn, and whether it sends each
+    /// batch to both followers.
     pub(super) fn decide_on_early_commits(&mut self) {
         let is_allowed = self.settings.has_early_commits
             && self.raft.followers().all(|follower| self.gains_from_early_commit(follower.member))
@@ -33,7 +36,8 @@ impl Node {
         self.raft.set_third_copy(sends_third_copy);
     }
 
-    /// Whether `follower` can take announcements, and its link takes longer than its disk.
+    /// Whether `follower` supports early commits, and gains from them because its link is slower
+    /// than its disk.
     fn gains_from_early_commit(&self, follower: Member) -> bool {
         let Some(sync) = self.leadership.follower_sync_times[follower.rank()] else { return false };
         // The round trip includes one sync.
@@ -41,7 +45,7 @@ impl Node {
         link.is_some_and(|link| is_early_commit_worthwhile(link, sync))
     }
 
-    /// Announces the synced entries that the followers' clients wait for.
+    /// Lets the followers commit early the synced entries that their clients wait for.
     pub(super) fn send_early_commit_indexes(&mut self) {
         if !self.leadership.early_commits.are_allowed || !self.raft.may_announce() {
             return;
@@ -59,8 +63,9 @@ impl Node {
         }
     }
 
-    /// Finds the entries that may be announced. A commit covers all earlier entries, so the first
-    /// one that changes more than keys holds back the rest until the leader has committed it.
+    /// Finds the entries that followers may commit early. A commit covers all earlier entries, so
+    /// the first entry that changes more than keys holds back the rest until the leader has
+    /// committed it.
     fn check_synced_entries(&mut self) {
         let Some(synced) = self.raft.synced_through() else { return };
         let announcements = &mut self.leadership.early_commits;
@@ -73,24 +78,25 @@ impl Node {
         }
     }
 
-    /// This follower has accepted an append that announces `index`.
+    /// Records that the leader allows this follower to commit early up to `index`.
     pub(super) fn on_early_commit_index(&mut self, index: Index) {
         let index = index.max(self.early_commit_index_from_leader().unwrap_or(0));
         self.early_commit = Some(EarlyCommitPermission { term: self.raft.term(), index });
     }
 
-    /// The last index that the leader of this term has announced to this follower. `None` if that
-    /// leader has not begun to announce.
+    /// The last index that the leader of this term has allowed this follower to commit early.
+    /// `None` if that leader has allowed no early commit.
     pub(super) fn early_commit_index_from_leader(&self) -> Option<Index> {
         self.early_commit.filter(|it| it.term == self.raft.term()).map(|it| it.index)
     }
 
-    /// The announced index, while this follower has not committed that far.
+    /// The index up to which this follower may commit early, if it has not committed that far yet.
     pub(super) fn pending_early_commit_index(&self) -> Option<Index> {
         self.early_commit_index_from_leader().filter(|index| *index > self.raft.commit())
     }
 
-    /// Commits the announced entries that this follower has synced.
+    /// Commits the entries that both the leader and this follower have synced, without waiting for
+    /// the leader's commit (rule R93).
     pub(super) fn commit_early(&mut self) {
         let Some(index) = self.pending_early_commit_index() else { return };
         if self.writer.has_lost_directory() {

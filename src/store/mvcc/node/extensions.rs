@@ -1,4 +1,4 @@
-//! What members tell each other beside the core's messages (rules R91 to R93).
+//! Writes and reads the optional fields that members add to the core's messages (rules R91 to R93).
 
 use laconic_raft::tuning::Reads;
 use laconic_raft::{Member, Message, Micros};
@@ -31,7 +31,7 @@ impl Node {
         }
     }
 
-    /// Takes what holds whether or not the core accepts `message`.
+    /// Handles the fields of an extension that are valid whether or not the core accepts `message`.
     pub(super) fn read_extension(
         &mut self,
         from: Member,

@@ -12,7 +12,7 @@ use crate::frame::{Body, Query, ReadIndexRequest, ReadIndexResponse, ReadResult}
 const MAX_LEASE_EXPIRIES_PER_TURN: usize = 1_000;
 
 impl Node {
-    /// Does all that is due, if this member leads.
+    /// Performs the leader's duties that are due. Does nothing on other members.
     pub(super) fn run_leader_duties(&mut self) {
         if !self.raft.is_leader() {
             return;
@@ -64,7 +64,8 @@ impl Node {
         }
     }
 
-    /// Has the core confirm this leader's role, before `work` is done.
+    /// Asks the core to confirm this member's leadership with a quorum, and queues `work` until
+    /// then.
     fn confirm_leadership_for(&mut self, work: LeaderWork) {
         let ticket = self.leadership.confirmations.add(work);
         self.step(Input::Read { ticket });
@@ -77,7 +78,7 @@ impl Node {
                 LeaderWork::Answer(question) => {
                     match self.result_for(question.request, confirmed.commit) {
                         Some(result) => self.answer(question, confirmed.commit, result),
-                        // The end of an apply job brings the next attempt.
+                        // Try again when the next apply job has ended.
                         None => self.leadership.confirmations.add_confirmed(confirmed),
                     }
                 }
@@ -87,7 +88,8 @@ impl Node {
 
     fn answer(&mut self, question: PendingReadIndex, commit: Index, result: ReadResult) {
         let PendingReadIndex { from: to, request: ask, early_commit_index: announced } = question;
-        // The result of a query comes from this state, so the asker's must not be older.
+        // The result of a query comes from the leader's state, so the requester must first apply at
+        // least as much.
         let answer = ReadIndexResponse::new(ask, commit.max(self.state.index), result)
             .with_early_commit_index(announced);
 
@@ -167,8 +169,8 @@ impl Node {
         for lease in self.leadership.leases.end_expiry(time, MAX_LEASE_EXPIRIES_PER_TURN) {
             let has_keys = self.state.keys.keys_of_lease(lease.id, &[]).next().is_some();
             self.stats.on_expiry(self.leadership.leases.was_renewed(lease.id), has_keys);
-            // This is no request, so it is never repeated at a later leader. That one may have
-            // renewed the lease (rule R50). It never times out either.
+            // An expiry is not a client's request, so it is never repeated at a later leader, which
+            // may have renewed the lease (rule R50). It never times out either.
             let command = self.encode_command(NO_REQUEST, Write::Expire(lease), None);
             let proposal = Proposal::new(self.now, self.origin.member, command, Micros::NEVER);
             self.leadership.proposals.push(proposal);
@@ -186,8 +188,8 @@ impl Node {
     /// Takes one step from the core's configuration towards the members in the state. The core
     /// ignores a step while another is uncommitted, so each turn simply asks again.
     fn reconcile_members(&mut self) {
-        // The timers start with this term's first applied entry. Before that, the state may lack
-        // changes that earlier leaders have carried out.
+        // The lease timers start when this term's first entry is applied. Before that, the state
+        // may lack membership changes that earlier leaders have carried out.
         if !self.leadership.leases.is_started() {
             return;
         }
@@ -204,7 +206,8 @@ impl Node {
             self.call_core(|raft, out| raft.take_out(now, rank, out));
         }
 
-        // The core has room for one learner. Its present one comes first, then a future voter.
+        // The core allows one learner at a time. Prefer its present learner, and then a member that
+        // is to become a voter.
         let joining = members.current().filter(|(rank, _)| !configured.voters.contains(*rank));
         let next = joining.min_by_key(|(rank, member)| {
             let must_wait = configured.learner != Some(*rank);

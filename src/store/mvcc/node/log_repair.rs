@@ -13,14 +13,15 @@ use crate::frame::Body;
 use crate::repair::DamageEvent;
 
 impl Node {
-    /// What the directory must remember, if another member has found it outdated. The caller must
-    /// then raise that flag, and start anew (rule R80).
+    /// The flag that must be stored if another member has found this data directory outdated. The
+    /// caller must then store that flag, and restart the member (rule R80).
     pub fn outdated_flag(&self) -> Option<Flag> {
         self.raft.outdated()?;
         Some(if self.raft.has_caught_up() { Flag::Forked } else { Flag::Outdated })
     }
 
-    /// Goes on behind the gap if it is closed, or else asks the next member for a state that does.
+    /// Continues with the entries behind the log's gap if the gap is closed. Otherwise asks the
+    /// next member for a snapshot that closes the gap.
     pub(super) fn repair_log(&mut self) {
         let now = self.now;
         self.call_core(|raft, out| raft.continue_recovery(now, out));

@@ -72,7 +72,8 @@ impl Node {
             (Body::Raft(message), _) => {
                 return self.on_raft_message(from, term, message, extension);
             }
-            // The origin repeats a write after this term, so no other may accept it (rule R49).
+            // The proposing member repeats a write after this term has ended, so a leader of
+            // another term must not accept it too (rule R49).
             (Body::Forward(commands), _) if is_leader && is_same_term => {
                 self.enqueue(from, commands);
             }
@@ -134,7 +135,7 @@ impl Node {
         let commit = self.raft.commit();
         let handled = self.step(Input::Message { from, message });
         if is_notice && self.raft.commit() > commit {
-            // An announcement counts only once, when its own index is committed.
+            // Count an early commit only once, when its own index is committed.
             if extension.early_commit_index.is_none_or(|index| index <= self.raft.commit()) {
                 self.stats.on_notice(self.raft.commit());
             }
@@ -163,7 +164,8 @@ impl Node {
         self.call_core(|raft, out| raft.probe(now, member, out));
     }
 
-    /// The connection to `member` has closed. If it leads, this starts an inquiry at once.
+    /// Reports that the connection to `member` has closed. If that member is the leader, this
+    /// follower checks at once whether it is alive.
     pub fn on_disconnected(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.stats.evidence_mut().on_connection_closed(member);
@@ -184,7 +186,7 @@ impl Node {
         self.fail_over_if_leader_exited(member);
     }
 
-    /// Whether so many voters refuse this member's calls that the others are no majority.
+    /// Whether so many voters refuse this member's connections that the rest are no majority.
     pub fn is_refused_by_majority(&self) -> bool {
         let voters = self.raft.configuration().voters;
         2 * voters.without(self.liveness.refusing()).len() <= voters.len()
@@ -257,7 +259,8 @@ impl Node {
                 self.leadership.confirmations.confirm(ticket, self.raft.commit());
             }
             Output::Event(event) => self.on_event(event),
-            // Each turn applies what is committed, and origins repeat their refused reads.
+            // Nothing to do: each turn applies the committed entries, and the requesting members
+            // repeat refused reads.
             Output::Commit { .. } | Output::Refused(..) => {}
         }
     }
@@ -307,7 +310,8 @@ impl Node {
         self.requests.repeat_reads(now);
     }
 
-    /// Sends a frame at once. A message of the core must be safe: see `send_when_safe`.
+    /// Sends a frame at once. A message of the core must reveal only synced state: see
+    /// `send_when_safe`.
     pub(super) fn send(&mut self, to: Member, body: Body) {
         if body.suggests_dead_connection() {
             self.outbox.push(Action::CheckConnection(to));

@@ -96,9 +96,10 @@ pub struct Node {
     scrub: Scrub,
     /// The leader's state is empty unless this member leads, and begins anew with each term.
     leadership: Leadership,
-    /// The latest leader's gap between batches. The next leader begins with it (rule R85).
+    /// The gap between batches that the latest leader used. The next leader begins with the same
+    /// gap (rule R85).
     last_batch_gap: Micros,
-    /// Until when a leader's read lease may rely on this member's promises (rule R91).
+    /// Until when a leader's read lease may rely on this member's promises not to vote (rule R91).
     leased_until: Micros,
     liveness: Liveness,
     early_commit: Option<EarlyCommitPermission>,
@@ -141,7 +142,8 @@ impl Node {
         let scrub = Scrub::new(now, settings.scrub_period, &state.keys, seed);
         let log_repair =
             LogRepair::new(now + settings.tuning.election_timeout_min(), raft.loss().is_some());
-        // The disk does not show what the last promise was for.
+        // The disk does not show whether a read lease relies on the last promise not to vote, so
+        // assume that one does.
         let leased_until = raft.status().promise_until;
         Node {
             origin,
@@ -187,7 +189,7 @@ impl Node {
         self.origin.incarnation
     }
 
-    /// What this member has spent since its start.
+    /// This member's counts of messages, fsyncs and written bytes since its start.
     pub const fn costs(&self) -> &CostCounters {
         self.stats.costs()
     }
@@ -200,8 +202,9 @@ impl Node {
         self.react_to_slow_write();
         self.tune();
         self.stats.count_idle_time(now, &self.raft, &self.settings);
-        // The first wake can make this member the leader. The second pass then proposes the waiting
-        // writes, and its wake sends them. Anything further has a deadline, and gets the next turn.
+        // The core's first tick can make this member the leader. The second pass then proposes the
+        // waiting writes, and its tick sends them. Any further work has a deadline, and is done in
+        // the next turn.
         for _ in 0..2 {
             self.dispatch_requests();
             self.run_leader_duties();
@@ -244,7 +247,7 @@ impl Node {
         deadlines.into_iter().fold(self.raft.deadline(), Micros::min)
     }
 
-    /// Checks what ties the parts together. Each check takes constant time.
+    /// Asserts the invariants between the node's parts. Each check takes constant time.
     fn assert_invariants(&self) {
         let applied = self.state.index;
         assert!(applied <= self.raft.commit(), "an uncommitted entry is applied");

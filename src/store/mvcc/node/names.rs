@@ -1,5 +1,5 @@
-//! How records name a client and its request. A record identifies a client by a 16-bit address.
-//! The store has too many clients for that, so all clients of one member share an address.
+//! The identifiers of clients and requests in the records. A record identifies a client by a 16-bit
+//! address. The store has too many clients for that, so all clients of one member share an address.
 
 use laconic_raft::Member;
 use laconic_records::Address;

@@ -14,7 +14,8 @@ use crate::error::Error;
 use crate::frame::Body;
 use crate::state::RANKS;
 
-/// A follower delays no sync of this many bytes, because its next acknowledgement would be slow.
+/// A follower never delays the fsync of this many bytes, because its next acknowledgement would
+/// then be slow.
 const MAX_DELAYED_BYTES: u64 = 1 << 20;
 
 impl Node {
@@ -118,10 +119,11 @@ impl Node {
         self.raft.is_stored()
     }
 
-    /// The member's directory was deleted or moved, so its next start will not have what it writes
-    /// (rule R89). It refuses its clients' writes from now on. No write of its log ends any more,
-    /// as if its disk had stalled. So a leader hands over only if the others can commit without it.
-    /// If they have lost their directories too, it keeps its role, which a backup needs.
+    /// Reports that the member's data directory was deleted or moved, so its next start would lack
+    /// what it writes now (rule R89). The member refuses its clients' writes from now on. Its log
+    /// writes never complete, as if its disk had stalled. So a leader transfers leadership only if
+    /// the others can commit without it. If they have lost their directories too, it stays the
+    /// leader, which a backup needs.
     pub fn on_directory_lost(&mut self, now: Micros) {
         self.now = now;
         self.writer.on_directory_lost();
@@ -209,7 +211,8 @@ impl Node {
         };
     }
 
-    /// Storing a part of an arriving snapshot has taken `write_time`, and has not ended.
+    /// Reports that writing one part of an incoming snapshot has taken `write_time`, and has not
+    /// ended.
     pub fn on_snapshot_stalled(&mut self, write_time: Micros) {
         let stall_time = self.settings.disk_stall_threshold();
         self.disk_lag = self.disk_lag.with_stalled_snapshot(write_time, self.indexes(), stall_time);
@@ -226,7 +229,7 @@ impl Node {
         matches!(self.disk_lag, DiskLag::LeftBehind { .. })
     }
 
-    /// When a leader takes the next step about its write in progress.
+    /// When a leader must next react to its slow log write.
     pub(super) fn stall_deadline(&self) -> Micros {
         let Some(write) = self.writer.in_progress() else { return Micros::NEVER };
         if !self.raft.is_leader() {
@@ -235,7 +238,8 @@ impl Node {
 
         match write.slow_write_reaction {
             SlowWriteReaction::OnTime => {
-                // Round trips include the followers' syncs. If those are as slow, nothing helps.
+                // Round trips include the followers' fsyncs. If their disks are as slow, using more
+                // followers does not help.
                 let fastest = self.raft.followers().filter_map(|one| one.round_trip).min();
                 let usual = Micros(2 * fastest.unwrap_or_default().0);
                 write.started_at + usual.max(self.settings.tuning.resend_timeout())

@@ -1,5 +1,5 @@
-//! Moves leadership to a member that would serve the clients faster, and undoes a move that has
-//! harmed them (rule R92).
+//! Transfers leadership to a member that would serve the clients faster, and undoes a transfer that
+//! has harmed them (rule R92).
 
 use std::collections::BTreeMap;
 
@@ -116,7 +116,7 @@ impl Node {
         match step {
             SurveyStep::Ping { .. } => {
                 self.send(from, Body::Survey(number, SurveyStep::Pong(self.timers.sync_time())));
-                // A member that does not want to lead still speaks for its clients.
+                // A member that does not want to lead still reports its clients' latency.
                 if is_from_leader {
                     self.ping_voters(number, 0);
                 }
@@ -172,7 +172,8 @@ impl Node {
         }
     }
 
-    /// A request of this member's clients has ended. After a move, it counts for or against that.
+    /// Records the latency of a finished request of this member's clients. After a leadership
+    /// transfer, the latency shows whether the transfer has helped.
     pub(super) fn evaluate_placement(&mut self, kind: RequestKind, took: Micros) {
         self.placement.clients.on_request(kind, took);
         if self.raft.leader().and_then(|it| self.placement.transfer_on_trial(it)).is_none() {
@@ -193,7 +194,8 @@ impl Node {
         }
     }
 
-    /// The clients of `harmed_member` are worse off since this member has got leadership.
+    /// Returns leadership to the former leader, because the clients of `harmed_member` have been
+    /// slower since this member took over.
     fn revert_transfer(&mut self, harmed_member: Member) {
         let Some(last) = self.placement.transfer_on_trial(self.origin.member) else { return };
         let is_free =
@@ -201,7 +203,8 @@ impl Node {
         if !self.raft.is_leader() || !is_free || self.raft.has_stalled_disk(last.from) {
             return;
         }
-        // The link of a member with few clients may have got worse, and the others would pay.
+        // Ignore a member with a small share of the load: its link may have got worse, and undoing
+        // the transfer would harm the other clients.
         if !self.leadership.load_shares.has_major_share(harmed_member) {
             return;
         }

@@ -56,7 +56,7 @@ impl Node {
                 return;
             }
 
-            // Under a budget, each decision has its own report.
+            // With a budget, each decision of the controller is reported separately.
             let is_on = pacer.has_wait_credit();
             if self.settings.goals.budget.is_empty() && proposals.set_batching(is_on) {
                 self.on_batching_changed(is_on);
@@ -70,7 +70,8 @@ impl Node {
 
         if self.leadership.proposals.has_queued() {
             self.leadership.proposals.drop_expired(self.now);
-            // The core may lack a sign of its quorum, and asks for one only if a client waits.
+            // The core may have lost contact with its quorum, and asks the quorum only if a client
+            // waits.
             self.step(Input::LeaderWanted);
         }
     }

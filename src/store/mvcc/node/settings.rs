@@ -16,20 +16,24 @@ pub struct Settings {
     pub latency_goal: Micros,
     /// How long a request may wait before it fails.
     pub request_timeout: Micros,
-    /// This many new entries make a snapshot due, if the state file is not much larger than they.
+    /// This many new entries trigger a snapshot, if the state file is not much larger than those
+    /// entries.
     pub snapshot_entries: u64,
-    /// New entries of this size make a snapshot due. A larger state file raises it to its own size.
+    /// New entries of this total size trigger a snapshot. If the state file is larger, its size is
+    /// the threshold.
     pub snapshot_bytes: u64,
     /// How many applied entries stay in memory for slow followers. The log grows to twice as many
     /// before it drops any, and further while a follower is catching up.
     pub retained_log_entries: u64,
-    /// The limit on the size of those entries, which works in the same way.
+    /// The limit on the total size of the applied entries in memory. It works like the limit on
+    /// their number.
     pub retained_log_bytes: u64,
     /// The size of the unsynced or unapplied entries at which a member stops taking more.
     pub backlog_bytes: u64,
-    /// How long the members' recent pauses can keep one of them silent. The controller sets it.
+    /// How long a member can be silent because of process pauses like the recent ones. The
+    /// controller sets this value.
     pub tolerated_silence: Micros,
-    /// The time in which the scrub reads all that the member has stored.
+    /// The time in which the background scrub checks all data that the member has stored.
     pub scrub_period: Micros,
     /// Whether this member gives or takes leadership to serve the clients faster.
     pub has_leader_placement: bool,
@@ -103,7 +107,7 @@ impl Settings {
         }
     }
 
-    /// Whether a heartbeat may be late without causing an election.
+    /// Whether the heartbeat interval is short enough that a late heartbeat causes no election.
     pub const fn has_room_for_heartbeats(&self) -> bool {
         self.tuning.heartbeat_interval_us <= self.tuning.election_timeout_min_us * 65 / 100
     }
@@ -129,8 +133,8 @@ impl Settings {
         Micros(self.tuning.election_timeout_min_us / 2).max(self.tolerated_silence)
     }
 
-    /// How long a member that owes an answer stays silent. Then it gives a keepalive, long before
-    /// an election timeout has passed.
+    /// How long a member may delay a reply before it sends a keepalive. The time is far below an
+    /// election timeout.
     pub(super) const fn keepalive_delay(&self) -> Micros {
         Micros(self.tuning.election_timeout_min_us / 10)
     }

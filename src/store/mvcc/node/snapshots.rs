@@ -29,7 +29,8 @@ use crate::snapshot::Snapshot;
 use crate::state::State;
 use crate::values::RemovalResult;
 
-/// What the log in memory may keep for a follower, unless the state is very small or very large.
+/// The most bytes of log that stay in memory for a lagging follower, unless the state is very small
+/// or very large.
 const CATCH_UP_BYTES: u64 = 128 << 20;
 
 impl Node {
@@ -43,19 +44,19 @@ impl Node {
         self.snapshotter.request_defragmentation(&self.state.keys);
     }
 
-    /// How the last [`Node::defragment`] has ended; `None` while it goes on.
+    /// The result of the last [`Node::defragment`]. `None` while it is still running.
     pub fn defragmentation_result(&self) -> Option<Result<(), Error>> {
         self.snapshotter.defragmentation_result()
     }
 
     pub(super) fn take_snapshot_if_due(&mut self) {
-        // A save would delete the old files, which may have the last copy of a lost entry. In a
-        // directory that is being deleted, it would leave new files behind.
+        // Saving a snapshot would delete the old files, which may have the last copy of a lost
+        // entry. In a directory that is being deleted, it would leave new files behind.
         if self.raft.loss().is_some() || self.writer.has_lost_directory() {
             return;
         }
         self.snapshotter.check_directory(&self.state);
-        // A running job may be giving values their locations.
+        // A running apply job may still be recording the disk locations of values.
         if self.applier.is_busy() {
             return;
         }
@@ -157,7 +158,7 @@ impl Node {
 
     /// Handles the state that `from` has sent in `term`, because of damage here.
     pub(super) fn install_repair_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
-        // A log that lacks only announced entries is not damaged (rule R93).
+        // A log that lacks only entries which it had committed early is not damaged (rule R93).
         let is_repair = self.raft.loss().is_none() || self.log_repair.is_reported();
 
         let mut state = snapshot.state.clone();
@@ -177,7 +178,7 @@ impl Node {
         let leases = self.state.leases.iter().chain(state.leases.iter());
         let lease_ids = Vec::from_iter(leases.map(|lease| lease.id));
         self.replace_state(state);
-        // The old state and the log stay valid on disk until then.
+        // The old state and the log stay valid on disk until the new snapshot is saved.
         self.snapshotter.request_soon(&self.state.keys);
         self.leadership.leases.on_applied(self.now, &self.state, &lease_ids);
         if is_repair {

@@ -36,7 +36,8 @@ impl Node {
         }
     }
 
-    /// Keeps this member from taking a pause like the recent ones for a crash or a stalled disk.
+    /// Raises the allowed silence, so that a process pause like the recent ones is not mistaken for
+    /// a crash or a stalled disk.
     pub(super) fn allow_for_pauses(&mut self) {
         if self.settings.goals.failover.is_some() {
             self.settings.tolerated_silence =
@@ -44,7 +45,7 @@ impl Node {
         }
     }
 
-    /// What a leader with a failover goal has measured, and the timers that it aims at.
+    /// The delays that a leader with a failover goal has measured, and the timers that it aims at.
     pub fn timer_plan(&self) -> Option<(Delays, TimerPlan)> {
         let (delays, plan) = self.plan_for_goal()?;
         let speedup = self.budget_controller().map_or(1, BudgetController::heartbeat_speedup);
@@ -77,7 +78,8 @@ impl Node {
         let Some(next) = self.timers.step(self.now, plan, self.raft.tuning(), &goals) else {
             return;
         };
-        // The operator hears of this step, which may be only a part of the way.
+        // Report the timers of this step to the operator. They may be only part of the way to the
+        // planned timers.
         let step = TimerPlan {
             timeout: next.election_timeout_min(),
             heartbeat: next.heartbeat_interval(),
@@ -87,8 +89,8 @@ impl Node {
         self.outbox.push(Action::TuningChanged(TuningChange::Timers(delays, step)));
     }
 
-    /// A follower that is left out of the quorums gets only commit notices. Without a question, the
-    /// leader would never learn that it has become fast again.
+    /// Probes a follower that is left out of the quorums as too slow. Such a follower gets only
+    /// commit notices, so the leader would otherwise never learn that it has become fast again.
     pub(super) fn probe_excluded_follower(&mut self, member: Member) {
         let now = self.now;
         if self.raft.is_excluded_as_slow(member) && self.timers.is_stale(now, member) {
@@ -96,7 +98,8 @@ impl Node {
         }
     }
 
-    /// Lets the core ask one more follower for each that has been late, if the budget allows that.
+    /// Lets the core ask one spare follower for each follower that has replied late, if the budget
+    /// allows that.
     pub(super) fn choose_spares(&mut self) {
         let present = self.raft.tuning().quorum_spares;
         let mut wanted = self.leadership.spare_followers.recently_late_followers().len() as u64;
@@ -119,7 +122,7 @@ impl Node {
             .is_none_or(|budget_controller| budget_controller.has_headroom_for(factor))
     }
 
-    /// An `append` that wants an answer leaves for `to`.
+    /// Starts to time an `append` to `to` that wants a reply.
     pub(super) fn time_append(&mut self, to: Member, append: &Append) {
         let spares = &mut self.leadership.spare_followers;
         self.timers.on_append_sent(self.now, to, append.round);
@@ -151,7 +154,7 @@ impl Node {
         });
     }
 
-    /// Takes what a message from `from` says about the timers.
+    /// Updates the timing measurements and the advised timeout from a message of `from`.
     pub(super) fn learn_timers(&mut self, from: Member, message: &Message) {
         match message {
             Message::AppendReply(reply) if reply.term == self.raft.term() => {

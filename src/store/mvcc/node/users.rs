@@ -1,6 +1,6 @@
-//! Reads of users and roles alone. They wait only for entries that change those, so the check
-//! before a lease's renewal waits neither for a long deletion nor for an announced entry (rules
-//! R50, R71 and R93).
+//! Linearizable reads of users and roles alone. They wait only for entries that change users or
+//! roles, so the permission check before a lease renewal waits neither for a long deletion nor for
+//! an entry that was committed early (rules R50, R71 and R93).
 
 use laconic_raft::{Index, Micros};
 use prost::Message;

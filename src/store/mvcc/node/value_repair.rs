@@ -1,13 +1,15 @@
 //! Repairs damaged values from the other members, and serves their repairs (rule R61).
 //!
-//! Whoever fails to read a value reports it to the state's [`DamageTracker`]. This member then
-//! checks the rest of that file, and asks all others for copies, in rounds of a limited size. The
-//! next save stores the copies, and moves everything else out of the file.
+//! A thread that fails to read a value reports it to the state's [`DamageTracker`]. This member
+//! then checks the rest of that file, and asks all others for copies, in requests of a limited
+//! size. The next snapshot stores the copies, and moves all other values out of the damaged file.
 //!
-//! An entry that needs a damaged value is *blocked*. If no copy comes, there are two ways on:
+//! An entry that needs a damaged value is *blocked*. If no copy comes, there are two ways to
+//! continue:
 //!
-//! - A member has applied that entry, and has dropped the value since. Its state is taken.
-//! - All members stand before that entry. Then each applies it without the value, in the same way.
+//! - Another member has applied that entry, and has dropped the value since. This member then
+//!   installs that member's state.
+//! - No member has applied that entry. Then each applies it without the value, in the same way.
 
 use laconic_raft::{Index, Member, MemberSet, Micros};
 
@@ -18,12 +20,13 @@ use crate::frame::{Body, FetchResponse, ValueCopy};
 use crate::repair::{DamageEvent, RepairJob, RepairJobKind, RepairResult, TaskResult};
 use crate::values::{DamageSummary, DamageTracker, Version};
 
-/// One round asks for as much as the smallest segment has, but at least for one value.
+/// One request for copies asks for at most as many bytes as this many minimal segments, but for at
+/// least one value.
 const FETCH_SIZE_SEGMENTS: usize = 1;
-/// What a value takes in the messages of a round, besides its key and its bytes.
+/// The bytes that a value adds to the messages of a repair, besides its key and its content.
 const FETCH_OVERHEAD_BYTES: usize = 256;
-/// The repaired values that may wait in memory for a save, in the smallest segments. Beyond that,
-/// only those that someone waits for are fetched.
+/// How many bytes of repaired values may wait in memory for a snapshot, in minimal segments. Beyond
+/// that, only values that a request waits for are fetched.
 const MAX_UNSAVED_REPAIR_SEGMENTS: usize = 16;
 
 impl Node {
@@ -60,12 +63,12 @@ impl Node {
         }
         if self.should_begin_fetch(backlog) {
             self.begin_round();
-            // A member that is alone has its answer at once.
+            // A member without peers gets no answers, so its request is over at once.
             self.end_round_if_over();
         }
         self.start_repair_job(backlog);
 
-        // One save should store all that one damaged file had.
+        // Wait for the missing copies, so that one snapshot can store all values of a damaged file.
         let lacks_values = backlog.has_awaited || backlog.has_background;
         let expects_copies = lacks_values && !self.repairs.has_given_up();
         let expects_more = expects_copies || backlog.has_unchecked;
@@ -87,14 +90,14 @@ impl Node {
         has_work && !must_wait && self.can_save_alone()
     }
 
-    /// Whether this member has a state and a directory for a save, and needs no entries from
-    /// others.
+    /// Whether this member can save a snapshot: it has a state and a data directory, and needs no
+    /// entries from others.
     pub fn can_save_alone(&self) -> bool {
         self.state.index > 0 && !self.writer.has_lost_directory() && self.raft.loss().is_none()
     }
 
-    /// A stop waits for the repair. So a failed save is tried again at once, and a save goes ahead
-    /// without the values that only absent members have.
+    /// Speeds up the repair, because a shutdown waits for it. A failed snapshot is retried at once,
+    /// and a snapshot no longer waits for values that only unreachable members have.
     pub fn expedite_repair(&mut self) {
         self.repairs.on_stopping();
         self.snapshotter.end_pause();
@@ -113,7 +116,8 @@ impl Node {
         self.repairs.deadline().min(scrub_at)
     }
 
-    /// The other members that apply the log. The state of a blocked member may not know all.
+    /// The other members that apply the log. The log's configuration is included, because the state
+    /// of a member whose apply is blocked may not list all members.
     pub(super) fn other_members(&self) -> MemberSet {
         let configured = self.raft.configuration();
         let in_state = self.state.members.current().map(|(rank, _)| rank);
@@ -154,7 +158,8 @@ impl Node {
         }
     }
 
-    /// `member` can be reached again. It may have missed the last question.
+    /// Resends the pending request for copies to `member`, which is reachable again and may have
+    /// missed it.
     pub(super) fn resend_fetch(&mut self, member: Member) {
         self.repairs.expedite_retry(self.now);
         if let Some(fetch) = self.repairs.unanswered_fetch(member) {
@@ -162,7 +167,8 @@ impl Node {
         }
     }
 
-    /// Takes the values that `from` has sent. Each is checked, so even a late answer is good.
+    /// Handles the copies of values that `from` has sent. Each is verified by its checksum, so even
+    /// a late response is usable.
     pub(super) fn on_fetch_response(&mut self, from: Member, answer: FetchResponse) {
         self.repairs.on_answer(from, answer.round, answer.applied_index);
         self.take_copies(from, answer.copies);
@@ -181,7 +187,8 @@ impl Node {
         }
     }
 
-    /// Takes the values that later rounds would have found in memory. The exit would lose them.
+    /// Repairs at once all values that are still in memory, because the process's exit would lose
+    /// them.
     fn take_copies_from_memory(&mut self) {
         let values = self.state.keys.values();
         let copy_of = |version: &Version| {
@@ -220,11 +227,13 @@ impl Node {
         }
     }
 
-    /// The next entry needs the value of `version`, and `round` has brought no copy of it.
+    /// Decides how to continue when the next entry needs the value of `version`, and `round` has
+    /// brought no copy of it.
     fn resolve_blocked_entry(&mut self, version: &Version, round: &FetchRound) {
         let blocked: Index = self.state.index + 1;
         let past = round.answers.iter().filter(|(_, applied)| *applied >= blocked);
-        // Only a leader's state can also be ahead of this member's log.
+        // Prefer the leader, because only a leader's snapshot may also be ahead of this member's
+        // log.
         let best = past.max_by_key(|(member, _)| Some(*member) == self.raft.leader());
         if let Some(&(member, _)) = best {
             return self.send(member, Body::StateRequest(blocked));
@@ -242,7 +251,8 @@ impl Node {
     /// The last apply job has ended before an entry that needs the value of `version`.
     pub(super) fn on_apply_blocked(&mut self, version: Version) {
         let is_unrepaired = self.damage().expedite(&version);
-        // By then a round has ended, and a state that it has led to may have come.
+        // After a request timeout, the request for copies has ended, and any snapshot that it has
+        // led to may have arrived.
         let pause = if is_unrepaired { self.settings.request_timeout } else { Micros(0) };
         self.applier.block(version, self.now + pause);
     }

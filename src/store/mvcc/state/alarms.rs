@@ -16,12 +16,13 @@ impl Alarms {
         self.0.iter().any(|(active, _)| *active == kind)
     }
 
-    /// Only [`AlarmMember::CLOSED_FOR_MIGRATION`] if `is_closed`, and otherwise none.
+    /// The alarms of a store that is closed for a migration ([`AlarmMember::CLOSED_FOR_MIGRATION`])
+    /// if `is_closed`, and otherwise no alarms.
     pub fn closed_if(is_closed: bool) -> Alarms {
         is_closed.then_some(AlarmMember::CLOSED_FOR_MIGRATION).into_iter().collect()
     }
 
-    /// Whether a move has closed the store.
+    /// Whether the store was made read-only for a migration.
     pub fn is_closed(&self) -> bool {
         self.0.contains(&(
             AlarmMember::CLOSED_FOR_MIGRATION.alarm,
@@ -40,8 +41,8 @@ impl Alarms {
         if self.has(alarm::CORRUPT) { Err(Error::Corrupt) } else { Ok(()) }
     }
 
-    /// Fails while the states differ, but not in a store that is only closed. Patroni demotes its
-    /// database if it cannot read for 10 s.
+    /// Fails while the members' states differ. A store that is only closed for a migration stays
+    /// readable, because Patroni demotes its database if it cannot read for 10 s.
     pub(super) fn check_readable(&self) -> Result<(), Error> {
         if self.is_closed() && self.list(alarm::CORRUPT) == [AlarmMember::CLOSED_FOR_MIGRATION] {
             return Ok(());

@@ -20,7 +20,7 @@ pub const ROOT: &str = "root";
 /// The users and roles of a cluster. A clone takes constant time.
 #[derive(Clone, Default)]
 pub struct Auth {
-    /// Whether clients must say who they are.
+    /// Whether authentication is on.
     pub is_enabled: bool,
     /// The number of changes. etcd's auth revision is one more.
     pub changes: u64,
@@ -148,19 +148,22 @@ impl Auth {
         self.changes.saturating_add(1)
     }
 
-    /// Whether anything has ever changed. Members of 0.1.3 cannot follow such a cluster.
+    /// Whether users, roles or authentication have ever been used. Members of 0.1.3 cannot follow
+    /// such a cluster.
     pub fn is_used(&self) -> bool {
         let Auth { is_enabled, changes, users, roles, token_key, permission_cache: _ } = self;
         let is_empty = users.is_empty() && roles.is_empty() && token_key.is_empty();
         *is_enabled || *changes > 0 || !is_empty
     }
 
-    /// What `user` may read and write, if that has been computed since the last change.
+    /// The key ranges that `user` may read and write, if they have been computed since the last
+    /// change of users or roles.
     pub(crate) fn cached_permissions(&self, user: &User) -> Option<UserPermissions> {
         self.permission_cache.get(user)
     }
 
-    /// Computes what `user` may read and write. That takes as long as it has permissions.
+    /// Computes the key ranges that `user` may read and write. The time is proportional to the
+    /// number of the user's permissions.
     pub(crate) fn compute_permissions(&self, user: &User) -> UserPermissions {
         self.permission_cache.compute(user, &self.roles)
     }
@@ -181,13 +184,13 @@ impl Auth {
         require(!(self.is_enabled && takes_root_away), Error::InvalidAuthChange)
     }
 
-    /// Makes a change, whoever has asked for it.
+    /// Applies a change of users or roles, without checking the caller's permission.
     ///
     /// # Errors
     /// If the change is invalid. It then changes nothing.
     pub fn change(&mut self, change: AuthChange) -> Result<(), Error> {
         match change {
-            // As in etcd, these leave the revision as it is.
+            // As in etcd, these changes do not raise the auth revision.
             AuthChange::Enable(true) => return self.enable(),
             AuthChange::Enable(false) if !self.is_enabled => return Ok(()),
             AuthChange::TokenKey(key) => return self.set_token_key(key),
@@ -200,7 +203,7 @@ impl Auth {
             }
             AuthChange::Enable(false) => {
                 self.is_enabled = false;
-                // Tokens from before must not become valid again with authentication.
+                // Old tokens must not become valid again when authentication is turned back on.
                 self.token_key = Bytes::new();
             }
             AuthChange::AddUser(user) => {

@@ -1,7 +1,7 @@
 //! The keys that each user may read and write, in a form that a check can search (rule R69).
 //!
-//! It is computed at a user's first request after a change of users or roles, and shared by all
-//! views with the same users and roles.
+//! The ranges are computed at a user's first request after a change of users or roles, and shared
+//! by all views with the same users and roles.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,7 +16,7 @@ use crate::lock::locked;
 /// user, so that a check need not search each of many roles.
 const MAX_SMALL_ROLE_PERMISSIONS: usize = 64;
 
-/// What a permission allows.
+/// The kind of access that a permission allows.
 #[derive(Clone, Copy)]
 pub enum Access {
     Read,
@@ -71,7 +71,8 @@ impl UserPermissions {
     }
 }
 
-/// What has been computed for one set of users and roles. Its locks are held only for a look-up.
+/// The merged permissions that have been computed for one set of users and roles. The locks are
+/// held only for a look-up.
 #[derive(Default)]
 pub struct PermissionCache {
     users: Mutex<BTreeMap<String, UserPermissions>>,
@@ -86,12 +87,12 @@ impl Clone for PermissionCache {
 }
 
 impl PermissionCache {
-    /// The coverage of `user`, if it has been computed.
+    /// The merged permissions of `user`, if they have been computed.
     pub fn get(&self, user: &User) -> Option<UserPermissions> {
         locked(&self.users).get(&user.name).cloned()
     }
 
-    /// Computes the coverage of `user`, and keeps it.
+    /// Computes the merged permissions of `user`, and caches them.
     pub fn compute(&self, user: &User, roles: &Table<Role>) -> UserPermissions {
         let own = user.roles.iter().filter_map(|name| roles.get(name));
         let (small, large): (Vec<_>, Vec<_>) =

@@ -1,4 +1,4 @@
-//! Puts versions into a response, with their values or for now without them.
+//! Loads key versions into a response, either with their values or with the values left for later.
 
 use super::keys::Keys;
 use super::read_limit::ReadLimit;
@@ -14,7 +14,7 @@ pub(super) struct ValueLoader {
     pub limit: ReadLimit,
     /// How many versions the response has so far.
     count: usize,
-    /// `None` if values are read at once.
+    /// The versions whose values are left for later. `None` if values are read at once.
     pub missing: Option<MissingValues>,
 }
 

@@ -20,10 +20,10 @@ pub struct MemberSlot {
     /// The member as clients see it.
     #[prost(message, required, tag = "1")]
     pub member: MemberInfo,
-    /// The member's first incarnation; 0 for an initial member (rule R39).
+    /// The member's first incarnation (number of a start), or 0 for an initial member (rule R39).
     #[prost(uint32, tag = "2")]
     pub first_incarnation: u32,
-    /// The index of its removal. Protobuf has 0 for an absent number, so a member has 0.
+    /// The log index of the member's removal, or 0 if it is still a member.
     #[prost(uint64, tag = "3")]
     pub removed_at: u64,
 }

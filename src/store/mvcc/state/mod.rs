@@ -57,7 +57,8 @@ use loader::ValueLoader;
 use read_limit::ReadLimit;
 use txn::{ResponseStatus, Txn, needs_prior_state};
 
-/// What a lease or a member costs towards the quota. A lease takes at least that in etcd.
+/// The bytes that a lease or a member counts towards the quota. A lease takes at least as much in
+/// etcd.
 const LEASE_OR_MEMBER_BYTES: u64 = 28;
 /// The longest lease that etcd grants, in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
@@ -88,7 +89,7 @@ pub enum Outcome {
     Keys(DraftResponse),
     /// The alarms that [`Write::Alarm`] listed or changed.
     Alarms(Vec<AlarmMember>),
-    /// Any other write succeeded, and left this revision.
+    /// Any other write has succeeded. The store is now at this revision.
     Done(Revision),
 }
 
@@ -132,7 +133,7 @@ impl State {
     }
 
     /// Answers a request that writes nothing, but leaves the values that are not in memory unread.
-    /// It waits for the disk only if the request [needs values](Request::needs_values).
+    /// The read waits for the disk only if the request [needs values](Request::needs_values).
     ///
     /// # Errors
     /// As in etcd.
@@ -185,7 +186,7 @@ impl State {
     }
 
     /// Checks that a request would not read too much if it ran now (rule R56). Returns the size of
-    /// its ranges. This needs only the index, and never waits for the disk.
+    /// its ranges. This needs only the key index, and never waits for the disk.
     ///
     /// # Errors
     /// If the request would read too much.
@@ -193,7 +194,7 @@ impl State {
         RangeSizes::of(&self.keys, request)
     }
 
-    /// Applies a write that is in no log, to see on a view what it would do.
+    /// Applies a write that is not in the log, to try on a copy of the state what it would do.
     ///
     /// # Errors
     /// As in etcd, or if a value is damaged.
@@ -277,7 +278,8 @@ impl State {
             return Err(Error::PrefixFull.into());
         }
 
-        // While a clone exists, each change copies its nodes. So most requests do without one.
+        // While a clone of the keys exists, each change must copy tree nodes. So only requests that
+        // need the prior state make a clone.
         let before = needs_prior_state(request).then(|| self.keys.clone());
         let loader =
             (client == ClientLocation::Here).then(|| ValueLoader::lazy(ReadLimit::of(&self.keys)));

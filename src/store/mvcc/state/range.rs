@@ -155,7 +155,7 @@ fn load_key(
     Ok(found)
 }
 
-/// What versions are sorted by. All versions of one request have the same variant.
+/// The value by which versions are sorted. All versions of one request have the same variant.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum SortKey {
     Number(i64),
@@ -191,7 +191,8 @@ fn sorted<'a>(
             _ => SortKey::Number(position as i64),
         };
         keyed.push((sort_key, version));
-        // The values in memory must follow the response, and not the range (rule R70).
+        // Drop the versions beyond the limit as they come, so that the memory for values depends on
+        // the response and not on the range (rule R70).
         if keyed.len() / 2 >= wanted {
             sort(&mut keyed);
             keyed.truncate(wanted);

@@ -18,7 +18,7 @@ pub fn returned_bytes(version: &Version) -> u64 {
     version.key().len() as u64 + version.metadata().value_bytes + RESPONSE_OVERHEAD_BYTES
 }
 
-/// What a request may still read.
+/// The remaining budget of bytes and visited keys that a request may read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadLimit {
     bytes: u64,
@@ -45,13 +45,13 @@ impl ReadLimit {
         earlier.bytes - self.bytes
     }
 
-    /// Counts looks at `count` keys.
+    /// Charges the request for visiting `count` keys.
     pub fn visit(&mut self, count: usize) -> Result<(), Error> {
         self.visits = self.visits.checked_sub(count as u64).ok_or(Error::ReadsTooMuch)?;
         Ok(())
     }
 
-    /// Counts one version, of which the response has this many `bytes`.
+    /// Charges the request for one version, of which the response has this many `bytes`.
     pub fn spend(&mut self, bytes: u64) -> Result<(), Error> {
         self.bytes =
             self.bytes.checked_sub(bytes + RESPONSE_OVERHEAD_BYTES).ok_or(Error::ReadsTooMuch)?;

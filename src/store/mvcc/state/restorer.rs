@@ -1,7 +1,8 @@
-//! Builds the keys from a stream of versions, and writes their values to files as they arrive. So
-//! a snapshot need not fit into memory.
+//! Builds the keys from a stream of versions, and writes their values to files as they arrive. So a
+//! snapshot need not fit into memory.
 //!
-//! The stream comes from a disk or from another member. Whatever is wrong with it is an error.
+//! The stream comes from a disk or from another member. Any defect in the stream is returned as an
+//! error, and never causes a panic.
 
 use std::io;
 use std::sync::Arc;
@@ -14,10 +15,12 @@ use crate::values::{Revision, ValueCopier, ValueFiles, Version};
 /// No index, term or revision gets this large. Larger ones could overflow later.
 pub(crate) const MAX_NUMBER: u64 = 1 << 60;
 
-/// Keys under construction. If it is dropped, its files are deleted.
+/// Builds the keys of a snapshot. If the builder is dropped before it has finished, its files are
+/// deleted.
 pub struct Restorer {
     keys: Keys,
-    /// `None` if the values stay in memory, and after the last one is synced.
+    /// Writes the values to files. `None` if the values stay in memory, and after the last value is
+    /// synced.
     copier: Option<ValueCopier>,
 }
 
@@ -63,7 +66,8 @@ impl Restorer {
         self.insert(Version::of(whole))
     }
 
-    /// Adds the next version without its value. That is in a file already, or must be repaired.
+    /// Adds the next version without its value. The value is in a file already, or must be
+    /// repaired.
     pub(crate) fn add_without_value(&mut self, version: Version) -> io::Result<()> {
         self.keys.report_if_missing(&version);
         self.insert(version)
@@ -91,7 +95,7 @@ impl Restorer {
         Ok(())
     }
 
-    /// The keys. Their values are synced.
+    /// Syncs the values, and returns the keys.
     ///
     /// # Errors
     /// Any I/O error.

@@ -39,15 +39,15 @@ impl RangeSizes {
         Ok(RangeSizes { returned_bytes: left.bytes_since(whole), sorted_bytes: sorted.get() })
     }
 
-    /// The most that any request loads from `keys` before it is refused.
+    /// The largest sizes that any request can load from `keys` before it is refused.
     pub fn largest(keys: &Keys) -> RangeSizes {
         let bytes = ReadLimit::of(keys).bytes();
         RangeSizes { returned_bytes: bytes, sorted_bytes: bytes }
     }
 }
 
-/// What the writes of `request` would add to its response now: the previous versions that they
-/// return, and the new versions that its ranges read.
+/// The bytes that the writes of `request` would add to its response now: the previous versions that
+/// they return, and the new versions that its ranges read.
 pub fn written_value_bytes(request: &Request, keys: &Keys) -> u64 {
     let mut bytes = reread_bytes(request);
     add_old_values(request, keys, &mut bytes);
@@ -63,7 +63,8 @@ fn reread_bytes(request: &Request) -> u64 {
     let mut ranges = Vec::new();
     collect(request, &mut puts, &mut ranges);
 
-    // A request can have thousands of both, so each range looks its sum up.
+    // A request can have thousands of puts and ranges, so use prefix sums instead of comparing all
+    // pairs.
     puts.sort_unstable_by_key(|put| &put.key);
     let mut total = 0;
     let mut bytes_before = vec![total];

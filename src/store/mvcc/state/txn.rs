@@ -14,7 +14,7 @@ use crate::api::*;
 use crate::error::{ApplyError, BlockedOnValue, Error};
 use crate::values::Version;
 
-/// Where the client of a write waits.
+/// The member at which the client of a write waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientLocation {
     /// At this member, which must build a response.
@@ -23,26 +23,26 @@ pub enum ClientLocation {
     Elsewhere,
 }
 
-/// What a write does if its effect depends on a value that cannot be read (rule R61).
+/// How a write proceeds if its effect depends on a value that cannot be read (rule R61).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LostValuePolicy {
     /// The write is blocked, because another member may have the value.
     Wait,
-    /// No member has the value. A put that keeps the value takes effect, and keeps it lost. A
-    /// transaction that compares its order fails.
+    /// No member has the value. A put with `ignore_value` takes effect, and its value stays lost. A
+    /// transaction that compares the value's order fails.
     Proceed,
 }
 
-/// What became of the response to a request that has taken effect.
+/// The outcome of building the response to a request that has taken effect.
 pub(super) enum ResponseStatus {
     Built(DraftResponse),
-    /// The client is elsewhere.
+    /// No response was built, because the client waits at another member.
     NotNeeded,
     /// The response is too large, or has a value that this member cannot read.
     Failed(Error),
 }
 
-/// How far the response has come.
+/// The state of the response while the request runs.
 enum ResponseProgress {
     Building(ValueLoader),
     NotNeeded,
@@ -61,7 +61,8 @@ pub(super) struct Txn<'a> {
     /// How many ranges the response has so far, and those that are left to the client's thread.
     ranges: usize,
     deferred: Vec<DeferredRange>,
-    /// How many puts, ranges and deletions have run, and how many of them were needless puts.
+    /// How many puts, ranges and deletions have run, and how many of them were puts that changed
+    /// neither value nor lease.
     operations: usize,
     no_op_puts: usize,
 }
@@ -244,7 +245,8 @@ impl<'a> Txn<'a> {
             if put.ignore_lease {
                 new.lease = numbers.lease;
             }
-            // Only the client's member counts these, so the others need not hash the value.
+            // Only the client's member counts puts that change nothing, so the other members need
+            // not hash the value.
             let is_asked = matches!(self.response_progress, ResponseProgress::Building(_));
             if is_asked && numbers.lease == new.lease && old.has_value(&put.value) {
                 self.no_op_puts += 1;

@@ -14,7 +14,7 @@ use crate::values::ValueStorage;
 pub(super) struct DeferredRange {
     /// The range's position among the ranges of the response.
     pub position: usize,
-    /// The keys as they were at its place in the transaction.
+    /// The keys as they were at the range's position in the transaction.
     pub keys: Keys,
     pub request: RangeRequest,
 }
@@ -25,7 +25,7 @@ struct UnloadedValues {
     /// The storage keeps the files of those values. It is `None` only if none is missing.
     storage: Option<ValueStorage>,
     deferred: Vec<DeferredRange>,
-    /// What those ranges may still read.
+    /// The remaining read limit for the deferred ranges.
     limit: ReadLimit,
 }
 
@@ -94,7 +94,8 @@ impl UnloadedValues {
         Ok(())
     }
 
-    /// This adds versions to the response, so it must follow [`UnloadedValues::read_values`].
+    /// Runs the deferred ranges. This adds versions to the response, so it must follow
+    /// [`UnloadedValues::read_values`].
     fn run_ranges(&mut self, response: &mut Response) -> Result<(), Error> {
         let mut all = Vec::new();
         collect_ranges(response, &mut all);
@@ -130,7 +131,7 @@ impl DraftResponse {
         self.is_no_op
     }
 
-    /// The size of the values in its response to a range, also of those that it lacks.
+    /// The size of the values in a range response, including the values that are not loaded yet.
     pub fn value_bytes(&self) -> u64 {
         let Response::Range(range) = &self.response else { return 0 };
         let loaded = range.kvs.iter().map(|version| version.value.len() as u64);
@@ -153,11 +154,12 @@ impl DraftResponse {
         self.unread = None;
     }
 
-    /// Reads what it lacks. That may take long, and may wait for the disk.
+    /// Loads the missing values and runs the deferred ranges. That may take long, and may wait for
+    /// the disk.
     ///
     /// # Errors
-    /// If it is too much, or a value is damaged. After [`Error::Repairing`], another call goes on
-    /// from there.
+    /// If the request reads too much, or a value is damaged. After [`Error::Repairing`], another
+    /// call continues where this one stopped.
     pub fn read(&mut self) -> Result<(), Error> {
         if let Some(unread) = &mut self.unread {
             unread.read_values(&mut self.response)?;

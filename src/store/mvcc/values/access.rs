@@ -52,7 +52,7 @@ impl CachedValue {
         self.version.location().is_some()
     }
 
-    /// Whether the value comes before `other` by revision and key.
+    /// Whether this value's version comes before `other` by revision and key.
     fn is_before(&self, other: &Version) -> bool {
         (self.version.revision(), self.version.key()) < (other.revision(), other.key())
     }
@@ -67,7 +67,7 @@ impl CachedValue {
 struct CachedRevision {
     revision: Revision,
     source: SourceEntry,
-    /// By key.
+    /// The revision's values, sorted by key.
     values: Vec<CachedValue>,
 }
 
@@ -92,8 +92,8 @@ impl CachedRevision {
         self.source.command.len() + other_bytes + self.values.len() * CACHE_OVERHEAD_BYTES
     }
 
-    /// Gives the values their locations in the log, if that has written their entry. Returns
-    /// whether nothing is left to wait for.
+    /// Gives the values their file locations, if the log has written their entry. Returns whether
+    /// no value still waits for the log.
     fn locate(&self, positions: &LogPositions) -> bool {
         let Some(command_at) = positions.find(self.source.index, self.source.term) else {
             let has_no_entry = self.source.command.is_empty();
@@ -121,22 +121,23 @@ pub struct Values {
     recent: List<Arc<CachedRevision>>,
     /// How many of the recent revisions no longer wait for the log. Only they may be evicted.
     located_revisions: usize,
-    /// The memory of the located revisions.
+    /// The memory of the recent revisions whose values have file locations.
     located_bytes: usize,
-    /// The evicted values that no entry has, by revision and key. A put with `ignore_value` makes
-    /// one if the old value has no location to share yet. They stay here until the next snapshot
-    /// has copied them to a file.
+    /// The evicted values that are in no log entry, by revision and key. A put with `ignore_value`
+    /// creates such a value if the old value has no location to share yet. These values stay here
+    /// until the next snapshot has copied them to a file.
     memory_only: List<CachedValue>,
     total_memory_only_bytes: u64,
 }
 
 impl Values {
-    /// The values of a new lineage of states, which will be in `files`.
+    /// Creates the empty values of a state that descends from no other. The values will be stored
+    /// in `files`.
     pub fn on_disk(files: &Arc<ValueFiles>) -> Values {
         Values { storage: Some(ValueStorage::new(files)), ..Values::default() }
     }
 
-    /// `None` if all values stay in memory.
+    /// The storage on disk. `None` if all values stay in memory.
     pub const fn storage(&self) -> Option<&ValueStorage> {
         self.storage.as_ref()
     }
@@ -145,7 +146,7 @@ impl Values {
         self.storage.as_mut()
     }
 
-    /// The memory of its values. This looks at each of them.
+    /// The total size of the values in memory. This visits each of them.
     pub fn memory_bytes(&self) -> usize {
         let recent = self.recent.iter().flat_map(|revision| &revision.values);
         recent.chain(self.memory_only.iter()).map(|cached| cached.value.len()).sum()
@@ -192,8 +193,8 @@ impl Values {
         self.memory_only.insert(at, CachedValue { version: version.clone(), value });
     }
 
-    /// Prepares a save: gives a location to every value that the log has. Returns those that still
-    /// have none, which the save must copy.
+    /// Prepares a snapshot: gives a file location to every value that the log has written. Returns
+    /// the values that still have none, which the snapshot must copy.
     pub fn locate_all(&self) -> Vec<(Version, Bytes)> {
         if let Some(storage) = &self.storage {
             for revision in self.recent.iter() {
@@ -229,7 +230,7 @@ impl Values {
             self.evict_oldest_revision();
         }
 
-        // A save has copied these meanwhile.
+        // A snapshot has copied these values to a file meanwhile.
         while self.memory_only.first().is_some_and(CachedValue::has_location) {
             self.memory_only.remove(0);
         }
@@ -274,7 +275,8 @@ impl Values {
         }
     }
 
-    /// See [`ValueStorage::read_run`]. It is empty if the first value may be in memory.
+    /// Reads several adjacent values at once: see [`ValueStorage::read_run`]. The result is empty
+    /// if the first value may be in memory.
     pub fn read_run(&self, versions: &[&Version]) -> Vec<Bytes> {
         match (&self.storage, versions.first()) {
             (Some(storage), Some(first)) if !self.may_be_recent(first) => {

@@ -1,8 +1,8 @@
 //! Writes files of copies: values one after another, without framing. The versions have their
 //! lengths and checksums.
 //!
-//! A save copies the values that no entry has, and those in files that are mostly garbage. A
-//! snapshot from the leader and a restored backup arrive as copies too.
+//! Saving a snapshot copies the values that are in no log entry, and those in files that are mostly
+//! garbage. A snapshot from the leader and a restored backup arrive as copies too.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::files::ValueFiles;
 use super::location::{FileId, ValueLocation};
 use super::version::Version;
 
-/// A file of copies is as large as this many of the smallest segments.
+/// The size of a file of copied values, in minimal segments.
 const COPY_FILE_SEGMENTS: usize = 16;
 /// Values are collected into writes of this size.
 const WRITE_BYTES: usize = 256 << 10;
@@ -21,9 +21,9 @@ const WRITE_BYTES: usize = 256 << 10;
 /// A file of copies that is not synced yet.
 struct UnsyncedFile {
     id: FileId,
-    /// How many bytes the file has.
+    /// How many bytes have been written to the file.
     written: usize,
-    /// The bytes that follow those.
+    /// The bytes that are not written to the file yet.
     buffer: Vec<u8>,
     /// The versions that will point into this file once it is synced.
     moves: Vec<(Version, ValueLocation)>,
@@ -50,7 +50,8 @@ impl UnsyncedFile {
     }
 }
 
-/// Copies values into new files. If it is dropped, it deletes the file that it has not finished.
+/// Copies values into new files. If the copier is dropped, it deletes the file that it has not
+/// finished.
 pub struct ValueCopier {
     files: Arc<ValueFiles>,
     directory: Box<dyn Files>,

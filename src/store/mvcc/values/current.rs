@@ -42,7 +42,8 @@ impl CurrentFiles {
         locked(&self.older).clone()
     }
 
-    /// Call this before the files that are no longer among them can be removed.
+    /// Sets the older files that the next start needs. Call this before the files that are no
+    /// longer among them can be removed.
     pub fn set_older(&self, first_segment: u64, with_values: BTreeSet<FileId>) {
         *locked(&self.older) = Arc::new(OlderFiles { first_segment, with_values });
     }
@@ -64,8 +65,8 @@ impl CurrentFiles {
         locked(&self.open).insert(name.to_owned(), file);
     }
 
-    /// Closes the state file and the log snapshot, because a save replaces them and needs their
-    /// space.
+    /// Closes the state file and the log snapshot, because a new snapshot replaces them and needs
+    /// their space.
     pub fn close(&self) {
         // Closing may wait for the disk, so it happens after the lock is released.
         let _closed = std::mem::take(&mut *locked(&self.open));

@@ -1,7 +1,7 @@
 //! The values that a member could not read, on their way to being repaired (rule R61).
 //!
 //! Any thread that reads a value may find damage, and reports it here. The node then asks the other
-//! members for a copy. A good copy is served from memory until the next save has stored it.
+//! members for a copy. A good copy is served from memory until the next snapshot has stored it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -11,7 +11,7 @@ use super::version::{Revision, Version};
 use crate::api::Bytes;
 use crate::lock::locked;
 
-/// Why a value cannot be had now.
+/// The reason why a value cannot be read now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unavailable {
     /// The other members are being asked for the value. Try again soon.
@@ -20,14 +20,14 @@ pub enum Unavailable {
     Lost,
 }
 
-/// Whether anyone waits for a damaged value.
+/// Whether a request or a log entry waits for a damaged value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     Awaited,
     Background,
 }
 
-/// Tells a version from all others: its revision and its digest.
+/// Identifies a key version by its revision and its digest.
 type VersionId = (Revision, u64);
 
 fn id_of(version: &Version) -> VersionId {
@@ -41,16 +41,15 @@ struct DamagedValues {
     background: BTreeMap<VersionId, Version>,
     lost: BTreeMap<VersionId, Version>,
     repaired: BTreeMap<VersionId, (Version, Bytes)>,
-    /// The lost values, and those of them that are being asked for again.
+    /// The values that were given up as lost, including those that are being requested again.
     ever_lost: BTreeSet<VersionId>,
     /// The size of the repaired values.
     repaired_bytes: usize,
-    /// The files with damage. The next save moves all values out of them.
+    /// The files with damage. The next snapshot moves all values out of them.
     bad_files: BTreeSet<FileId>,
-    /// Those of them whose other values are not checked yet.
+    /// The damaged files whose other values have not been checked yet.
     unchecked_files: BTreeSet<FileId>,
-    /// What was wrong with each file that was newly marked as bad, until the node has passed that
-    /// on.
+    /// A description of the damage for each newly damaged file, until the node has reported it.
     findings: Vec<String>,
 }
 
@@ -62,7 +61,8 @@ impl DamagedValues {
         }
     }
 
-    /// A version that no state has any more is compacted, so nothing is lost with it.
+    /// Forgets the lost versions that no state has any more. They are compacted, so no data is lost
+    /// with them.
     fn forget_compacted(&mut self) {
         let DamagedValues { lost, ever_lost, .. } = self;
         lost.retain(|name, version| {
@@ -80,7 +80,7 @@ impl DamagedValues {
     }
 }
 
-/// The damage to the values of one lineage of states.
+/// Tracks the damaged values of a state and of the states that descend from it.
 #[derive(Debug, Default)]
 pub struct DamageTracker(Mutex<DamagedValues>);
 
@@ -101,7 +101,7 @@ impl DamageTracker {
         if cases.lost.contains_key(&name) {
             return Err(Unavailable::Lost);
         }
-        // A save may have stored the repair since the read failed.
+        // A snapshot may have stored the repaired value elsewhere since the read failed.
         let failed_file = finding.as_ref().map(|(file, _)| *file);
         if version.location().map(|location| location.file()) != failed_file {
             return Err(Unavailable::Repairing);
@@ -124,12 +124,12 @@ impl DamageTracker {
         locked(&self.0).mark_bad(file, finding);
     }
 
-    /// Reports a `finding` whose repair needs no save.
+    /// Reports damage (a `finding`) whose repair needs no snapshot.
     pub fn report_finding(&self, finding: String) {
         locked(&self.0).findings.push(finding);
     }
 
-    /// `version` was read and is sound, so an earlier failure has passed.
+    /// Records that `version` was read and is intact, so an earlier failure was temporary.
     pub(super) fn on_verified(&self, version: &Version) {
         let name = id_of(version);
         let mut cases = locked(&self.0);
@@ -146,7 +146,8 @@ impl DamageTracker {
         true
     }
 
-    /// The first values to ask for, while they `fit`. The awaited ones come first.
+    /// The next damaged values to request from other members, as long as `fits` accepts them.
+    /// Values that a request waits for come first.
     pub fn versions_to_fetch(&self, mut fits: impl FnMut(&Version) -> bool) -> Vec<Version> {
         let cases = locked(&self.0);
         let all = cases.awaited.values().chain(cases.background.values());
@@ -208,12 +209,12 @@ impl DamageTracker {
         cases.ever_lost.iter().filter_map(find).cloned().collect()
     }
 
-    /// The repaired values, which a save must store.
+    /// The repaired values, which the next snapshot must store.
     pub fn repaired_values(&self) -> Vec<(Version, Bytes)> {
         locked(&self.0).repaired.values().cloned().collect()
     }
 
-    /// These repaired values are in a file now.
+    /// Records that these repaired values are in a file now.
     pub fn on_stored(&self, stored: &[(Version, Bytes)]) {
         let mut cases = locked(&self.0);
         for (version, value) in stored {
@@ -223,12 +224,12 @@ impl DamageTracker {
         }
     }
 
-    /// The files that the next save must empty.
+    /// The damaged files that the next snapshot must empty.
     pub fn bad_files(&self) -> BTreeSet<FileId> {
         locked(&self.0).bad_files.clone()
     }
 
-    /// Nothing more can be rescued from these bad `files`.
+    /// Records that all readable values have been copied out of these damaged `files`.
     pub fn on_emptied(&self, files: impl Iterator<Item = FileId>) {
         let mut cases = locked(&self.0);
         for file in files {
@@ -246,7 +247,7 @@ impl DamageTracker {
         std::mem::take(&mut locked(&self.0).findings)
     }
 
-    /// What is left to do.
+    /// A summary of the repair work that is left.
     pub fn summary(&self) -> DamageSummary {
         let cases = locked(&self.0);
         DamageSummary {

@@ -19,7 +19,7 @@ use crate::lock::locked;
 /// The files with a member's values.
 pub struct ValueFiles {
     volume: Arc<dyn Volume>,
-    /// The same directory, without the kernel's cache.
+    /// The same directory, read past the kernel's page cache.
     device: Box<dyn Volume>,
     segment_bytes: usize,
     /// The highest number of a file of copies. A number is not used twice in one run.
@@ -27,7 +27,7 @@ pub struct ValueFiles {
     /// The files that are open for reading.
     open: Mutex<BTreeMap<FileId, OpenFile>>,
     retention: Mutex<Retention>,
-    /// Whoever lists unused files or deletes them holds this, so that no list gets outdated.
+    /// Held while unused files are listed or deleted, so that no list becomes outdated.
     gc_lock: Mutex<()>,
     space: DiskSpace,
     current: CurrentFiles,
@@ -38,7 +38,8 @@ pub struct ValueFiles {
 pub enum RemovalResult {
     /// No unused file is left.
     Done,
-    /// A view may still read the unused files, so nothing was deleted. Try again later.
+    /// A clone of the state may still read the unused files, so nothing was deleted. Try again
+    /// later.
     RetainedByView,
     /// Only the files that a backup or a transfer needs are left. Try again later.
     Pinned {
@@ -105,8 +106,8 @@ impl ValueFiles {
         &self.current
     }
 
-    /// The least size of a segment of the log. Other sizes are multiples of it, so that the
-    /// simulator can scale them all down together.
+    /// The minimum size of a log segment. Other sizes are multiples of it, so that the simulator
+    /// can scale them all down together.
     pub(crate) const fn segment_bytes(&self) -> usize {
         self.segment_bytes
     }
@@ -116,7 +117,8 @@ impl ValueFiles {
         list(self.volume())
     }
 
-    /// All segments and files of copies, except the unused ones that only wait for a view.
+    /// All segments and files of copied values, except the unused ones that are kept only for a
+    /// clone of the state.
     pub(crate) fn list_needed(&self) -> io::Result<BTreeSet<FileId>> {
         let mut files = self.list()?;
         for unused in locked(&self.retention).unused() {
@@ -144,8 +146,8 @@ impl ValueFiles {
         locked(&self.retention).after_sweep(before)
     }
 
-    /// See [`Retention::share_location`]. Under the lock, a save cannot miss that the file is in
-    /// use.
+    /// See [`Retention::share_location`]. The lock makes sure that garbage collection sees that the
+    /// file is in use.
     pub(super) fn share_location(
         &self,
         old: &Version,
@@ -159,12 +161,12 @@ impl ValueFiles {
         locked(&self.retention).pin(view);
     }
 
-    /// Whether views keep unused files.
+    /// Whether there are unused files that clones of the state still retain.
     pub fn has_unused(&self) -> bool {
         !locked(&self.retention).unused().is_empty()
     }
 
-    /// The size of the unused files that views still keep.
+    /// The size of the unused files that clones of the state still retain.
     fn unused_bytes(&self) -> u64 {
         let unused = locked(&self.retention).unused().to_vec();
         unused.into_iter().filter_map(|file| self.volume.size(&file.name()).ok()).sum()
@@ -268,7 +270,8 @@ impl ValueFiles {
         }
         let Some(unused) = retention.take_unused() else { return Ok(RemovalResult::Done) };
         let pinned = retention.pinned();
-        // The rest takes time, and each sweep of the state needs this lock.
+        // Release the lock, because the rest takes time and the freeing of compacted versions needs
+        // it.
         drop(retention);
 
         let needed = BTreeSet::from_iter(pinned.iter().flat_map(|view| view.files()));

@@ -45,7 +45,7 @@ impl FileId {
 pub struct ValueLocation(u64);
 
 impl ValueLocation {
-    /// What [`ValueLocation::pack`] makes of no location. No file has the number 0.
+    /// The packed form of "no location". No file has the number 0.
     pub const NONE: u64 = 0;
 
     pub const fn new(file: FileId, offset: usize) -> ValueLocation {

@@ -10,8 +10,9 @@
 //!    `ignore_value` has no value in its entry, so its version shares the old one's location.
 //! 3. A newer version replaces it, and a compaction drops it. Its bytes are now garbage, but they
 //!    stay in their file. Files are only ever deleted whole.
-//! 4. A snapshot is saved. If less than half of a file is still in use, the save first copies the
-//!    values that are left into a *file of copies* (`values-N`). So the old file becomes unused.
+//! 4. A snapshot is saved. If less than half of a file is still in use, the snapshot first copies
+//!    the values that are left into a *file of copies* (`values-N`). So the old file becomes
+//!    unused.
 //!
 //! # When a file is deleted
 //!
@@ -32,23 +33,23 @@
 //!
 //! Some files do not wait for any of this:
 //!
-//! - A save deletes the earlier *state files* as soon as its own is synced. A state file is the
-//!   saved snapshot itself. It has no values, so no view reads it. The log replaces its own small
-//!   `snapshot-N` file in the same way; that has only the terms of the dropped entries.
-//! - A save that fails deletes its unfinished state file, and its unfinished file of copies. The
-//!   finished copies stay, because versions point to them already.
+//! - Saving a snapshot deletes the earlier *state files* as soon as its own is synced. A state file
+//!   is the saved snapshot itself. It has no values, so no view reads it. The log replaces its own
+//!   small `snapshot-N` file in the same way; that has only the terms of the dropped entries.
+//! - A snapshot that fails deletes its unfinished state file, and its unfinished file of copies.
+//!   The finished copies stay, because versions point to them already.
 //! - A transfer or a restore that fails deletes all its copies. But those of a complete snapshot
-//!   that the core declines stay until the next save or start. They count towards a clean-up.
+//!   that the core declines stay until the next snapshot or start. They count as garbage.
 //!
 //! # The files of this module
 //!
-//! - `location` and `version` have the small types that memory is full of.
+//! - `location` and `version` have the small types that make up most of a member's memory.
 //! - `access` keeps the newest values of one state in memory, and `storage` reads the others.
 //! - `damage` has the values that could not be read, until they are repaired.
 //! - `positions` passes the locations of new entries from the log's thread to the state.
 //! - `files` opens, reads and deletes the files, and `retention` decides when they may go.
 //! - `copier` writes the files of copies.
-//! - `space` measures the directory, and `reserve` holds space for a clean-up.
+//! - `space` measures the directory, and `reserve` holds space for garbage collection.
 //! - `current` names the files that the log's thread uses now.
 
 mod access;

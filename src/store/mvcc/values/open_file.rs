@@ -8,11 +8,11 @@ use laconic_wal::{FileStamp, Files, ReadAt, Volume};
 /// A copy is made in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// An open file, and what it was like when it was opened.
+/// An open file, with its inode and size at the time of opening.
 #[derive(Clone)]
 pub struct OpenFile {
     pub reader: Arc<dyn ReadAt>,
-    /// `None` on a simulated disk.
+    /// The file's inode and size when it was opened. `None` on a simulated disk.
     pub stamp: Option<FileStamp>,
 }
 
@@ -28,7 +28,7 @@ impl OpenFile {
         (bytes >= self.stamp?.bytes).then_some(bytes)
     }
 
-    /// Copies its first `bytes` into the new file `name`, and syncs that file.
+    /// Copies the file's first `bytes` into the new file `name`, and syncs that file.
     pub fn copy_to(&self, directory: &mut dyn Files, name: &str, bytes: usize) -> io::Result<()> {
         directory.create(name, bytes)?;
         let mut buffer = vec![0; PIECE_BYTES];

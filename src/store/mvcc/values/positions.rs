@@ -14,7 +14,7 @@ use crate::lock::locked;
 pub struct LogPositions(Mutex<BTreeMap<Index, (Term, ValueLocation)>>);
 
 impl LogPositions {
-    /// Notes that `entries` follow `after`, and that their commands begin at `locations`.
+    /// Records that `entries` follow `after`, and that their commands begin at `locations`.
     pub fn note(
         &self,
         after: Index,

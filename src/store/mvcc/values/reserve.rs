@@ -1,5 +1,5 @@
-//! The file `reserve`. It has only zeros, and holds space for the day on which the disk is full.
-//! Deleting it then makes room to log a deletion, and to clean up (rule R65).
+//! The file `reserve`, which contains only zeros and reserves disk space. When the disk is full,
+//! deleting the file makes room to log a deletion and to collect garbage (rule R65).
 
 use std::io;
 
@@ -9,8 +9,8 @@ use laconic_wal::names::RESERVE;
 /// The size of the reserve, in multiples of the smallest segment. Half of the largest file of
 /// values fits into it, and so do a few segments and a small state file.
 const RESERVE_SEGMENTS: usize = 12;
-/// The reserve is made only where this many times its size is free, so that it never fills a disk
-/// itself.
+/// The reserve file is created only if this many times its size is free, so that it never fills a
+/// disk itself.
 const MIN_FREE_FACTOR: u64 = 3;
 
 /// The free space. If the file system does not say, only a write can show that it is full.
@@ -21,7 +21,7 @@ fn free_bytes(volume: &dyn Volume) -> io::Result<u64> {
     }
 }
 
-/// Makes the reserve, if it is missing and the disk has room.
+/// Creates the reserve file, if it is missing and the disk has enough free space.
 pub fn restore(volume: &dyn Volume, segment_bytes: usize) -> io::Result<()> {
     let bytes = RESERVE_SEGMENTS * segment_bytes;
     let is_whole = volume.size(RESERVE).is_ok_and(|size| size == bytes as u64);
@@ -31,7 +31,8 @@ pub fn restore(volume: &dyn Volume, segment_bytes: usize) -> io::Result<()> {
     volume.files()?.create(RESERVE, bytes)
 }
 
-/// Gives up the reserve if less than `needed` bytes are free. Returns how many are free then.
+/// Deletes the reserve file if less than `needed` bytes are free. Returns how many bytes are free
+/// afterwards.
 pub fn make_room(volume: &dyn Volume, needed: u64) -> io::Result<u64> {
     let free = free_bytes(volume)?;
     if free >= needed || volume.size(RESERVE).is_err() {
@@ -39,7 +40,7 @@ pub fn make_room(volume: &dyn Volume, needed: u64) -> io::Result<u64> {
     }
     let mut directory = volume.files()?;
     match directory.remove(RESERVE) {
-        // Another thread has needed it too.
+        // Another thread has already deleted the reserve file.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         removed => removed?,
     }

@@ -1,9 +1,9 @@
-//! Keeps unused files while a view of the state could still read them (rule R60).
+//! Keeps unused files while a view (a clone of the state) could still read them (rule R60).
 //!
-//! Most views are short, and are not tracked file by file. Each holds the [`Generation`] of its
-//! state. It keeps all unused files if it has had fewer sweeps than the saved state, or has another
-//! lineage. A view that can last, such as a backup, is *pinned* instead: it keeps only its own
-//! files.
+//! Most views are short-lived, and are not tracked file by file. Each holds the [`Generation`] of
+//! its state. A view retains all unused files if it has dropped fewer compacted versions than the
+//! saved state, or does not descend from the same state. A long-lived view, such as a backup, is
+//! *pinned* instead: it retains only its own files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -12,14 +12,14 @@ use std::sync::{Arc, Weak};
 use super::location::{FileId, ValueLocation};
 use super::version::{Revision, Version};
 
-/// How far a state has come in dropping compacted versions. Only a sweep drops a version that
-/// earlier views can read, so each sweep begins a new generation.
+/// Identifies how far a state has come in dropping compacted versions. Only a sweep drops a version
+/// that earlier clones can read, so each sweep begins a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Generation {
     /// A new lineage begins with each state that is read from a disk or received from a leader.
     /// States of different lineages have their values in different locations.
     lineage: u64,
-    /// How many sweeps this lineage has had.
+    /// How many times the states of this lineage have dropped compacted versions.
     sweeps: u64,
 }
 
@@ -30,16 +30,16 @@ impl Generation {
     }
 }
 
-/// A view that can last.
+/// A long-lived clone of the state, such as a backup, that retains only its own files.
 pub trait PinnedView: Debug + Send + Sync {
-    /// The files with its values. This looks at all its versions.
+    /// The files that hold the view's values. This visits all its versions.
     fn files(&self) -> BTreeSet<FileId>;
 }
 
 /// The files that a saved snapshot does not need.
 #[derive(Debug)]
 pub struct UnusedFiles {
-    /// The generation of that snapshot.
+    /// The generation of the saved snapshot.
     pub saved: Generation,
     pub files: Vec<FileId>,
     /// The pinned views that were found to need all of these files; empty if none was asked.
@@ -50,7 +50,8 @@ pub struct UnusedFiles {
 #[derive(Debug, Default)]
 pub struct Retention {
     last_lineage: u64,
-    /// A view holds its generation in an `Arc`. So it is in use while that can be upgraded.
+    /// The generations that were handed out. A view holds its generation in an `Arc`, so a
+    /// generation is in use while its `Weak` can be upgraded.
     generations: Vec<Weak<Generation>>,
     pinned: Vec<Weak<dyn PinnedView>>,
     /// The files in which a new version has taken over the location of an old one, each with the
@@ -96,10 +97,11 @@ impl Retention {
     }
 
     /// A state of the generation `saved` at `revision` is on disk, and needs none of these `files`.
-    /// They replace the earlier list: each snapshot lists all unused files again.
+    /// These files replace the earlier list: each snapshot lists all unused files again.
     pub fn set_unused(&mut self, saved: Generation, revision: Revision, mut files: Vec<FileId>) {
         self.shared_files.retain(|_, latest| *latest > revision);
-        // The snapshot has moved all its values out of the others, so no version can share them.
+        // Keep the files that newer versions share. The snapshot has moved all its values out of
+        // the other files, so no version can share those any more.
         files.retain(|file| !self.shared_files.contains_key(file));
         self.unused =
             (!files.is_empty()).then_some(UnusedFiles { saved, files, pinning_views: Vec::new() });

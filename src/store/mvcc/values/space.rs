@@ -9,7 +9,8 @@ use laconic_wal::{Room, Volume};
 
 use super::reserve;
 
-/// The size of a member's directory, and the room on its disk. All threads of a member share it.
+/// The size of a member's data directory, and the free space on its disk. All threads of a member
+/// share one instance.
 pub struct DiskSpace {
     volume: Arc<dyn Volume>,
     segment_bytes: usize,
@@ -30,8 +31,8 @@ impl DiskSpace {
         }
     }
 
-    /// The size of the files that the member needs, or more. It leaves out the unused ones that
-    /// only wait for a view. This does not touch the disk.
+    /// An upper bound on the size of the files that the member needs. Unused files that are kept
+    /// only for a clone of the state are left out. This does not touch the disk.
     pub fn directory_bytes(&self) -> u64 {
         self.directory_bytes.load(Ordering::Relaxed)
     }
@@ -43,8 +44,8 @@ impl DiskSpace {
 
     /// Measures [`DiskSpace::directory_bytes`] anew: the reserve, and the files that `list` names.
     pub(crate) fn measure(&self, list: impl FnOnce() -> io::Result<Vec<String>>) -> io::Result<()> {
-        // This comes before the list. So a file that is added meanwhile may count twice, but is
-        // never missed.
+        // Read the counter before listing the files. A file that is added meanwhile may then count
+        // twice, but is never missed.
         let counted = self.directory_bytes();
         let names = list()?;
         let names = names.iter().map(String::as_str).chain([RESERVE]);
@@ -53,7 +54,8 @@ impl DiskSpace {
         Ok(())
     }
 
-    /// The space that the clean-up in progress has taken, and will soon give back.
+    /// The disk space that the running garbage collection has used for copies, and will soon free
+    /// again.
     pub fn borrowed_bytes(&self) -> u64 {
         self.borrowed_bytes.load(Ordering::Relaxed)
     }
@@ -62,7 +64,7 @@ impl DiskSpace {
         self.borrowed_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// How much room the disk has.
+    /// The size and the free space of the disk.
     ///
     /// # Errors
     /// Any I/O error.
@@ -70,7 +72,8 @@ impl DiskSpace {
         self.volume.room()
     }
 
-    /// Gives up the reserve if less than `needed` bytes are free. Returns how many are free then.
+    /// Deletes the reserve file if less than `needed` bytes are free. Returns how many bytes are
+    /// free afterwards.
     ///
     /// # Errors
     /// Any I/O error.
@@ -78,7 +81,7 @@ impl DiskSpace {
         reserve::make_room(&*self.volume, needed)
     }
 
-    /// Makes the reserve again, if there is room. A member can do without it.
+    /// Creates the reserve file again, if there is enough free space. A member can run without it.
     pub fn restore_reserve(&self) {
         let before = self.volume.size(RESERVE).unwrap_or(0);
         let _ = reserve::restore(&*self.volume, self.segment_bytes);

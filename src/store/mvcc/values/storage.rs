@@ -1,4 +1,4 @@
-//! A state's way to its values on disk. Every value from there is checked (rule R61).
+//! Reads a state's values from disk. Every value is verified against its checksum (rule R61).
 
 use std::fmt::Display;
 use std::io;
@@ -12,12 +12,14 @@ use super::retention::Generation;
 use super::version::Version;
 use crate::api::Bytes;
 
-/// A way to fill a buffer from a location: through the kernel's cache, or from the device.
+/// A function that fills a buffer from a file location: through the kernel's cache, or from the
+/// device.
 type ReadFn = fn(&ValueFiles, ValueLocation, &mut [u8]) -> io::Result<()>;
 
 /// One read of several values takes at most this much.
 const MAX_RUN_BYTES: u64 = 64 << 10;
-/// The most bytes between two of its values. They are read too, and stay in memory with them.
+/// The largest gap between two values that are read together. The gap is read too, and stays in
+/// memory with the values.
 const MAX_GAP_BYTES: u64 = 256;
 
 /// How many of `versions` follow each other closely in one file, from `start` on. Also their bytes.
@@ -39,7 +41,7 @@ fn run_at(start: ValueLocation, versions: &[&Version]) -> (usize, u64) {
     (count, end - start.offset())
 }
 
-/// What a state needs to find its values on disk.
+/// The files, log positions and damage records that a state needs to read its values from disk.
 #[derive(Clone, Debug)]
 pub struct ValueStorage {
     files: Arc<ValueFiles>,
@@ -50,7 +52,7 @@ pub struct ValueStorage {
 }
 
 impl ValueStorage {
-    /// The storage of a new lineage of states.
+    /// Creates the storage for a state that descends from no other.
     pub(super) fn new(files: &Arc<ValueFiles>) -> ValueStorage {
         ValueStorage {
             files: files.clone(),
@@ -83,7 +85,8 @@ impl ValueStorage {
         self.generation = self.files.after_sweep(*self.generation);
     }
 
-    /// Stops keeping files by generation. Returns what keeps them until the caller drops it.
+    /// Stops retaining files for this state's generation. Returns a handle that retains them until
+    /// the caller drops it.
     pub fn untrack(&mut self) -> Arc<Generation> {
         let untracked = Arc::new(*self.generation);
         std::mem::replace(&mut self.generation, untracked)
@@ -94,14 +97,15 @@ impl ValueStorage {
         self.positions = earlier.positions.clone();
     }
 
-    /// The value of `version`, for someone who waits for it. A failure starts its repair.
+    /// Reads the value of `version` for a waiting request. A failure starts the value's repair.
     pub fn read(&self, version: &Version) -> Result<Bytes, Unavailable> {
         self.read_checked(version, ValueFiles::read)
             .or_else(|finding| self.damage.report(version, finding, Urgency::Awaited))
     }
 
-    /// The values of the first few `versions`, if one read gets several. Keys that were written in
-    /// order are like that. It stops at any failure, which [`ValueStorage::read`] then finds again.
+    /// Reads the values of the first few `versions` with one read, if they are adjacent on disk.
+    /// Keys that were written in order are like that. Stops at any failure, which
+    /// [`ValueStorage::read`] then finds again.
     pub fn read_run(&self, versions: &[&Version]) -> Vec<Bytes> {
         self.read_run_with(versions, ValueFiles::read)
     }
@@ -118,7 +122,8 @@ impl ValueStorage {
         }
         let run = Bytes::from(run);
         let value_of = |version: &&Version| {
-            // A save may have moved the value meanwhile. Then the check fails.
+            // Garbage collection may have moved the value meanwhile. Then the checksum does not
+            // match.
             let first = version.location()?.offset().checked_sub(start.offset())? as usize;
             let value = run.get(first..first + version.metadata().value_bytes as usize)?;
             version.has_value(value).then(|| run.slice_ref(value))
@@ -136,7 +141,7 @@ impl ValueStorage {
     /// Reads `versions` from the device, and starts the repair of each that fails. A read of the
     /// device is slow, so neighbours share one.
     pub fn check_all(&self, mut versions: Vec<&Version>) {
-        // A save may move a value at any time, so each location is looked up only once.
+        // Garbage collection may move a value at any time, so each location is looked up only once.
         versions.sort_by_cached_key(|version| version.location());
         let mut rest = &versions[..];
         while let Some(first) = rest.first() {
@@ -178,7 +183,8 @@ impl ValueStorage {
         )
     }
 
-    /// The error is `None` if no file has the value.
+    /// Reads the value of `version` and verifies its checksum. The error is `None` if no file has
+    /// the value.
     fn read_checked(
         &self,
         version: &Version,
@@ -192,8 +198,8 @@ impl ValueStorage {
                 Ok(()) => "it is damaged".to_owned(),
                 Err(error) => error.to_string(),
             };
-            // A save may have moved the value and deleted its old file since the location was read.
-            // Then the next attempt finds it.
+            // Garbage collection may have moved the value and deleted its old file since the
+            // location was read. Then the next attempt finds it.
             let has_moved = version.location() != Some(location);
             if !has_moved {
                 return Err(Some(self.describe_failure(location, &error)));

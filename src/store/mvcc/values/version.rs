@@ -1,4 +1,5 @@
-//! One version of a key, in one small allocation. A member's memory is mostly these.
+//! One version of a key, stored in one small allocation. Such versions make up most of a member's
+//! memory.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +15,7 @@ use crate::list::Marked;
 /// The number of a change of the keys. An empty store has revision 1.
 pub type Revision = i64;
 
-/// The numbers of a version that are rarely needed.
+/// The rarely needed metadata of a key version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VersionMetadata {
     pub create_revision: Revision,
@@ -47,8 +48,9 @@ const MAX_TAIL_BYTES: usize = 4 * 10 + 1;
 struct Header {
     revision: Revision,
     digest: u64,
-    /// A packed [`ValueLocation`]. It is the only part that changes, so all views see it when a
-    /// value moves, and none of them needs the old file for this version any more.
+    /// The value's location, as a packed [`ValueLocation`]. Only this field ever changes. When a
+    /// value moves, all clones of the state see that, and none of them needs the old file for this
+    /// version any more.
     location: AtomicU64,
 }
 
@@ -58,7 +60,8 @@ struct Header {
 #[derive(Clone)]
 pub struct Version(ThinArc<Header, u8>);
 
-/// State files store this hash and members compare it, so it must never change.
+/// The digest of a key version. State files store this hash and members compare it, so it must
+/// never change.
 fn digest_of(key: &[u8], revision: Revision, numbers: VersionMetadata, value: &[u8]) -> u64 {
     let numbers = [numbers.create_revision, revision, numbers.version, numbers.lease];
     let mut digest = xxh3_64_with_seed(numbers.map(i64::to_le_bytes).as_flattened(), 0);
@@ -133,7 +136,7 @@ impl Version {
         &bytes[..last - numbers_bytes]
     }
 
-    /// The revision that wrote it.
+    /// The revision that wrote this version (etcd's `mod_revision`).
     #[inline]
     pub fn revision(&self) -> Revision {
         self.header().revision
@@ -149,7 +152,7 @@ impl Version {
         VersionMetadata { create_revision, version, lease, value_bytes }
     }
 
-    /// The revision that created its key.
+    /// The revision that created the key.
     pub fn create_revision(&self) -> Revision {
         self.metadata().create_revision
     }
@@ -159,7 +162,8 @@ impl Version {
         self.metadata().lease
     }
 
-    /// A hash of all its parts. It is also the checksum of its value (rule R61).
+    /// A hash of the version's key, metadata and value. It is also the checksum of the value
+    /// (rule R61).
     pub fn digest(&self) -> u64 {
         self.header().digest
     }
@@ -171,18 +175,19 @@ impl Version {
             && digest_of(self.key(), self.revision(), numbers, value) == self.digest()
     }
 
-    /// Where the version's value is; `None` if that is empty, not written yet, or has arrived as
-    /// lost.
+    /// The file location of the version's value. `None` if the value is empty, is not written yet,
+    /// or was missing in a snapshot.
     pub(crate) fn location(&self) -> Option<ValueLocation> {
         ValueLocation::unpack(self.header().location.load(Ordering::Acquire))
     }
 
-    /// Points to a copy of its value. That copy must be synced (rule R60).
+    /// Points this version to a copy of its value. That copy must be synced (rule R60).
     pub(crate) fn move_to(&self, location: ValueLocation) {
         self.header().location.store(ValueLocation::pack(Some(location)), Ordering::Release);
     }
 
-    /// Sets its first location. A value that was copied meanwhile stays there.
+    /// Sets the value's first location. If the value was copied meanwhile, the location of the copy
+    /// is kept.
     pub(crate) fn set_first_location(&self, location: ValueLocation) {
         let packed = ValueLocation::pack(Some(location));
         let own = &self.header().location;

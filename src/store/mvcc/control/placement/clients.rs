@@ -1,26 +1,28 @@
-//! What the clients of one member ask for, and whether a move of leadership has harmed them.
+//! The latencies of one member's clients, and whether a leadership transfer has made them worse.
 
 use laconic_raft::Micros;
 
-/// Clients are worse off if this many requests in a row are slow, for at least this long. So one
-/// stall or one lost packet undoes no move.
+/// Clients are worse off if this many requests in a row are slow, for at least this long. So a
+/// single stall or lost packet does not undo a leadership transfer.
 const SLOW_REQUESTS: u32 = 5;
 const SLOW_TIME: Micros = Micros::from_seconds(2);
-/// A request is slow if it takes a quarter longer than before the move, and this much more.
+/// A request is slow if it takes a quarter longer than before the leadership transfer, plus this
+/// margin.
 const SLOW_MARGIN: Micros = Micros::from_millis(5);
-/// After this many requests, their moving average has forgotten the former leader.
+/// After this many requests, the moving average of their latency no longer reflects the former
+/// leader.
 const REQUESTS_TO_MEASURE_TRANSFER: u64 = 32;
 
 /// Reads and writes take different paths, so a move can help one kind and harm the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RequestKind {
-    /// A linearizable read, or a question for the leader.
+    /// A linearizable read, or a query that the leader must answer.
     Read,
     /// A write.
     Write,
 }
 
-/// What the requests of one kind show about a move.
+/// The effect of a leadership transfer on the requests of one kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferOutcome {
     /// The requests' usual time has gone from `before` to `after`.
@@ -29,7 +31,8 @@ pub enum TransferOutcome {
     Slower,
 }
 
-/// The requests of one kind since a move.
+/// The requests of one kind since a leadership transfer, which show whether the transfer has
+/// helped.
 #[derive(Clone, Copy, Debug, Default)]
 struct TransferTrial {
     latency_before: Micros,
@@ -43,7 +46,7 @@ struct TransferTrial {
 struct RequestStats {
     /// The requests since the last report.
     unreported: u64,
-    /// A moving average of their times, in which the newest counts for an eighth.
+    /// A moving average of the requests' latency, in which the newest counts for an eighth.
     average_latency: Option<Micros>,
     trial: TransferTrial,
 }
@@ -51,7 +54,7 @@ struct RequestStats {
 /// The requests of this member's own clients.
 #[derive(Debug, Default)]
 pub struct ClientLatencies {
-    /// By [`RequestKind`].
+    /// The statistics of each kind of request, indexed by [`RequestKind`].
     groups: [RequestStats; 2],
 }
 
@@ -69,7 +72,8 @@ impl ClientLatencies {
         std::mem::take(&mut self.groups[kind as usize].unreported)
     }
 
-    /// Leadership moves. Clients that appear only later are compared with the cluster's `mean`.
+    /// Begins to evaluate a leadership transfer. Clients that appear only later are compared with
+    /// the cluster's `mean` latency.
     pub fn begin_trial(&mut self, mean: Micros) {
         for group in &mut self.groups {
             group.trial = TransferTrial {
@@ -79,7 +83,8 @@ impl ClientLatencies {
         }
     }
 
-    /// Compares a request that has ended `now` with those before the move.
+    /// Compares a request that has finished at `now` with the requests before the leadership
+    /// transfer.
     pub fn evaluate_transfer(
         &mut self,
         now: Micros,

@@ -7,13 +7,14 @@ use laconic_raft::{Member, Micros};
 use super::clients::RequestKind;
 use crate::frame::{LatencyGain, SurveyReport};
 
-/// An announcement can make a follower wait for a sync, so it must save this much beyond that.
+/// An early commit (rule R93) can make a follower wait for an fsync, so it must save this much time
+/// beyond that fsync.
 const MIN_SAVING: Micros = Micros::from_millis(5);
-/// A smaller gain is not worth a transfer.
+/// The smallest latency gain that is worth a leadership transfer.
 pub const MIN_GAIN: Micros = Micros::from_millis(5);
-/// Clients lose nothing that counts if they wait at most a tenth longer, and this much more.
+/// A latency increase of at most a tenth plus this time is negligible.
 const NEGLIGIBLE_LOSS: Micros = Micros::from_millis(2);
-/// A longer time in a report counts as this, so that no sum overflows.
+/// Reported times are capped at this value, so that no sum overflows.
 const LONGEST_TIME: Micros = Micros::from_seconds(3_600);
 
 /// The clients of one member that make one kind of request.
@@ -32,7 +33,7 @@ pub fn is_early_commit_worthwhile(link: Micros, sync: Micros) -> bool {
     link >= sync + MIN_SAVING
 }
 
-/// When a quorum has answered, if the followers need these `trips`.
+/// The time until a quorum has answered, if the followers have these round `trips`.
 fn quorum_time(mut trips: Vec<Micros>) -> Option<Micros> {
     trips.sort();
     let needed = trips.len().div_ceil(2);
@@ -56,12 +57,13 @@ impl SurveyReport {
     }
 }
 
-/// The time of a request of each group under one leader.
+/// The estimated request latency of each group of clients under one leader.
 #[derive(Debug)]
 pub struct LatencyEstimates(BTreeMap<ClientGroup, Micros>);
 
 impl LatencyEstimates {
-    /// The times if `leader` leads. `reports` has all voters. `None` if a round trip is missing.
+    /// Estimates the latencies if `leader` leads. `reports` has all voters. Returns `None` if a
+    /// round trip is missing.
     pub fn with_leader(
         leader: Member,
         reports: &BTreeMap<Member, SurveyReport>,
@@ -118,8 +120,8 @@ impl LatencyEstimates {
         Micros((sum / count.max(1)) as u64)
     }
 
-    /// The gain if these times replace those `before`. `None` unless the `requests` are clearly
-    /// faster on average, and no group of them is worse off.
+    /// The latency gain if these estimates replace the estimates `before`. `None` unless the
+    /// `requests` are clearly faster on average, and no group of clients is worse off.
     pub fn gain_over(
         &self,
         before: &LatencyEstimates,

@@ -1,10 +1,12 @@
-//! Finds out whether the clients would be clearly better off under another leader (rule R92).
+//! Leader placement: finds out whether the clients would be clearly better off under another leader
+//! (rule R92).
 //!
-//! Followers do not talk to each other, so nobody knows their round trips. In a [`PingSurvey`],
-//! each voter times its links once, and reports them with the requests of its `clients`. From those
-//! reports, `latency` estimates what each client would wait under each leader, and the leader's
-//! `search` compares several surveys. Each member's [`LeaderPlacement`] remembers what must outlast
-//! a leader. After a move, the `shares` of the load decide which members can have it undone.
+//! Followers do not talk to each other, so the round trips between them are unknown. In a
+//! [`PingSurvey`], each voter pings its peers once, and reports the round trips with the request
+//! counts of its `clients`. From those reports, `latency` estimates each client's latency under
+//! each leader, and the leader's `search` compares several surveys. Each member's
+//! [`LeaderPlacement`] keeps the state that must survive a change of leader. After a transfer, the
+//! members' `shares` of the load decide which of them can have the transfer undone.
 
 mod clients;
 mod latency;
@@ -22,7 +24,8 @@ pub use shares::LoadShares;
 
 use crate::frame::TransferReason;
 
-/// The pause after a move. Each further move doubles it.
+/// The cooldown after a leadership transfer for lower latency. Each further transfer doubles the
+/// cooldown.
 const MIN_COOLDOWN: Micros = Micros::from_seconds(300);
 const MAX_COOLDOWN: Micros = Micros::from_seconds(24 * 3_600);
 /// A member whose process or disk stalls for this long does not offer to lead for a while.
@@ -40,7 +43,7 @@ pub struct PingSurvey {
 }
 
 impl PingSurvey {
-    /// Pings leave for the `others` now.
+    /// Starts a measurement whose pings are sent to the `others` at `now`.
     pub const fn new(now: Micros, name: (Term, u64), others: MemberSet) -> PingSurvey {
         PingSurvey {
             id: name,
@@ -67,23 +70,24 @@ impl PingSurvey {
     }
 }
 
-/// The last move of leadership for a gain.
+/// The last leadership transfer that was made to lower the clients' latency.
 #[derive(Clone, Copy, Debug)]
 pub struct LeadershipTransfer {
     pub from: Member,
     pub to: Member,
 }
 
-/// What each member remembers about moves of leadership.
+/// The state that each member keeps about leadership transfers for lower latency.
 #[derive(Debug, Default)]
 pub struct LeaderPlacement {
-    /// The pause after the last move, and its end.
+    /// The length of the cooldown after the last transfer, and when it ends.
     cooldown: Micros,
     cooldown_until: Micros,
     last_transfer: Option<LeadershipTransfer>,
     /// This member does not offer to lead before then.
     ineligible_until: Micros,
-    /// What the last leader has said about its successor, until there is a new leader.
+    /// The reason that the last leader gave for transferring leadership. It is kept until there is
+    /// a new leader.
     pub transfer_reason: Option<TransferReason>,
     pub survey: PingSurvey,
     pub clients: ClientLatencies,
@@ -97,7 +101,7 @@ impl LeaderPlacement {
         }
     }
 
-    /// Whether this member may take leadership for a gain.
+    /// Whether this member may take over leadership to lower the clients' latency.
     pub fn is_eligible(&self, now: Micros) -> bool {
         now >= self.ineligible_until && !self.is_in_cooldown(now)
     }
@@ -106,18 +110,19 @@ impl LeaderPlacement {
         now < self.cooldown_until
     }
 
-    /// The pause that must follow the next move.
+    /// The cooldown that must follow the next leadership transfer.
     pub fn next_cooldown(&self) -> Micros {
         (self.cooldown + self.cooldown).clamp(MIN_COOLDOWN, MAX_COOLDOWN)
     }
 
-    /// Begins a pause of at least `length`, which is longer than the last one.
+    /// Begins a cooldown of at least `length` that is also longer than the last cooldown, up to the
+    /// maximum.
     pub fn begin_cooldown(&mut self, now: Micros, length: Micros) {
         self.cooldown = length.clamp(self.next_cooldown(), MAX_COOLDOWN);
         self.cooldown_until = now + self.cooldown;
     }
 
-    /// The leader `from`, which may be this member, hands over.
+    /// Records that the leader `from`, which may be this member, is transferring leadership.
     pub fn on_transfer_reason(
         &mut self,
         now: Micros,
@@ -135,7 +140,8 @@ impl LeaderPlacement {
         self.clients.begin_trial(Micros(gain.before_us));
     }
 
-    /// `leader` has won a term. Any leader but the chosen successor ends the trial of a move.
+    /// Records that `leader` has won an election. If it is not the chosen successor, the last
+    /// transfer is no longer evaluated.
     pub fn on_leader(&mut self, leader: Member) {
         let is_chosen = self.transfer_reason.take().is_some_and(|it| it.to == u32::from(leader.0));
         if !is_chosen {
@@ -143,12 +149,13 @@ impl LeaderPlacement {
         }
     }
 
-    /// The move that has made `leader` the leader, if any. The clients may have it undone.
+    /// The transfer that made `leader` the leader, if there is one. The transfer can be undone if
+    /// it harms clients.
     pub fn transfer_on_trial(&self, leader: Member) -> Option<LeadershipTransfer> {
         self.last_transfer.filter(|it| it.to == leader)
     }
 
-    /// The last move is being undone.
+    /// Stops evaluating the last leadership transfer, because it is being undone.
     pub const fn end_trial(&mut self) {
         self.last_transfer = None;
     }

@@ -1,4 +1,5 @@
-//! A leader's search for a better successor: several surveys, and then a bandwidth test.
+//! A leader's search for a better successor: several surveys of the voters' round trips and loads,
+//! and then a bandwidth test.
 //!
 //! Small pings show nothing of a link's bandwidth. So in the *bandwidth test*, the chosen member
 //! sends each other voter as many bytes as the clients write in some time, and must need at most
@@ -12,18 +13,20 @@ use super::clients::RequestKind;
 use super::latency::{ClientGroup, LatencyEstimates, MIN_GAIN, ProtocolOptions};
 use crate::frame::{LatencyGain, SurveyReport};
 
-/// A member must be better in this many consecutive surveys, which are this far apart.
+/// Leadership moves only to a member that is better in this many consecutive latency surveys, which
+/// are this far apart.
 const SURVEYS_BEFORE_TRANSFER: u32 = 5;
 const SURVEY_INTERVAL: Micros = Micros::from_seconds(4);
 /// A new leader needs this long, and this many writes, to know its own speed.
 const WARM_UP_TIME: Micros = Micros::from_seconds(10);
 const WARM_UP_WRITES: u64 = 10;
-/// After a search in vain, the next waits this long, and for this many writes for each message
-/// that the surveys have cost. So surveys add at most 2.5 % to the messages.
+/// After a search that found no better leader, the next search waits this long, and for this many
+/// writes for each message that the surveys have cost. So surveys add at most 2.5 % to the
+/// messages.
 const SEARCH_BACKOFF: Micros = Micros::from_seconds(30);
 const WRITES_PER_MESSAGE: u64 = 20;
-/// A bandwidth test has the writes of this time and of this many round trips. TCP's slow start may
-/// need two of those round trips, also on a wide link.
+/// A bandwidth test sends as many bytes as the clients write in this time plus this many round
+/// trips. TCP's slow start may need two of those round trips, even on a link with high bandwidth.
 const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
 const BANDWIDTH_TEST_ROUND_TRIPS: u64 = 4;
 /// The most bytes in the padding of a ping.
@@ -65,8 +68,8 @@ impl BandwidthTest {
     }
 }
 
-/// Consecutive surveys. Each compares the followers with the leader's best times so far, so noise
-/// speaks for the leader.
+/// Consecutive latency surveys. Each compares the followers with the leader's best latencies so
+/// far, so noise favours the current leader.
 #[derive(Debug)]
 struct SurveySeries {
     began_at: Micros,
@@ -91,14 +94,14 @@ impl SurveySeries {
         }
     }
 
-    /// Drops the candidates that these `reports` rule out, and returns the best of the others.
+    /// Drops the candidates that these `reports` rule out, and returns the best remaining one.
     fn compare(
         &mut self,
         leader: Member,
         reports: &BTreeMap<Member, SurveyReport>,
         protocol: ProtocolOptions,
     ) -> Option<(Member, LatencyGain)> {
-        // A voter without a report may have clients that a move would harm.
+        // A voter without a report may have clients that a leadership transfer would harm.
         let has_reported =
             |member| reports.get(&member).is_some_and(|it| it.round_trip(leader).is_some());
         if !self.followers.iter().all(has_reported) {
@@ -188,7 +191,8 @@ impl LeaderSearch {
         now >= self.due_at && self.writes_left == 0 && !self.is_pinned
     }
 
-    /// Whether any member could be clearly better than a leader with this time for a commit.
+    /// Whether any member could be clearly better than a leader whose commits take the time
+    /// `usual`.
     pub fn may_gain(usual: Micros) -> bool {
         usual >= MIN_GAIN + MIN_GAIN
     }

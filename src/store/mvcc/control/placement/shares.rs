@@ -5,7 +5,7 @@ use laconic_raft::{Member, Micros};
 use crate::state::RANKS;
 
 const WINDOW: Micros = Micros::from_seconds(2);
-/// A request weighs as much as this many bytes of a write.
+/// The weight of one request, in bytes of a write.
 const REQUEST_BYTES: u64 = 1_000;
 
 /// The weight of each member's requests in the last two windows that had any.

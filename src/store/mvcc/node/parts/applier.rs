@@ -1,4 +1,4 @@
-//! The apply job in progress, and what one job passes on to the next.
+//! Tracks the apply job in progress, and the state that one job passes on to the next.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ struct BlockedEntry {
     version: Version,
     /// When the entry is tried again.
     retry_at: Micros,
-    /// Whether the entry then does without the value.
+    /// Whether the next attempt applies the entry without the lost value.
     skips_lost_value: bool,
 }
 
@@ -40,7 +40,7 @@ struct HistoryRelease {
 pub struct Applier {
     running_job: Option<RunningJob>,
     blocked_entry: Option<BlockedEntry>,
-    /// A running job has these, and leaves none here.
+    /// The recent state digests. A running job takes them, and leaves this field empty.
     digests: Digests,
     history_release: Option<HistoryRelease>,
     /// This member's latest request to raise the corruption alarm.
@@ -62,7 +62,8 @@ impl Applier {
         !self.is_busy() && self.blocked_entry.as_ref().is_none_or(|blocked| now >= blocked.retry_at)
     }
 
-    /// When a job is due even without new entries: to try a blocked one again, or to free history.
+    /// When a job is due even without new entries: to retry a blocked entry, or to free compacted
+    /// history.
     pub fn deadline(&self) -> Micros {
         match (&self.blocked_entry, self.history_release) {
             (Some(blocked), _) => blocked.retry_at,
@@ -71,7 +72,8 @@ impl Applier {
         }
     }
 
-    /// The next entry needs the value of `version`. It waits `until` then, or for a repair.
+    /// Blocks the next entry, which needs the unreadable value of `version`, `until` that time or
+    /// until the value is repaired.
     pub fn block(&mut self, version: Version, until: Micros) {
         self.blocked_entry =
             Some(BlockedEntry { version, retry_at: until, skips_lost_value: false });
@@ -135,7 +137,7 @@ impl Applier {
         }
     }
 
-    /// A leader's snapshot has replaced the state, so nothing about the old one applies any more.
+    /// Resets the applier, because a leader's snapshot has replaced the state.
     pub fn on_snapshot_installed(&mut self) {
         self.digests = Digests::default();
         self.history_release = None;

@@ -13,7 +13,8 @@ pub struct PendingReadIndex {
     /// The member that asks, which may be the leader itself.
     pub from: Member,
     pub request: ReadIndexRequest,
-    /// The highest announced index at its arrival. Followers may have served entries up to there.
+    /// The highest index that followers were allowed to commit early when the request arrived. They
+    /// may have served the entries up to there (rule R93).
     pub early_commit_index: Index,
 }
 
@@ -26,7 +27,7 @@ pub enum LeaderWork {
     ExpireLeases(Micros),
 }
 
-/// Work for which the role is confirmed.
+/// Work for which a quorum has confirmed this member's leadership.
 #[derive(Clone, Copy, Debug)]
 pub struct ConfirmedWork {
     pub work: LeaderWork,
@@ -34,7 +35,8 @@ pub struct ConfirmedWork {
     pub commit: Index,
 }
 
-/// The work that waits for a confirmation, and the work that has one.
+/// The leader's work that waits for a confirmation of its leadership, and the work that is already
+/// confirmed.
 #[derive(Debug, Default)]
 pub struct Confirmations {
     last_ticket: Ticket,

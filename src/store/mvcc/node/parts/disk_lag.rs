@@ -6,15 +6,15 @@
 
 use laconic_raft::{Index, Micros};
 
-/// A disk is frozen once a write has taken this many stall times, which add up to the failover
-/// goal.
+/// A disk counts as frozen once a write has taken this many times the stall threshold, which adds
+/// up to the failover goal.
 const FROZEN_STALL_TIMES: u64 = 3;
 
 const fn is_frozen(write_time: Micros, stall_time: Micros) -> bool {
     write_time.0 >= FROZEN_STALL_TIMES * stall_time.0
 }
 
-/// What keeps a member from storing entries.
+/// The reason why a member cannot store entries.
 #[derive(Clone, Copy, Debug)]
 pub enum DiskFault {
     /// The write of the entries `after` this index has stalled.
@@ -25,14 +25,14 @@ pub enum DiskFault {
     DirectoryLost,
 }
 
-/// How far a member and its cluster are.
+/// The log indexes that show how far a member lags behind its cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct LogIndexes {
     /// The last entry that this member has applied.
     pub applied: Index,
-    /// The last committed entry that it has received.
+    /// The last committed entry that this member has received.
     pub received: Index,
-    /// The highest commit index that it has heard of.
+    /// The highest commit index that this member has heard of.
     pub committed: Index,
 }
 
@@ -53,7 +53,8 @@ pub enum DiskLag {
 }
 
 impl DiskLag {
-    /// The lag of a member whose disk works, and that has `applied` the entries up to this index.
+    /// The next state of a member whose disk works, and that has `applied` the entries up to this
+    /// index.
     pub const fn with_working_disk(self, applied: Index) -> DiskLag {
         match self {
             DiskLag::LeftBehind { needed } if applied < needed => self,
@@ -61,7 +62,7 @@ impl DiskLag {
         }
     }
 
-    /// The lag of a member whose disk has this `fault`.
+    /// The next state of a member whose disk has this `fault`.
     pub fn with_fault(
         self,
         now: Micros,
@@ -90,7 +91,7 @@ impl DiskLag {
         }
     }
 
-    /// The lag of a member that has needed `write_time` so far to store a part of a snapshot.
+    /// The next state of a member that has been writing one part of a snapshot for `write_time`.
     pub fn with_stalled_snapshot(
         self,
         write_time: Micros,

@@ -1,26 +1,30 @@
-//! What a leader has announced, and what a follower may therefore commit (rule R93).
+//! The state of early commits: how far a leader has announced its log as synced, and how far a
+//! follower may therefore commit (rule R93).
 
 use laconic_raft::{Index, Member, Term};
 
 use crate::state::RANKS;
 
-/// A leader's announcements.
+/// The leader's state for letting followers commit before it does (rule R93).
 #[derive(Debug, Default)]
 pub struct EarlyCommits {
-    /// Whether the conditions for announcements have held in this turn.
+    /// Whether the conditions for early commits hold in this turn.
     pub are_allowed: bool,
-    /// Whether both followers get each batch. Only a budget forbids that beside announcements.
+    /// Whether both followers get each batch. With early commits they do, unless a budget forbids
+    /// it.
     pub sends_third_copy: bool,
     /// The uncommitted entries up to here are synced, and change only keys.
     pub eligible_through: Index,
-    /// The highest announced index. A follower may have committed that far.
+    /// The highest index that a follower was allowed to commit early.
     pub highest_index: Index,
-    /// For each follower, the last checked entry that one of its clients waits for.
+    /// For each follower, the last entry that may be committed early and that one of its clients
+    /// waits for.
     awaited_indexes: [Index; RANKS],
 }
 
 impl EarlyCommits {
-    /// A client at `member` waits for the checked entry at `index`.
+    /// Records that a client at `member` waits for the entry at `index`, which may be committed
+    /// early.
     pub fn on_awaited(&mut self, member: Member, index: Index) {
         assert!(index <= self.eligible_through, "an entry would be announced without a check");
         let awaited = &mut self.awaited_indexes[member.rank()];
@@ -32,10 +36,10 @@ impl EarlyCommits {
     }
 }
 
-/// The latest announcement that a follower has got.
+/// The index up to which the leader has most recently allowed this follower to commit early.
 #[derive(Clone, Copy, Debug)]
 pub struct EarlyCommitPermission {
-    /// The announcement holds only in this term.
+    /// The permission is valid only in this term.
     pub term: Term,
     pub index: Index,
 }

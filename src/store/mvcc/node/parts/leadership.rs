@@ -1,5 +1,6 @@
-//! All that a member keeps only while it leads. It is dropped when the member steps down: the
-//! origins of the requests repeat them at the next leader, where that is safe (rule R49).
+//! The state that a member keeps only while it leads. The state is dropped when the member steps
+//! down. The members that proposed the pending requests repeat them at the next leader, where that
+//! is safe (rule R49).
 
 use laconic_raft::{MemberSet, Micros};
 
@@ -19,13 +20,14 @@ pub struct Handover {
     pub candidates: MemberSet,
     /// When the transfer is given up.
     pub deadline: Micros,
-    /// What the others must know about it; `None` if this member only has to give up its role.
+    /// The reason for the transfer that the other members must learn. `None` if this member only
+    /// has to give up leadership.
     pub transfer_reason: Option<TransferReason>,
     /// Each message from a candidate postpones `deadline`, but not beyond this time.
     pub max_deadline: Micros,
 }
 
-/// The parts of a leader.
+/// The state that a member has only while it leads.
 #[derive(Debug, Default)]
 pub struct Leadership {
     pub proposals: Proposals,

@@ -38,7 +38,7 @@ pub struct LeaseTimers {
     timers: BTreeMap<i64, (Lease, LeaseTimer)>,
     /// The running timers, the earliest first.
     deadlines: BTreeSet<(Micros, i64)>,
-    /// Whether some have run out, and their expiry waits for the leader to confirm its role.
+    /// Whether some leases have run out, and their expiry waits for a quorum to confirm the leader.
     is_expiry_waiting: bool,
     /// The index of each lease's latest revocation, until that is applied.
     revocations: BTreeMap<i64, Index>,
@@ -52,7 +52,7 @@ impl LeaseTimers {
         self.start == TimerStartup::Done
     }
 
-    /// Gives the next of `leases` their full time, counted from `start`.
+    /// Starts the timers of the next group of `leases` with their full TTL, counted from `start`.
     pub fn start_next_timers(&mut self, leases: &Leases, start: Micros) {
         let first = match self.start {
             TimerStartup::NotBegun => i64::MIN,
@@ -61,7 +61,7 @@ impl LeaseTimers {
         };
         let mut rest = leases.iter_from(first);
         for lease in rest.by_ref().take(MAX_TIMER_STARTS_PER_TURN) {
-            // One that was granted meanwhile has its timer, and may have run out already.
+            // A lease that was granted meanwhile already has its timer, and may even have run out.
             if self.get(lease.id).is_none() {
                 self.restart(lease, start);
             }
@@ -69,7 +69,7 @@ impl LeaseTimers {
         self.start = rest.next().map_or(TimerStartup::Done, |next| TimerStartup::From(next.id));
     }
 
-    /// Gives `lease` its full time, counted from `start`.
+    /// Restarts the timer of `lease` with its full TTL, counted from `start`.
     pub fn restart(&mut self, lease: Lease, start: Micros) {
         let deadline = start + Micros::from_seconds(lease.ttl.max(0) as u64);
         self.remove(lease.id);
@@ -110,7 +110,8 @@ impl LeaseTimers {
         self.revocations.contains_key(&id)
     }
 
-    /// Follows an apply job, which has led to `state` and may have `changed` these leases.
+    /// Updates the timers after an apply job, which has led to `state` and may have `changed` these
+    /// leases.
     pub fn on_applied(&mut self, now: Micros, state: &State, changed: &[i64]) {
         self.revocations.retain(|_, index| *index > state.index);
         if self.start == TimerStartup::NotBegun {
@@ -119,7 +120,8 @@ impl LeaseTimers {
         for &id in changed {
             let timed = self.get(id).map(|(lease, _)| lease);
             match state.leases.get(id) {
-                // The write has failed, as a second grant does. That must not renew the lease.
+                // The write has failed, for example as a second grant of the same ID. That must not
+                // renew the lease.
                 Some(lease) if timed == Some(lease) => {}
                 Some(lease) => self.restart(lease, now),
                 None => self.remove(id),
@@ -140,7 +142,8 @@ impl LeaseTimers {
         }
     }
 
-    /// The leader confirms its role, and then calls [`LeaseTimers::end_expiry`].
+    /// Begins to expire leases. The leader first confirms its leadership with a quorum, and then
+    /// calls [`LeaseTimers::end_expiry`].
     pub fn begin_expiry(&mut self) {
         assert!(!self.is_expiry_waiting, "two expiries wait for a confirmation");
         self.is_expiry_waiting = true;

@@ -1,14 +1,15 @@
-//! What the connections say about the other members' processes (rule R91).
+//! Infers from the connections whether the other members' processes are alive (rule R91).
 
 use laconic_raft::{Member, MemberSet};
 
-/// A process has probably ended if its machine refuses this member's calls, and the connection on
-/// which its frames arrived has closed. Either sign alone also comes from a proxy or a firewall.
+/// Tracks which members' processes have probably ended: the member's machine refuses new
+/// connections, and its incoming connection has closed. Either sign alone can also come from a
+/// proxy or a firewall.
 #[derive(Debug, Default)]
 pub struct Liveness {
-    /// The members that have refused a call since the last one that they took.
+    /// The members that have refused a connection since they last accepted one.
     refusing_connections: MemberSet,
-    /// The members whose frames can arrive.
+    /// The members that have an open connection to this member.
     with_incoming_connection: MemberSet,
 }
 

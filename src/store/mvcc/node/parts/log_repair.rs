@@ -1,22 +1,22 @@
-//! When a member with a damaged log asks for a state, and whom.
+//! Decides when a member with a damaged log asks for a snapshot, and which member it asks.
 
 use laconic_raft::{Member, Micros};
 
-/// The requests for a state that closes the gap in the log.
+/// The requests for a snapshot that closes the gap in a damaged log.
 #[derive(Debug)]
 pub struct LogRepair {
     next_at: Micros,
     /// How many members were asked.
     members_asked: usize,
-    /// Whether the operator has heard of the loss.
+    /// Whether the loss has been reported to the operator.
     is_reported: bool,
-    /// Whether the operator has heard that the leader lacks committed entries.
+    /// Whether it has been reported to the operator that the leader lacks committed entries.
     is_divergence_reported: bool,
 }
 
 impl LogRepair {
-    /// Waits until `first_at`, because a leader would fill the gap more cheaply. A start reports
-    /// the loss that it finds.
+    /// The first request waits until `first_at`, because a leader would fill the gap more cheaply.
+    /// A loss that is found at startup is reported there, and not again.
     pub const fn new(first_at: Micros, starts_with_loss: bool) -> LogRepair {
         LogRepair {
             next_at: first_at,
@@ -26,17 +26,17 @@ impl LogRepair {
         }
     }
 
-    /// Whether the operator has heard of a loss.
+    /// Whether a loss has been reported to the operator.
     pub const fn is_reported(&self) -> bool {
         self.is_reported
     }
 
-    /// Whether the loss is still to be reported. It is true at most once.
+    /// Whether the loss is still to be reported. Returns true at most once.
     pub const fn take_loss_report(&mut self) -> bool {
         !std::mem::replace(&mut self.is_reported, true)
     }
 
-    /// Whether a divergence is still to be reported. It is true at most once.
+    /// Whether a divergence is still to be reported. Returns true at most once.
     pub const fn take_divergence_report(&mut self) -> bool {
         !std::mem::replace(&mut self.is_divergence_reported, true)
     }

@@ -18,9 +18,9 @@ const MAX_HELD_MESSAGES: usize = 256;
 pub struct HeldMessage {
     pub to: Member,
     pub message: Message,
-    /// When the message's receiver must get a keepalive; `None` once it has.
+    /// When the message's receiver must get a keepalive. `None` once the keepalive was sent.
     keepalive_at: Option<Micros>,
-    /// Whether the write in progress has all that it reveals.
+    /// Whether the write in progress contains all the state that the message reveals.
     is_covered: bool,
 }
 
@@ -28,7 +28,7 @@ pub struct HeldMessage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlowWriteReaction {
     OnTime,
-    /// The core knows that it is late, and commits through one more follower.
+    /// The core has been told that the write is late, and commits through one more follower.
     Overdue,
 }
 
@@ -36,23 +36,24 @@ pub enum SlowWriteReaction {
 #[derive(Clone, Copy, Debug)]
 pub struct WriteInProgress {
     term: Term,
-    /// The index before its entries.
+    /// The index before the write's first entry.
     pub after: Index,
     pub entries: u32,
     pub started_at: Micros,
     pub slow_write_reaction: SlowWriteReaction,
-    /// When a leader gives up on its disk, and hands over. It is set once the others have committed
-    /// an entry of this write: only then is this disk known to be slower than theirs.
+    /// When a leader gives up on its disk, and transfers leadership. The time is set once the
+    /// followers have committed an entry of this write, because only then is this disk known to be
+    /// slower than theirs.
     pub hand_over_at: Option<Micros>,
 }
 
-/// The member's side of the log on disk.
+/// Tracks the log write in progress, and holds back the messages that wait for its fsync.
 #[derive(Debug)]
 pub struct LogWriter {
     in_progress: Option<WriteInProgress>,
     /// The term on disk.
     synced_term: Term,
-    /// In the order in which the core sent them.
+    /// The messages that wait for an fsync, in the order in which the core sent them.
     held_messages: Vec<HeldMessage>,
     /// When to sync entries that no message waits for.
     delayed_until: Option<Micros>,
@@ -60,7 +61,7 @@ pub struct LogWriter {
     snapshot_to_store: Option<Snapshot>,
     /// Whether the member is about to stop, so that no sync may wait.
     is_flushing: bool,
-    /// Whether the member's directory is gone, so that no write can last.
+    /// Whether the member's data directory is gone, so that no write can be durable.
     has_lost_directory: bool,
 }
 
@@ -115,10 +116,11 @@ impl LogWriter {
         }
     }
 
-    /// Keeps a message until the next write is synced. That counts as late from `late_at` on.
+    /// Holds a message back until the next write is synced. From `late_at` on, its receiver is due
+    /// a keepalive.
     pub fn hold(&mut self, to: Member, message: Message, late_at: Micros) {
-        // The newest one gives way. The oldest must stay, or a busy member would never acknowledge
-        // anything.
+        // If too many messages are held, drop the newest. The oldest must stay, or a busy member
+        // would never acknowledge anything.
         self.held_messages.truncate(MAX_HELD_MESSAGES - 1);
         self.held_messages.push(HeldMessage {
             to,
@@ -199,8 +201,8 @@ impl LogWriter {
         (write, released)
     }
 
-    /// Notes the commit index. If it has passed the write in progress, a leader plans to hand over
-    /// at the given time.
+    /// Records the commit index. If the followers have committed an entry of the write in progress,
+    /// a leader plans to transfer leadership at the given time.
     pub fn on_commit(&mut self, commit: Index, hand_over_at: Micros) {
         if let Some(write) = &mut self.in_progress
             && commit > write.after
@@ -215,7 +217,8 @@ impl LogWriter {
             SlowWriteReaction::Overdue;
     }
 
-    /// Sets the next attempt to hand over, in case the write in progress is still late then.
+    /// Schedules the next attempt to transfer leadership, in case the write in progress is still
+    /// late then.
     pub fn postpone_handover(&mut self, until: Micros) {
         self.in_progress.as_mut().expect("a write is late").hand_over_at = Some(until);
     }

@@ -11,17 +11,18 @@ use crate::topics::Topics;
 
 /// A follower hears of every commit within this time.
 pub const LONGEST_DELAY: Micros = Micros::from_millis(100);
-/// While writes flow, a watcher's notice waits this long after the last append to its member.
+/// Under a steady stream of writes, a commit notice for a watcher waits this long after the last
+/// append to its member, because the next append will probably carry the commit index.
 const NOTICE_DELAY_UNDER_LOAD: Micros = Micros::from_millis(5);
-/// Writes flow after this many commits without a pause. A client that waits for its own events
-/// looks the same, so it loses one pause in that many writes.
+/// Writes count as a steady stream after this many commits without a pause. A client that waits for
+/// its own events looks the same, so it is delayed by one pause in that many writes.
 const COMMITS_FOR_STEADY_LOAD: u32 = 16;
-/// A pause is this much time without a write in flight.
+/// A stream of writes ends after this much time without a write in flight.
 const STEADY_LOAD_IDLE_TIME: Micros = Micros::from_millis(1);
-/// More changes than this count as watched, without a look at their keys.
+/// If more keys than this have changed, they count as watched without being checked.
 const MAX_CHECKED_CHANGES: usize = 128;
 
-/// What one start of a follower has said about its watchers.
+/// The key ranges that one incarnation of a follower has reported as watched.
 #[derive(Debug)]
 struct WatchedTopics {
     incarnation: u32,
@@ -30,7 +31,8 @@ struct WatchedTopics {
 
 #[derive(Debug, Default)]
 struct Follower {
-    /// `None` if it has said nothing, as an older version never does. Then any commit is watched.
+    /// The follower's watched key ranges. `None` if it has reported none, which is always so for
+    /// older versions. Every commit then counts as watched.
     watched_topics: Option<WatchedTopics>,
     /// The follower must hear at once of the commits up to here.
     urgent_through: Index,
@@ -61,7 +63,7 @@ impl WriteFlow {
     }
 }
 
-/// What a leader knows about who waits for its commits.
+/// Tracks which followers wait for the leader's commits, and when each needs a commit notice.
 #[derive(Debug, Default)]
 pub struct CommitNotices {
     followers: [Follower; RANKS],
@@ -71,7 +73,8 @@ pub struct CommitNotices {
 }
 
 impl CommitNotices {
-    /// A frame has arrived from `sender`. An earlier start of it had other watchers.
+    /// Records that a frame has arrived from `sender`. If the sender has restarted, its earlier
+    /// watched ranges are forgotten.
     pub fn on_frame(&mut self, sender: Origin) {
         let announced = &mut self.followers[sender.member.rank()].watched_topics;
         announced.take_if(|it| it.incarnation != sender.incarnation);
@@ -114,7 +117,8 @@ impl CommitNotices {
             return;
         }
         self.flow.commits = self.flow.commits.saturating_add(1);
-        // The other entries are of earlier terms, or change the voters. Any member may wait there.
+        // The other entries are of earlier terms, or change the voters. Clients at any member may
+        // wait for them.
         if writes < entries {
             self.expedite_all(commit);
         }
@@ -123,8 +127,9 @@ impl CommitNotices {
         }
     }
 
-    /// This leader's state has gone from `old` to `new`. Only that shows which keys a transaction
-    /// or the end of a lease has changed.
+    /// Finds the followers whose watchers are affected as the leader's state goes from `old` to
+    /// `new`. Only the applied state shows which keys a transaction or the end of a lease has
+    /// changed.
     pub fn on_applied(&mut self, old: &State, new: &State) {
         let has_same_rules = Arc::ptr_eq(&old.auth, &new.auth)
             && Arc::ptr_eq(&old.members, &new.members)
@@ -152,7 +157,7 @@ impl CommitNotices {
         self.followers[member.rank()].appended_at = now;
     }
 
-    /// Notes whether `member` lacks a commit that a notice could bring.
+    /// Records whether `member` lacks a commit that a notice could bring.
     pub fn set_behind(&mut self, now: Micros, member: Member, is_behind: bool) {
         let since = &mut self.followers[member.rank()].behind_since;
         *since = is_behind.then(|| since.unwrap_or(now));

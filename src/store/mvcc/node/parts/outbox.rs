@@ -11,7 +11,7 @@ use crate::state::RANKS;
 #[must_use]
 pub struct ReceiptSlot(usize);
 
-/// The actions that the caller has not got yet.
+/// The actions that have not been returned to the caller yet.
 #[derive(Debug)]
 pub struct Outbox {
     me: Member,
@@ -43,7 +43,7 @@ impl Outbox {
     /// Ends the turn, and returns its actions.
     pub fn take_actions(&mut self) -> Vec<Action> {
         self.has_begun_step = false;
-        // Actions are large, and a list that grows from nothing would copy them several times.
+        // Actions are large, so preallocate the list to avoid copying them as it grows.
         let next = Vec::with_capacity(self.actions.len());
         std::mem::replace(&mut self.actions, next)
     }
@@ -55,7 +55,7 @@ impl Outbox {
     }
 
     pub fn record(&mut self, now: Micros, fact: Fact) {
-        // Nothing has arrived, so a timer is the reason.
+        // No message or request has arrived in this step, so record that a timer caused it.
         if !self.has_begun_step && !fact.begins_step() {
             self.push(self.record_of(now, Fact::Woken));
         }

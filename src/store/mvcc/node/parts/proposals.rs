@@ -17,14 +17,14 @@ pub struct Proposal {
     /// Where the command's client waits, and the request's number there.
     pub origin: Origin,
     pub request: RequestId,
-    /// The lease that it revokes, if any.
+    /// The lease that the command revokes, if any.
     pub revokes: Option<i64>,
-    /// Whether a member announces its name and URLs. Members that start together all do that at
-    /// once, which says nothing about the load.
+    /// Whether the command publishes a member's name and URLs. Members that start together all do
+    /// that at once, which says nothing about the load.
     pub is_member_publish: bool,
     /// Whether the command changes nothing but keys.
     pub changes_only_keys: bool,
-    /// The last entry that its origin had applied.
+    /// The last entry that the proposing member had applied.
     pub seen_index: Index,
     /// When the command arrived at the leader.
     pub arrived_at: Micros,
@@ -57,7 +57,7 @@ pub struct Proposals {
     queue: VecDeque<Proposal>,
     /// The writes in the log, by index.
     uncommitted: VecDeque<(Index, LeaderWrite)>,
-    /// Whether the last recorded decision lets writes wait.
+    /// Whether the last recorded decision lets writes wait for a batch.
     was_batching: bool,
 }
 
@@ -133,7 +133,7 @@ impl Proposals {
             || bytes as u64 >= tuning.batch_most_bytes
     }
 
-    /// Notes whether writes wait for others. Returns whether that has changed.
+    /// Records whether writes wait for others. Returns whether that has changed.
     pub const fn set_batching(&mut self, is_on: bool) -> bool {
         std::mem::replace(&mut self.was_batching, is_on) != is_on
     }

@@ -7,7 +7,8 @@ use laconic_raft::{Index, Member, MemberSet, Micros};
 use crate::frame::{DamagedVersion, FetchRequest};
 use crate::values::Version;
 
-/// The time until lost values are asked for again. It doubles each time, up to the longest.
+/// The time until copies of lost values are requested again. It doubles after each attempt, up to
+/// `LONGEST_RETRY`.
 const FIRST_RETRY: Micros = Micros::from_seconds(2);
 const LONGEST_RETRY: Micros = Micros::from_seconds(3_600);
 
@@ -18,9 +19,9 @@ pub struct FetchRound {
     pub versions: Vec<Version>,
     /// The members that have not answered.
     pub awaited_members: MemberSet,
-    /// The members that have, each with the last entry that it has applied.
+    /// The members that have answered, each with its applied index.
     pub answers: Vec<(Member, Index)>,
-    /// When the round ends without the silent ones.
+    /// When the request ends even if some members have not answered.
     deadline: Micros,
 }
 
@@ -43,7 +44,7 @@ enum FetchPolicy {
     GivenUp,
 }
 
-/// What is in progress to repair values.
+/// The requests and the job in progress that repair damaged values.
 #[derive(Debug)]
 pub struct Repairs {
     round: Option<FetchRound>,
@@ -58,7 +59,8 @@ pub struct Repairs {
 }
 
 impl Repairs {
-    /// An earlier start had other rounds, so `seed` must differ from its own.
+    /// Creates the idle state. `seed` must differ between starts, so that request numbers of an
+    /// earlier start are not reused.
     pub const fn new(seed: u64) -> Repairs {
         Repairs {
             round: None,
@@ -115,7 +117,8 @@ impl Repairs {
             .map(FetchRound::fetch)
     }
 
-    /// Notes that `from` has answered the round `number`, and had applied the log up to `applied`.
+    /// Records that `from` has answered the round `number`, and had applied the log up to
+    /// `applied`.
     pub fn on_answer(&mut self, from: Member, number: u64, applied: Index) {
         let Some(round) = self.round.as_mut().filter(|round| round.number == number) else {
             return;
@@ -143,7 +146,8 @@ impl Repairs {
         Some(round)
     }
 
-    /// Forgets the round, because its versions belong to a state that was replaced.
+    /// Drops the pending request, because a snapshot has replaced the state that it was meant to
+    /// repair.
     pub fn on_snapshot_installed(&mut self) {
         self.round = None;
     }
@@ -161,7 +165,8 @@ impl Repairs {
         }
     }
 
-    /// Whether the lost values are to be asked for now. It is true only once for each plan.
+    /// Whether it is time to request the lost values again. Returns true only once for each planned
+    /// retry.
     pub fn take_retry(&mut self, now: Micros) -> bool {
         if now < self.retry_at {
             return false;

@@ -17,7 +17,8 @@ use crate::node::settings::Settings;
 /// The most requests that may wait, and the most bytes of their writes.
 const MAX_PENDING: usize = 10_000;
 const MAX_PENDING_BYTES: usize = 64 << 20;
-/// This many of those places are only for renewals, so that no flood expires a lease (rule R87).
+/// This many of the `MAX_PENDING` places are reserved for lease renewals, so that overload cannot
+/// make a lease expire (rule R87).
 const RESERVED_FOR_RENEWALS: usize = 4_096;
 
 /// What a client asks for.
@@ -38,7 +39,7 @@ impl ClientRequest {
         matches!(self, ClientRequest::Write(_))
     }
 
-    /// Whether `ask` asks the leader for what this work needs.
+    /// Whether the ReadIndex request `ask` asks the leader for what this request needs.
     fn is_asked_by(&self, ask: &ReadIndexRequest) -> bool {
         match self {
             ClientRequest::Write(_) => false,
@@ -51,7 +52,7 @@ impl ClientRequest {
 #[derive(Debug)]
 struct PendingRequest {
     request: ClientRequest,
-    /// The term of the leader that it was passed to; `None` while it is unsent.
+    /// The term of the leader that the request was passed to. `None` while the request is unsent.
     sent_in_term: Option<Term>,
     progress: RequestProgress,
 }
@@ -62,12 +63,12 @@ impl PendingRequest {
     }
 }
 
-/// Where the unsent requests go now.
+/// The parameters for passing the unsent requests to the leader.
 pub struct Dispatch {
     pub now: Micros,
     /// The leader's term.
     pub term: Term,
-    /// Whether this member is that leader.
+    /// Whether this member is the leader.
     pub is_local: bool,
     /// Whether plain reads stay unsent, to share a later confirmation.
     pub holds_reads: bool,
@@ -75,7 +76,7 @@ pub struct Dispatch {
     pub incarnation: u32,
 }
 
-/// What the leader must get.
+/// The commands and ReadIndex requests to send to the leader.
 #[derive(Default)]
 pub struct Outgoing {
     pub commands: Vec<Arc<[u8]>>,
@@ -86,7 +87,7 @@ pub struct Outgoing {
 #[derive(Debug, Default)]
 pub struct Requests {
     last_id: RequestId,
-    /// IDs grow, so the first is the oldest.
+    /// The pending requests by ID. IDs grow, so the first is the oldest.
     pending: BTreeMap<RequestId, PendingRequest>,
     /// The size of the pending writes.
     write_bytes: usize,
@@ -108,7 +109,7 @@ pub struct Requests {
 }
 
 impl Requests {
-    /// No requests yet. Their IDs will begin at a random one of 2^40 numbers.
+    /// Creates an empty list whose request IDs begin at a random one of 2^40 numbers.
     pub fn numbered_at_random(seed: u64) -> Requests {
         Requests { last_id: seed >> 24, ..Requests::default() }
     }
@@ -223,7 +224,8 @@ impl Requests {
         is_awaited.then_some(sent_at)
     }
 
-    /// When the awaited confirmation has taken so long that the length of the links is no reason.
+    /// When the awaited confirmation is overdue: it has then taken twice as long as the last one,
+    /// which network latency does not explain.
     pub fn confirmation_overdue_at(&self) -> Micros {
         self.unconfirmed_since + self.confirmation_time + self.confirmation_time
     }
@@ -235,7 +237,8 @@ impl Requests {
         }
     }
 
-    /// Confirms the reads that the leader's `answer` serves. It was waiting for `awaited`.
+    /// Confirms the reads that the leader's `answer` covers. `awaited` is what the confirmation
+    /// waited for last.
     pub fn on_answer(&mut self, now: Micros, answer: &ReadIndexResponse, awaited: Bottleneck) {
         let ask = &answer.request;
         let result = answer.result();
@@ -273,7 +276,7 @@ impl Requests {
         Some((id, first.remove()))
     }
 
-    /// Notes that the read `id` concerns only users and roles.
+    /// Records that the read `id` concerns only users and roles.
     pub fn mark_as_auth_read(&mut self, id: RequestId) {
         if self.pending.contains_key(&id) {
             self.auth_reads.insert(id);
@@ -294,7 +297,8 @@ impl Requests {
         places.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// The requests that can have no effect if they end now: all but the writes that are sent.
+    /// The requests that clients can safely retry if they fail now: all except the writes that were
+    /// already passed to a leader.
     pub fn retryable_requests(&self) -> Vec<RequestId> {
         let is_repeatable =
             |it: &PendingRequest| !it.request.is_write() || it.sent_in_term.is_none();
@@ -312,8 +316,8 @@ impl Requests {
         self.repeat(|pending, _| !pending.request.is_write() && !pending.is_confirmed());
     }
 
-    /// Takes back the confirmations that name an index after `commit`. A former leader may have
-    /// announced that index, and the log of its successor may never reach it (rule R93).
+    /// Withdraws the confirmations whose read index is after `commit`. A former leader may have
+    /// included early commits in that index, and its successor's log may never reach it (rule R93).
     pub fn unconfirm_after(&mut self, commit: Index) {
         for (_, id) in self.confirmed_reads.split_off(&(commit + 1, 0)).into_keys() {
             if let Some(pending) = self.pending.get_mut(&id) {
@@ -355,7 +359,7 @@ impl Requests {
         repeat_at.min(since + settings.request_timeout)
     }
 
-    /// Checks what must hold between two turns, in constant time.
+    /// Asserts the invariants that hold between two turns, in constant time.
     pub fn assert_consistent(&self) {
         assert!(!self.is_overloaded(), "more requests wait than the limits allow");
         let has_leaked = self.pending.is_empty() && self.write_bytes + self.renewals > 0;

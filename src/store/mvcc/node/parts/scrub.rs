@@ -1,4 +1,5 @@
-//! Paces the scrub, which finds damage before a client does (rule R61).
+//! Paces the scrub, a background check of the stored values that finds damage before a client does
+//! (rule R61).
 
 use laconic_raft::Micros;
 
@@ -10,7 +11,7 @@ use crate::state::Keys;
 const MAX_STEPS: u64 = 1_000;
 const SHORTEST_PAUSE: Micros = Micros::from_millis(100);
 
-/// Where the scrub is, and when it goes on.
+/// The position of the background check for damaged values, and the time of its next step.
 #[derive(Debug)]
 pub struct Scrub {
     /// The number of steps in a pass, and the time between two.
@@ -19,7 +20,7 @@ pub struct Scrub {
     due_at: Micros,
     /// The number of the next step within its pass.
     step: u64,
-    /// The key at which it begins.
+    /// The key at which the next step begins.
     start: Bytes,
 }
 

@@ -1,9 +1,10 @@
 //! Decides when a member takes a snapshot for its own disk, and follows it until it is saved.
 //!
-//! Saving writes a *state file*: all keys and the locations of their values, but not the values. It
-//! shortens the next start, and it is the only thing that frees disk space ([`crate::values`]). Its
-//! cost grows with the number of keys. So a snapshot is due only when it gains about as much as it
-//! costs, and the bytes that a put causes do not depend on the size of the store.
+//! Saving writes a *state file*: all keys and the locations of their values, but not the values. A
+//! snapshot shortens the next start, and is the only thing that frees disk space
+//! ([`crate::values`]). Its cost grows with the number of keys. So a snapshot is due only when it
+//! gains about as much as it costs, and the bytes that a put causes do not depend on the size of
+//! the store.
 
 use laconic_raft::{Entry, Index, Micros};
 
@@ -16,18 +17,17 @@ use crate::values::{Generation, RemovalResult};
 
 /// A state file that exceeds the new entries by at most this much is still cheap.
 const CHEAP_SNAPSHOT_BYTES: u64 = 1 << 20;
-/// What a lease takes in a state file.
+/// The size of one lease in a state file.
 const LEASE_BYTES: u64 = 20;
-/// What a directory may have beyond a multiple of the store's size, in the smallest segments. The
-/// reserve and the log's last segment take up to 28 of them (rule R65).
+/// The disk space that a data directory may use beyond a multiple of the store's size, in minimal
+/// segments. The reserve file and the log's last segment take up to 28 of them (rule R65).
 const SLACK_SEGMENTS: u64 = 32;
-/// The time between two clean-ups that the member decides on itself. It doubles after each that
-/// fails, up to the longest.
+/// The time between two automatic garbage collections. It doubles after each that fails, up to
+/// `LONGEST_PAUSE`.
 const SHORTEST_PAUSE: Micros = Micros::from_seconds(1);
 const LONGEST_PAUSE: Micros = Micros::from_seconds(300);
 
-/// The lifecycle of a snapshot. It goes through these stages in order, and only one exists at a
-/// time.
+/// The stages of saving a snapshot, in order. Only one snapshot is being saved at a time.
 #[derive(Debug)]
 enum SaveState {
     /// No snapshot exists. The next is taken when it is due, between two apply jobs.
@@ -47,14 +47,14 @@ struct GcRequest {
     compacted: Revision,
 }
 
-/// Tells a state from every other, as far as its files are concerned.
+/// Identifies a state by its index and the generation of its files.
 type StateFingerprint = (Index, Option<Generation>);
 
 fn fingerprint_of(state: &State) -> StateFingerprint {
     (state.index, state.keys.generation())
 }
 
-/// This member's own snapshots.
+/// Schedules this member's own snapshots, and tracks the one that is being saved.
 #[derive(Debug)]
 pub struct Snapshotter {
     stage: SaveState,
@@ -63,15 +63,16 @@ pub struct Snapshotter {
     /// The state's running total of values without a location, when the last snapshot was taken.
     memory_only_bytes: u64,
     request: Option<GcRequest>,
-    /// Whether a repair waits for the end of a clean-up.
+    /// Whether repaired values wait for a garbage collection to write them to disk.
     is_storing_repair: bool,
-    /// The state of the last clean-up, unless that has failed. Another would achieve nothing.
+    /// The state at the last garbage collection, unless that has failed. Another collection of the
+    /// same state would achieve nothing.
     last_cleaned_state: Option<StateFingerprint>,
     /// No requested snapshot is taken before this time.
     paused_until: Micros,
     /// The pause after the next failure.
     next_pause: Micros,
-    /// How the last defragmentation has ended.
+    /// The result of the last defragmentation.
     defragmentation_result: Result<(), Error>,
 }
 
@@ -83,7 +84,8 @@ fn is_swept(keys: &Keys, revision: Revision) -> bool {
     keys.history_from() >= revision && !keys.needs_sweep()
 }
 
-/// Whether the directory and `kept_bytes` exceed the slack plus this `percent` of the store's size.
+/// Whether the data directory plus `kept_bytes` is larger than this `percent` of the store's size
+/// plus the allowed overhead.
 fn exceeds_size_bound(state: &State, percent: u64, kept_bytes: u64) -> bool {
     let Some(files) = state.keys.files() else { return false };
     let limit = state.size() * percent / 100 + SLACK_SEGMENTS * files.segment_bytes() as u64;
@@ -119,13 +121,15 @@ impl Snapshotter {
         self.paused_until = Micros(0);
     }
 
-    /// Asks for a clean-up that stores repaired values, and replaces the damaged files.
+    /// Requests a garbage collection that writes the repaired values, and replaces the damaged
+    /// files.
     pub fn request_repair(&mut self, keys: &Keys) {
         self.is_storing_repair = true;
         self.request_garbage_collection(keys);
     }
 
-    /// Whether the clean-up for a repair has not ended yet. It can take several saves.
+    /// Whether the garbage collection after a repair is still running. It can take several
+    /// snapshots.
     pub const fn is_storing_repair(&self) -> bool {
         self.is_storing_repair
     }
@@ -140,7 +144,7 @@ impl Snapshotter {
         self.paused_until = Micros(0);
     }
 
-    /// Asks for a clean-up, unless one is on its way.
+    /// Requests a garbage collection, unless a snapshot is already requested or being saved.
     fn request_garbage_collection(&mut self, keys: &Keys) {
         if self.request.is_none() && matches!(self.stage, SaveState::None) {
             self.request = Some(GcRequest {
@@ -150,8 +154,8 @@ impl Snapshotter {
         }
     }
 
-    /// Asks for a clean-up if the directory has outgrown `state`. The size is measured, so it does
-    /// not matter how the garbage came about.
+    /// Requests a garbage collection if the data directory is too large for `state`. The size is
+    /// measured, so it does not matter how the garbage came about.
     pub fn check_directory(&mut self, state: &State) {
         if self.last_cleaned_state != Some(fingerprint_of(state))
             && exceeds_size_bound(state, 200, 0)
@@ -160,13 +164,13 @@ impl Snapshotter {
         }
     }
 
-    /// The directory has new files that the state may never use. So another clean-up can free
-    /// space, even if the state stays the same.
+    /// Records that the data directory has new files which the state may never use. So another
+    /// garbage collection can free space, even if the state stays the same.
     pub const fn on_files_added(&mut self) {
         self.last_cleaned_state = None;
     }
 
-    /// How the last defragmentation has ended; `None` while one is requested or in progress.
+    /// The result of the last defragmentation. `None` while one is requested or in progress.
     pub fn defragmentation_result(&self) -> Option<Result<(), Error>> {
         let purposes = [self.request.map(|request| request.purpose), self.purpose()];
         let is_pending = purposes.contains(&Some(SnapshotPurpose::Defragment));
@@ -191,8 +195,8 @@ impl Snapshotter {
         if is_paused { self.paused_until } else { Micros::NEVER }
     }
 
-    /// Why a snapshot of `state` is due, if one is. An idle member with a tidy directory takes
-    /// none.
+    /// Why a snapshot of `state` is due, if one is. An idle member without garbage in its directory
+    /// takes none.
     pub fn snapshot_reason(
         &self,
         now: Micros,
@@ -298,7 +302,8 @@ impl Snapshotter {
         };
 
         if purpose == SnapshotPurpose::ShortenLog && result == SaveResult::Done {
-            // Otherwise frequent snapshots would put a clean-up off for ever.
+            // Never extend the pause here, or frequent snapshots would postpone garbage collection
+            // for ever.
             self.paused_until = self.paused_until.min(now + pause);
         } else if self.defragmentation_result().is_some() {
             // No operator waits for an answer.
@@ -313,8 +318,8 @@ impl Snapshotter {
         self.paused_until = Micros(0);
     }
 
-    /// Another member's state with these `keys` has replaced the own. A save in progress just runs
-    /// to its end.
+    /// Handles the replacement of this member's state by another member's snapshot with these
+    /// `keys`. A snapshot that is being saved just runs to its end.
     pub fn on_snapshot_installed(&mut self, keys: &Keys) {
         // The log may never be synced up to a snapshot of the old state.
         if let SaveState::WaitingForSync(job) = &self.stage {
@@ -327,20 +332,20 @@ impl Snapshotter {
         self.reset_growth(keys);
     }
 
-    /// Asks for a snapshot of a state that has replaced the own, and that no write of the log
-    /// saves.
+    /// Requests a snapshot of a state that has replaced this member's state, and that no write of
+    /// the log saves.
     pub fn request_soon(&mut self, keys: &Keys) {
         self.request_again(SnapshotPurpose::CollectGarbage, keys.history_from());
     }
 
-    /// Counts towards the next snapshot from one with these `keys`.
+    /// Resets the counters that trigger the next snapshot, after a snapshot with these `keys`.
     fn reset_growth(&mut self, keys: &Keys) {
         self.growth = LogGrowth::default();
         self.memory_only_bytes = keys.values().total_memory_only_bytes();
     }
 }
 
-/// What an operator learns of the last save of a defragmentation.
+/// The result that an operator gets for a defragmentation, from its last snapshot.
 fn defragmentation_result(
     state: &State,
     result: SaveResult,

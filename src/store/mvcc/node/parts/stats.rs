@@ -1,5 +1,6 @@
 //! Keeps a member's costs, the timelines of its requests, and the evidence about its leaders. No
-//! decision of the protocol depends on any of this, except for the waits that a budget causes.
+//! decision of the protocol depends on any of this, except for the batching delays that a budget
+//! causes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -20,26 +21,29 @@ use crate::state::{Revision, State};
 /// A request that ends now.
 pub struct FinishedRequest {
     pub is_read: bool,
-    /// Whether another protocol would not have needed it.
+    /// Whether the request is left out of the lower bound, because another protocol would not have
+    /// needed it.
     pub is_avoidable: bool,
     pub progress: RequestProgress,
     /// The request's entry, if it is a write that was applied.
     pub index: Option<Index>,
-    /// When the write of the log began that is in progress now, if there is one.
+    /// When the log write in progress began, if there is one.
     pub writing_since: Option<Micros>,
 }
 
-/// What a member measures.
+/// A member's statistics: its costs, their lower bound, and the evidence about changes of leader.
 #[derive(Debug, Default)]
 pub struct NodeStats {
     costs: CostCounters,
-    /// What the kernel has last counted.
+    /// The kernel's latest disk counters for this process.
     kernel_disk_counts: DiskCounters,
     evidence: LeaderEvidence,
-    /// At a leader: the rounds of all requests, and those of writes alone.
+    /// At a leader, the sets of non-overlapping requests for the lower bound: of all requests, and
+    /// of writes alone.
     leader_rounds: DisjointRequests,
     write_rounds: DisjointRequests,
-    /// At a follower: the rounds of all requests, and those of reads alone.
+    /// At a follower, the sets of non-overlapping requests for the lower bound: of all requests,
+    /// and of reads alone.
     follower_rounds: DisjointRequests,
     read_rounds: DisjointRequests,
     /// At a follower: the commit index from the latest notice, until that is applied.
@@ -53,7 +57,8 @@ pub struct NodeStats {
     writing_bytes: u64,
     /// Since when a leader has needed no message.
     quiet_since: Micros,
-    /// Where the present input came from. Whatever it completes has waited for that.
+    /// The source of the input that is being handled. A request that this input completes has
+    /// waited for that source.
     input_source: Bottleneck,
     /// The commits that are not applied yet, by their last index.
     commits: VecDeque<(Index, Agreement)>,
@@ -63,7 +68,7 @@ pub struct NodeStats {
     last_expensive_write: Option<(Micros, Arc<ExpensiveWrite>)>,
 }
 
-/// How many other members a quorum needs. The minimums call this number f.
+/// How many other members a quorum needs. The lower bounds call this number f.
 fn followers_for_quorum(raft: &Raft) -> u64 {
     raft.configuration().voters.len() as u64 / 2
 }
@@ -77,7 +82,8 @@ impl NodeStats {
         self.kernel_disk_counts = counted;
     }
 
-    /// The kernel's counts. The log's own stand in where there are none, as on a disk in memory.
+    /// The kernel's disk counters. Where there are none, as on an in-memory disk, the log's own
+    /// counters are used.
     pub fn disk_meter(&self) -> DiskCounters {
         DiskCounters {
             syncs: self.kernel_disk_counts.syncs.max(self.costs.syncs),
@@ -118,8 +124,8 @@ impl NodeStats {
         }
     }
 
-    /// This leader has sent or got the message at `place`, counted from 1, among the requests or
-    /// the answers of one round.
+    /// Counts a message as an extra if it is beyond a quorum. `place` is its position, from 1,
+    /// among the appends or the replies of one round.
     pub fn on_fan_out(&mut self, raft: &Raft, surplus: ExtraFollowerReason, place: usize) {
         let is_beyond_quorum = place > 1 && place as u64 > followers_for_quorum(raft);
         let count = match surplus {
@@ -171,7 +177,8 @@ impl NodeStats {
         self.noticed_index = Some(through);
     }
 
-    /// The state has gone from `old` to `new`. `has_answered`: that has ended a write here.
+    /// Records that the applied state has gone from `old` to `new`. `has_answered` is set if that
+    /// has completed a write of this member's clients.
     pub fn on_applied(&mut self, old: &State, new: &State, has_answered: bool) {
         if new.index == old.index {
             return;
@@ -226,7 +233,8 @@ impl NodeStats {
         }
     }
 
-    /// A request that arrived at this leader at `since` has needed a quorum.
+    /// Adds to the lower bound for a request that arrived at this leader at `since` and needed a
+    /// quorum.
     fn count_quorum(&mut self, now: Micros, raft: &Raft, since: Micros) {
         self.quiet_since = now;
         self.evidence.on_progress();
@@ -255,7 +263,7 @@ impl NodeStats {
         }
     }
 
-    /// Counts the minimum for a request that ends now, and returns where its time went.
+    /// Adds a request that ends now to the lower bound, and returns the breakdown of its latency.
     pub fn on_request_ended(
         &mut self,
         now: Micros,
@@ -278,7 +286,7 @@ impl NodeStats {
             }
         }
 
-        // Without an agreement, the request has waited in vain until now.
+        // A request that was neither committed nor confirmed has waited until now.
         let cluster = if raft.is_leader() { Bottleneck::Quorum } else { Bottleneck::Leader };
         let Agreement { at: agreed_at, bottleneck: mut awaited, requests } =
             agreement.unwrap_or(Agreement { at: now, bottleneck: cluster, requests: 1 });
@@ -315,8 +323,9 @@ impl NodeStats {
         self.commits.get(position).map(|(_, agreement)| *agreement)
     }
 
-    /// A follower needs one message to the leader, and for a read also the answer. That could bring
-    /// the commits that the read needs, so a notice for a read does not count.
+    /// Adds a follower's request to the lower bound: one message to the leader, and for a read also
+    /// the response. The response could carry the commits that the read needs, so a commit notice
+    /// for a read does not count.
     fn count_follower_round(&mut self, now: Micros, ended: &FinishedRequest) {
         let since = ended.progress.arrived_at;
         if self.follower_rounds.add(since, now) {

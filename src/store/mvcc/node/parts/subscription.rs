@@ -1,4 +1,5 @@
-//! Decides when a follower tells its leader which topics its watchers have (rule R75).
+//! Decides when a follower tells its leader which key ranges (*topics*) its clients watch
+//! (rule R75).
 
 use std::sync::Arc;
 
@@ -7,24 +8,26 @@ use laconic_raft::{Index, Micros, Term};
 use super::notices::LONGEST_DELAY;
 use crate::topics::Topics;
 
-/// The leader hears this late that a topic has no watchers. One that comes and goes, like that of a
-/// lock, then costs few messages.
+/// A follower waits this long before it tells the leader that a key range is no longer watched. A
+/// watch that comes and goes, like that of a lock, then costs few messages.
 const UNSUBSCRIBE_DELAY: Micros = Micros::from_seconds(5);
-/// While notices arrive, the topics are repeated this often, because a full queue can lose a frame.
+/// While commit notices arrive, the watched key ranges are resent at this interval, because a full
+/// queue can lose a frame.
 const REFRESH_INTERVAL: Micros = Micros::from_seconds(60);
-/// After a progress request, a follower with few commits asks for all of them for this long.
+/// After a watch progress request, a follower with few commits asks for immediate notices of all
+/// commits for this long.
 const SUBSCRIBE_ALL_DURATION: Micros = Micros::from_seconds(30);
-/// A progress request that must ask the leader costs this many messages.
+/// The messages that a watch progress request costs if it must ask the leader.
 const READ_MESSAGES: u64 = 2;
 
-/// The topics of this member's watchers, and those that its leader knows.
+/// The key ranges that this member's clients watch, and those that its leader knows of.
 #[derive(Debug, Default)]
 pub struct Subscription {
     wanted_topics: Arc<Topics>,
-    /// What the leader of that term was sent last.
+    /// The watched ranges that were last sent to a leader, and that leader's term.
     sent_topics: Option<(Term, Arc<Topics>)>,
     sent_at: Micros,
-    /// Since when the leader has more topics than are wanted.
+    /// Since when the leader has known of ranges that are no longer watched.
     unused_topics_since: Option<Micros>,
     /// The time of the last progress request, and the commit index then.
     last_progress: Option<(Micros, Index)>,
@@ -33,7 +36,7 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// The watchers have these `topics` now.
+    /// Sets the key ranges that this member's clients watch now.
     pub fn set_wanted(&mut self, now: Micros, topics: Arc<Topics>) {
         let wants_all = now < self.wants_all_until;
         self.wanted_topics = if wants_all { topics.with_everything().into() } else { topics };
@@ -58,7 +61,7 @@ impl Subscription {
         (*sent_in == term).then_some(topics)
     }
 
-    /// The last announcement may have been lost.
+    /// Schedules the watched ranges to be sent again, because the last message may have been lost.
     pub fn schedule_resend(&mut self) {
         self.sent_topics = None;
     }
@@ -70,7 +73,7 @@ impl Subscription {
         }
     }
 
-    /// The topics to send to the leader of `term` now, if any.
+    /// The watched ranges to send to the leader of `term` now, if any.
     pub fn take_topics_to_send(&mut self, now: Micros, term: Term) -> Option<Arc<Topics>> {
         let topics = match self.sent_in(term).cloned() {
             None => self.wanted_topics.clone(),

@@ -16,7 +16,7 @@ pub enum Transfer {
 #[derive(Debug)]
 pub struct SnapshotTransfers {
     receivers: MemberSet,
-    /// Those of them that get a [`Transfer::Repair`].
+    /// The receivers that get their snapshot for a [`Transfer::Repair`].
     repair_receivers: MemberSet,
     /// No transfer begins before this time. Otherwise one that keeps failing would take all of the
     /// leader's time, and so would one whose follower has not answered yet.

@@ -34,23 +34,24 @@ impl Keys {
         assert!(revision <= self.compacted, "history is released before its compaction");
         if revision > self.history_from {
             self.history_from = revision;
-            // The previous values of that revision's changes are now out of reach.
+            // The previous values of that revision's changes can no longer be read.
             self.values.next_generation();
         }
     }
 
-    /// Whether the sweep after step 1 is unfinished, so that compacted versions still count towards
+    /// Whether compacted versions are still being freed, so that they still count towards
     /// [`Keys::bytes`].
     pub fn is_compacting(&self) -> bool {
         self.next_compacted_change().is_some()
     }
 
-    /// Whether either part of the sweep has work.
+    /// Whether any compacted version or released change has not been freed yet.
     pub fn needs_sweep(&self) -> bool {
         self.is_compacting() || self.has_released_change()
     }
 
-    /// Drops up to `steps` hidden versions and changes. Small steps let writes pass in between.
+    /// Frees up to `steps` compacted versions and released changes. Small steps let writes run in
+    /// between.
     pub fn sweep(&mut self, steps: usize) {
         if !self.needs_sweep() {
             return;

@@ -13,13 +13,15 @@ use std::sync::Arc;
 use crate::list::{List, Marked};
 use crate::values::{DamageTracker, Generation, Revision, ValueFiles, Values, Version};
 
-/// What a version weighs besides its key and value. It covers the version's memory, and its framing
-/// in the log and in snapshots. The limit of a request follows from it, so it must never change.
+/// The bytes that a version counts for besides its key and value. They cover the version's memory,
+/// and its framing in the log and in snapshots. The read limit of a request follows from this
+/// number, so it must never change.
 pub const OVERHEAD_BYTES: u64 = 400;
-/// What a version or a deletion costs towards the quota besides its key and value. It takes at
-/// least that in etcd's database, so a store that fits a quota there fits it here (rule R76).
+/// The bytes that a version or a deletion counts towards the quota besides its key and value.
+/// etcd's database needs at least as much, so a store that fits a quota in etcd fits it here
+/// (rule R76).
 pub const QUOTA_OVERHEAD_BYTES: u64 = 36;
-/// About what a version takes in a state file, besides its key.
+/// The approximate size of a version in a state file, besides its key.
 const RECORD_BYTES: u64 = 24;
 
 /// The compacted revision before the first compaction. etcd's API and our files have this number.
@@ -45,14 +47,14 @@ pub struct Change {
 }
 
 impl Change {
-    /// The revision in which it happened.
+    /// The revision in which the change happened.
     pub fn revision(&self) -> Revision {
         self.new.revision()
     }
 }
 
-/// Where the current version of a key is, or would be. It saves a write its second search, and
-/// holds only until the next write.
+/// The position at which the current version of a key is, or would be inserted. It saves a write a
+/// second search, and is valid only until the next write.
 #[derive(Debug, PartialEq, Eq)]
 pub struct KeyPosition {
     position: usize,
@@ -63,7 +65,7 @@ pub struct KeyPosition {
 #[derive(Clone, Debug)]
 struct ReplacedVersion {
     version: Version,
-    /// The revision that overwrote or deleted it.
+    /// The revision that overwrote or deleted the version.
     replaced_at: Revision,
 }
 
@@ -122,7 +124,8 @@ pub struct Keys {
 
     compacted: Revision,
     history_from: Revision,
-    /// For this many changes at the front of `history`, the old version has left `replaced`.
+    /// The number of changes at the front of `history` whose old version has been removed from
+    /// `replaced`.
     swept_changes: usize,
 
     bytes: u64,
@@ -133,19 +136,19 @@ pub struct Keys {
     live_digest: u64,
 }
 
-/// What `version` costs towards the quota.
+/// The bytes that `version` counts towards the quota.
 pub fn quota_bytes(version: &Version) -> u64 {
     version.key().len() as u64 + version.metadata().value_bytes + QUOTA_OVERHEAD_BYTES
 }
 
-/// About what `version` takes in a state file.
+/// The approximate size of `version` in a state file.
 fn record_bytes(version: &Version) -> u64 {
     version.key().len() as u64 + RECORD_BYTES
 }
 
 impl Keys {
-    /// No keys, with the history before `compacted` dropped. The values will be in `files`, or
-    /// else in memory.
+    /// Creates an empty key space whose history before `compacted` is dropped. The values will be
+    /// in `files`, or else in memory.
     pub fn new(compacted: Revision, files: Option<&Arc<ValueFiles>>) -> Keys {
         Keys {
             live: List::default(),
@@ -167,7 +170,7 @@ impl Keys {
         }
     }
 
-    /// The way to the values.
+    /// The storage of the versions' values.
     pub(crate) const fn values(&self) -> &Values {
         &self.values
     }
@@ -176,8 +179,8 @@ impl Keys {
         &mut self.values
     }
 
-    /// Differs from that of an earlier clone if this state has dropped versions since. `None` if
-    /// all values are in memory.
+    /// The state's generation, which differs from that of an earlier clone if this state has
+    /// dropped versions since. `None` if all values are in memory.
     pub fn generation(&self) -> Option<Generation> {
         Some(self.values.storage()?.generation())
     }
@@ -212,18 +215,19 @@ impl Keys {
         self.bytes
     }
 
-    /// About what the stored versions take in a state file, which has no values.
+    /// The approximate size of the stored versions in a state file, which has no values.
     pub(crate) const fn state_file_bytes(&self) -> u64 {
         self.state_file_bytes
     }
 
-    /// What the stored versions, and the deletions in the history, cost towards the quota.
+    /// The bytes that the stored versions, and the deletions in the history, count towards the
+    /// quota.
     pub(crate) const fn quota_bytes(&self) -> u64 {
         self.quota_bytes
     }
 
-    /// The part of that which is compacted deletions. Those of the compacted revision stay for
-    /// watchers, until a later revision is compacted.
+    /// The part of the quota bytes that belongs to compacted deletions. The deletions of the
+    /// compacted revision stay for watchers, until a later revision is compacted.
     pub const fn compacted_deletion_bytes(&self) -> u64 {
         self.compacted_deletion_bytes
     }
@@ -285,7 +289,7 @@ impl Keys {
         self.state_file_bytes -= record_bytes(version);
     }
 
-    /// Checks what must hold between two entries, in constant time.
+    /// Asserts the invariants that hold between two entries, in constant time.
     pub(crate) fn assert_consistent(&self) {
         assert!(!self.has_open_revision, "an entry has left its revision open");
         assert!(self.compacted <= self.last_complete_revision, "a future revision is compacted");

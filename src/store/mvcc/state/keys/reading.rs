@@ -55,7 +55,8 @@ impl Keys {
         lost
     }
 
-    /// A value on which the effect of a write depends.
+    /// Reads a value on which the effect of a write depends. If the value is unreadable, the write
+    /// is blocked.
     pub(crate) fn required_value(&self, version: &Version) -> Result<Bytes, BlockedOnValue> {
         self.values
             .read(version)
@@ -169,8 +170,8 @@ impl Keys {
         candidates.filter(move |old| old.replaced_at > revision).map(|old| &old.version)
     }
 
-    /// The length of [`Keys::range`], and how many versions had to be looked at for it. Those are
-    /// only the ones that have changed since `revision`.
+    /// The number of keys in [`Keys::range`], and how many versions had to be visited to count
+    /// them. Only the versions that have changed since `revision` are visited.
     pub fn count_range(&self, start: &[u8], end: &[u8], revision: Revision) -> (usize, usize) {
         let live = span(&self.live, Version::key, start, end);
         let candidates = self.live.marked(live.clone(), |newest| *newest > revision);
@@ -256,12 +257,12 @@ impl Keys {
         self.replaced.get(first + times - 1).is_some_and(|old| old.version.key() == key)
     }
 
-    /// Every version that a read or a watcher can still get from this state. A save keeps the
-    /// files that have their values.
+    /// Every version that a read or a watcher can still get from this state. Garbage collection
+    /// keeps the files that have their values.
     pub(crate) fn readable_versions(&self) -> impl Iterator<Item = &Version> {
         let stored = self.stored_versions().map(|(version, ..)| version);
-        // These are compacted, but the history still offers them as previous values. As in etcd,
-        // the changes of its first revision come without them.
+        // These versions are compacted, but the history still offers them as previous values. As in
+        // etcd, the changes of the history's first revision have no previous values.
         let offers_old = |change: &&Change| change.revision() > self.history_from;
         let swept =
             self.history.range(0..self.swept_changes).filter(offers_old).flat_map(|it| &it.old);

@@ -1,12 +1,12 @@
-//! Adds versions. All changes of one log entry get one revision, which stays open until the entry
-//! is applied.
+//! Adds versions. All changes of one log entry get one revision, which stays in progress until the
+//! entry is applied.
 
 use super::{Change, KeyPosition, Keys, LeasedVersion, ReplacedVersion, quota_bytes, record_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::values::{SourceEntry, Version};
 
 impl Keys {
-    /// The slot of `key`, and its current version.
+    /// The position of `key` among the current versions, and its current version.
     pub(crate) fn slot(&self, key: &[u8]) -> (KeyPosition, Option<&Version>) {
         let (position, next) = self.find_live(key);
         let current = next.filter(|version| version.key() == key);
@@ -80,7 +80,8 @@ impl Keys {
             }
         }
 
-        // A snapshot also restores versions from before its history. Those are no changes.
+        // A snapshot also restores versions from before its history. Those versions are not added
+        // to the history.
         if new.revision() > self.last_complete_revision {
             // A transaction can change a key twice. Both changes then name the version from before
             // the transaction, which the first one has put into `replaced`.

@@ -1,8 +1,8 @@
-//! The limits by prefix, and what each prefix uses (rule R86).
+//! The quotas and rate limits by key prefix, and each prefix's usage (rule R86).
 //!
-//! The use depends only on the applied entries, and not on how far a member has freed compacted
-//! versions. So all members refuse the same writes. `sums` counts the use, and `overdraft` says
-//! what a full prefix still accepts.
+//! The usage depends only on the applied entries, and not on how far a member has freed compacted
+//! versions. So all members refuse the same writes. `sums` counts the usage, and `overdraft` says
+//! which writes a prefix at its quota still accepts.
 
 mod overdraft;
 mod puts;
@@ -17,7 +17,7 @@ use overdraft::{Overdraft, overdraft_bytes};
 use puts::{cost_of, max_branch_sum};
 use sums::PrefixSums;
 
-/// Each put is compared with all of them.
+/// The most limits. The number is small because each put is compared with all limits.
 const MAX_LIMITS: usize = 64;
 const MAX_PREFIX_BYTES: usize = 1_024;
 
@@ -30,7 +30,7 @@ pub struct StoredLimits {
     is_used: bool,
     #[prost(bool, tag = "3")]
     has_overdraft: bool,
-    /// In the order of `all`; empty without `has_overdraft`.
+    /// The overdraft of each limit, in the order of `all`. Empty without `has_overdraft`.
     #[prost(message, repeated, tag = "4")]
     overdrafts: Vec<Overdraft>,
 }
@@ -38,15 +38,15 @@ pub struct StoredLimits {
 /// The limits by prefix.
 #[derive(Clone, Debug, Default)]
 pub struct Limits {
-    /// By prefix.
+    /// The limits with their usage, sorted by prefix.
     all: Vec<LimitUse>,
-    /// For each of `all`, what clients do not see.
+    /// For each limit in `all`, the internal accounting that clients do not see.
     accounts: Vec<(PrefixSums, Overdraft)>,
     is_used: bool,
     has_overdraft: bool,
 }
 
-/// What the version of `change` adds. A deletion adds nothing.
+/// The quota bytes that the new version of `change` adds. A deletion adds nothing.
 fn added_by(change: &&Change) -> u64 {
     if change.new.metadata().is_deletion() { 0 } else { quota_bytes(&change.new) }
 }
@@ -60,7 +60,7 @@ impl Limits {
         Limits { accounts: sums.zip(overdrafts).collect(), all, is_used, has_overdraft }
     }
 
-    /// What a snapshot stores.
+    /// The limits in the form that a snapshot stores.
     pub(crate) fn stored(&self) -> StoredLimits {
         let Limits { is_used, has_overdraft, .. } = *self;
         let overdrafts =
@@ -73,10 +73,10 @@ impl Limits {
         }
     }
 
-    /// These `limits` on `keys`, as after a restore.
+    /// Applies these `limits` to `keys`, as after a restore.
     ///
     /// # Errors
-    /// If one is invalid, or they are too many.
+    /// If a limit is invalid, or there are too many.
     pub fn applied_to(keys: &Keys, limits: Vec<Limit>) -> Result<Limits, Error> {
         let mut all = Limits::default();
         for limit in limits {
@@ -95,8 +95,8 @@ impl Limits {
         self.is_used
     }
 
-    /// Whether full prefixes have their overdraft. The log then has an entry that 0.3.0 cannot
-    /// read.
+    /// Whether a prefix at its quota may still take some extra bytes (its overdraft). The log then
+    /// has an entry that 0.3.0 cannot read.
     pub const fn has_overdraft(&self) -> bool {
         self.has_overdraft
     }

@@ -1,9 +1,11 @@
-//! What a full prefix still accepts, so that its clients can make room or keep running (rule R86).
+//! The overdraft: the writes that a prefix at its quota still accepts, so that its clients can free
+//! space or keep running (rule R86).
 //!
 //! Kubernetes updates an object a few times before it deletes the object. A lock, an election or
 //! Patroni's failover creates a small key with a lease. A hot loop soon uses up both allowances.
 //!
-//! Members judge entries by these numbers, so other numbers need a new kind of entry.
+//! All members accept or refuse entries by these numbers, so other numbers need a new kind of
+//! entry.
 
 use prost::Message;
 
@@ -12,34 +14,38 @@ use crate::api::{PutRequest, Request};
 use crate::state::keys::{Keys, quota_bytes};
 use crate::values::{Revision, Version};
 
-/// How often each key may be updated, until a compaction hides those updates.
+/// How many times each key may be updated beyond the quota, until a compaction drops those updates.
 const MAX_UPDATES_PER_KEY: usize = 4;
-/// An update may add a quarter to its key, up to this much, without drawing on the pool.
+/// An update beyond the quota may grow its key by a quarter, up to this many bytes, without using
+/// the prefix's pool of extra bytes.
 const FREE_GROWTH_BYTES: u64 = 256;
-/// What new keys and all further growth may take between two compactions, and in one put.
+/// The pool of extra bytes that new keys and all further growth may use between two compactions,
+/// and the most that one put may use.
 const OVERDRAFT_POOL_BYTES: u64 = 16 << 10;
 const MAX_OVERDRAFT_PER_PUT: u64 = 1 << 10;
 
-/// What a version of this many `bytes` draws on the pool, if it replaces `old`.
+/// The bytes of the overdraft's pool that a version of this many `bytes` uses, if it replaces
+/// `old`.
 pub fn overdraft_bytes(bytes: u64, old: Option<&Version>) -> u64 {
     let old_bytes = old.map_or(0, quota_bytes);
     bytes.saturating_sub(old_bytes + FREE_GROWTH_BYTES.min(old_bytes / 4))
 }
 
-/// What one prefix has used of its overdraft. Snapshots store this, so field numbers must never
-/// change.
+/// How much of its overdraft (the extra bytes beyond its quota) one prefix has used. Snapshots
+/// store this, so field numbers must never change.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Overdraft {
     /// The revision before the first put beyond the limit; 0 if the latest put was within it.
     #[prost(int64, tag = "1")]
     since_revision: Revision,
-    /// What was drawn on the pool since then, or since the last compaction.
+    /// The bytes of the pool that were used since the revision `since_revision`, or since the last
+    /// compaction.
     #[prost(uint64, tag = "2")]
     used_bytes: u64,
 }
 
 impl Overdraft {
-    /// Whether this covers all that any branch of `request` puts under `prefix`.
+    /// Whether the overdraft allows all puts that any branch of `request` makes under `prefix`.
     pub fn covers(self, keys: &Keys, prefix: &[u8], request: &Request) -> bool {
         let drawn_by = |put: &PutRequest| overdraft_bytes(cost_of(keys, put), keys.get(&put.key));
         let is_refused = |part: &Request| match part {
@@ -70,8 +76,9 @@ impl Overdraft {
         self.used_bytes += drawn;
     }
 
-    /// Deleting a key gives back what its last update may have drawn, so that a clean-up never
-    /// empties the pool. A key from the time of the overdraft gives nothing, or a loop could go on.
+    /// Deleting a key returns the bytes that its last update may have used, so that deleting
+    /// objects never empties the pool. A key that was created during the overdraft returns nothing,
+    /// or a loop of creating and deleting could go on for ever.
     pub fn on_deleted(&mut self, old: &Version) {
         if old.create_revision() <= self.since_revision {
             self.used_bytes =

@@ -1,4 +1,4 @@
-//! What the puts of a request would add to a prefix.
+//! Computes the quota bytes that the puts of a request would add to a prefix.
 
 use crate::api::{PutRequest, Request, RequestOp};
 use crate::state::keys::{Keys, QUOTA_OVERHEAD_BYTES, quota_bytes};

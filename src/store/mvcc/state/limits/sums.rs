@@ -25,7 +25,8 @@ pub struct PrefixSums {
     /// The bytes of all versions since these sums were begun, and the part that is compacted.
     added_bytes: u64,
     compacted_bytes: u64,
-    /// In the order of the revisions. The first ones may be compacted already.
+    /// The running totals of replaced bytes, in the order of the revisions. The first ones may be
+    /// compacted already.
     replaced: List<ReplacedBytes>,
 }
 
@@ -58,7 +59,8 @@ impl PrefixSums {
             return;
         }
         self.add_replaced(keys.revision(), replaced);
-        // Two sums leave for each that comes, so the list follows the compactions without a pause.
+        // Remove up to two old sums for each new one, so that the list shrinks after a compaction
+        // without a long pause.
         for _ in 0..2 {
             if self.replaced.first().is_some_and(|sum| sum.through <= keys.compacted()) {
                 self.replaced.remove(0);
