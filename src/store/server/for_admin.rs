@@ -1,7 +1,7 @@
-//! What `laconic_admin` shares with the server.
+//! The items that `laconic_admin` shares with the server.
 //!
-//! A caller needs a member's paths and its rules for TLS. A move must judge settings and snapshots
-//! exactly as the new member will.
+//! A caller needs a member's paths and its rules for TLS. A migration must check settings and
+//! snapshots exactly as the new member will.
 
 pub use crate::api::evidence::{HISTORY_PATH, OBSERVATION_PATH, QUORUM_PATH, RECORDS_PATH};
 pub use crate::flags::{

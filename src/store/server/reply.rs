@@ -3,7 +3,7 @@
 use laconic_mvcc::Error;
 use tokio::sync::oneshot;
 
-/// Where a thread sends its answer.
+/// The channel on which another thread sends its reply.
 pub struct Reply<T>(oneshot::Sender<Result<T, Error>>);
 
 impl<T> Reply<T> {
@@ -12,7 +12,7 @@ impl<T> Reply<T> {
         let _ = self.0.send(result);
     }
 
-    /// Whether nobody waits for it any more.
+    /// Whether the receiver has stopped waiting.
     pub fn is_closed(&self) -> bool {
         self.0.is_closed()
     }

@@ -5,12 +5,12 @@ use sd_notify::NotifyState;
 
 use crate::flags::Flags;
 
-/// The member serves clients.
+/// Reports that the member serves clients.
 pub fn report_ready(flags: &Flags) {
     report(flags, NotifyState::Ready, &Notice::Ready);
 }
 
-/// The member stops, but must not be killed before its repair has ended.
+/// Reports that the member is stopping, and must not be killed before its repair has ended.
 pub fn ask_for_time_to_repair(flags: &Flags) {
     let micros = u32::try_from(REPAIR_TIMEOUT.as_micros()).expect("32 bits hold 71 minutes");
     report(flags, NotifyState::ExtendTimeoutUsec(micros), &Notice::Repairing);

@@ -52,7 +52,8 @@ pub fn in_background(work: impl FnOnce() + Send + 'static) {
     tokio::task::spawn_blocking(Box::new(work) as Box<dyn FnOnce() + Send>);
 }
 
-/// Runs `work` on a thread that may block. `None`: the runtime has stopped before `work` began.
+/// Runs `work` on a thread that may block. `None` means that the runtime has stopped before `work`
+/// began.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, result) = oneshot::channel();
     in_background(move || {

@@ -1,8 +1,8 @@
-//! Backpressure: the gates in front of the log, the leader's confirmations and the long reads (rule
-//! R87).
+//! Backpressure: the admission gates in front of writes, linearizable reads and long reads
+//! (rule R87).
 //!
-//! Together they admit fewer requests than the node takes, and leave it room for all renewals of
-//! leases. Those pass no gate.
+//! Together the gates admit fewer requests than the node accepts, which leaves room for all lease
+//! renewals. Renewals pass no gate.
 
 use std::hash::BuildHasher;
 use std::pin::pin;
@@ -27,7 +27,8 @@ use crate::telemetry::account::{self, Account, Profiler};
 const MAX_READS: u64 = 1_024;
 /// Each long read holds its result in memory, so only this many run at a time.
 const MAX_SCANS: u64 = 8;
-/// A list has its turn for this long. One that is huge or waits for the disk lets others begin.
+/// How long a large range read (a list) may block others at its gate. A list that is huge or waits
+/// for the disk then lets the next one begin.
 const LIST_TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The resource of Kubernetes that `key` belongs to; empty for any other key.
@@ -52,18 +53,18 @@ fn flow_of(served: &ServedRequest) -> Flow {
     }
 }
 
-/// The flow of the current call, and the memory of its request.
+/// The fair-queueing flow of the current call, and the memory of its request.
 pub fn current_flow() -> (Flow, u64) {
     let flow = account::current().map(|account| flow_of(&account.served()));
     (flow.unwrap_or(Flow { client: 0, subflow: 0 }), account::request_bytes())
 }
 
-/// Admits the calls of clients.
+/// Admission control for the calls of clients.
 pub struct Admission {
     node: Arc<NodeHandle>,
     subscribers: Arc<Subscribers>,
     profiler: Arc<Profiler>,
-    /// Counts the bytes of all large requests, wherever they are.
+    /// Limits the memory of all large requests, in whatever stage they are.
     request_memory: Gate,
     writes: Gate,
     reads: Gate,
@@ -103,17 +104,19 @@ impl Admission {
         gates.map(|(name, gate)| (name, gate.waiting()))
     }
 
-    /// The ticket for the memory of a large request, whose call has this `account`.
+    /// Queues a large request, whose call has this `account`, for the memory of its `bytes`.
+    /// Returns its admission ticket.
     pub fn request(&self, account: &Account, bytes: u64) -> AdmissionTicket {
         self.request_memory.admit_or_queue(bytes, || (flow_of(&account.served()), bytes))
     }
 
-    /// Whether the large requests take more than half of their bound.
+    /// Whether large requests are waiting for memory, because they take more than half of their
+    /// limit.
     pub fn is_memory_short(&self) -> bool {
         self.request_memory.waiting() > 0
     }
 
-    /// Runs `write`, which has this many `bytes`, in its turn.
+    /// Runs `write`, which has this many `bytes`, once its gate admits it.
     pub async fn write<T, F: Future<Output = Result<T, Error>>>(
         &self,
         bytes: u64,
@@ -124,23 +127,24 @@ impl Admission {
             .await
     }
 
-    /// A view that has every write that was answered before this call.
+    /// Returns a view of the state that has every write that was acknowledged before this call.
     pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
         self.run(self.read(), |ticket| self.node.linearizable(Some(ticket))).await
     }
 
-    /// Asks the leader, in turn with the linearizable reads.
+    /// Sends a query to the leader. Queries share their gate with the linearizable reads.
     pub async fn query(&self, query: Query) -> Result<ReadResult, Error> {
         self.run(self.read(), |ticket| self.node.query(query, Some(ticket))).await
     }
 
-    /// A large request counts as several, because it stays in memory while the leader is asked.
+    /// Queues a linearizable read at its gate. A large request counts as several, because it stays
+    /// in memory while the leader is asked.
     fn read(&self) -> AdmissionTicket {
         self.reads.admit_or_queue(cost_of(account::request_bytes()), current_flow)
     }
 
-    /// Waits for the turn of a read that sorts many values. Such a read may hold the whole store in
-    /// memory, although its response is small.
+    /// Waits until a read that sorts many values is admitted. Such a read may hold the whole store
+    /// in memory, although its response is small.
     pub async fn sort(&self) -> Result<AdmissionTicket, Error> {
         let began = self.profiler.clock.now();
         let mut ticket = self.sorts.admit_or_queue(1, current_flow);
@@ -149,8 +153,8 @@ impl Admission {
         Ok(ticket)
     }
 
-    /// Runs `read`, which returns much, in its turn. More of them at once would only take the
-    /// CPUs from the writes.
+    /// Runs `read`, which has a large response, once its gate admits it. More such reads at once
+    /// would only take the CPUs from the writes.
     pub async fn list<T>(&self, read: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let began = self.profiler.clock.now();
         let mut ticket = self.lists.admit_or_queue(1, current_flow);
@@ -167,7 +171,7 @@ impl Admission {
         result
     }
 
-    /// The current call's place among the long reads.
+    /// Queues the current call at the gate for long reads, and returns its ticket.
     pub fn scan(&self) -> AdmissionTicket {
         self.scans.admit_or_queue(1, current_flow)
     }
@@ -188,7 +192,8 @@ impl Admission {
         Box::pin(timeout(self.node.request_timeout(), in_turn)).await.unwrap_or(Err(Error::Timeout))
     }
 
-    /// Waits for the turn of `ticket`. A member that cannot serve sends its client away (rule R72).
+    /// Waits until `ticket` is admitted. Fails if this member cannot serve, so that the client
+    /// tries another member (rule R72).
     async fn wait(&self, ticket: &mut AdmissionTicket) -> Result<(), Error> {
         let began = self.profiler.clock.now();
         let mut changes = self.subscribers.subscribe_to_rare_changes();

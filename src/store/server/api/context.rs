@@ -1,4 +1,4 @@
-//! What all calls of clients share.
+//! The state that all client calls share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,8 @@ pub struct Api {
     pub tokens: Tokens,
     /// Cancelled when this member stops taking clients.
     pub stopping: CancellationToken,
-    /// Each call that may have to withdraw its key from a lock's queue holds a receiver of this.
+    /// Each call that may have to remove its key from a lock's queue holds a receiver of this
+    /// channel, so that a shutdown can wait for those calls.
     pub lock_candidates: watch::Sender<()>,
     /// Permits for watchers.
     watcher_permits: Semaphore,
@@ -79,12 +80,12 @@ impl Api {
         tokio::time::sleep(OPEN_ENDED_GRACE).await;
     }
 
-    /// Begins to count what the client of the current call holds of this `resource_kind`.
+    /// Starts to count the resources of this `resource_kind` that the current call's client holds.
     pub fn resource_guard(&self, resource_kind: ResourceKind) -> ResourceGuard {
         self.meters.client_resources.open(resource_kind, account::client())
     }
 
-    /// A place for one more watcher; `None` at `--max-watchers`.
+    /// Takes a permit for one more watcher. Returns `None` at `--max-watchers`.
     pub fn reserve_watcher(&self) -> Option<SemaphorePermit<'_>> {
         self.watcher_permits.try_acquire().ok()
     }
@@ -106,7 +107,8 @@ impl Api {
         let view = self.node.view();
         let account = account::current();
         let scan = move || {
-            // The thread keeps the ticket, so a client that leaves cannot start more of them.
+            // The thread keeps the admission ticket, so a client that disconnects cannot start more
+            // threads.
             let _ticket = ticket;
             match account {
                 Some(account) => account.run_scan(wait, || read(&view.state)),

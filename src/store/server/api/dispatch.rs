@@ -45,13 +45,13 @@ use crate::telemetry::sensors::client_resources::ResourceGuard;
 
 /// An idle HTTP/1 connection keeps its read buffer, which must hold the headers of a request.
 const HTTP1_BUFFER_BYTES: usize = 32 << 10;
-/// How long a client that is sent away may take to receive its last response.
+/// How long a client that is redirected to another member may take to receive its last response.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
 const LEADERLESS_DELAY: Duration = Duration::from_millis(500);
-/// h2 closes a connection whose unread small frames, at 256 bytes each, fill half of this window.
-/// A client with many leases sends one frame for each. The window of a stream, 1 MiB, must stop it
-/// first.
+/// The HTTP/2 window of a connection. h2 closes a connection whose unread small frames, at 256
+/// bytes each, fill half of this window, and a client with many leases sends one frame for each
+/// lease. So the window is large enough that a stream's own window of 1 MiB stops the client first.
 const CONNECTION_WINDOW_BYTES: u32 = 256 << 20;
 /// h2 closes a connection after this many resets of streams. After a stall, the socket's buffer
 /// can hold thousands of requests that the client has cancelled.
@@ -60,10 +60,10 @@ const MAX_RESETS: usize = 100_000;
 const GOAWAY_NOTHING_STARTED: &[u8] =
     b"\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\0this member is not ready";
 
-/// How many connections there have been.
+/// The number of connections that have been accepted.
 static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
-/// What a port offers.
+/// The services that a port offers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum PortKind {
     /// gRPC, the gateway and all pages.
@@ -72,7 +72,7 @@ pub enum PortKind {
     Metrics,
 }
 
-/// What a connection whose client is sent elsewhere has done so far.
+/// The state of a connection whose client is redirected to another member.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum GoAwayState {
     /// The connection has started no call that needs a quorum, so the client may repeat them all.
@@ -91,7 +91,7 @@ pub struct ClientService {
     leader_expected_by: Instant,
 }
 
-/// What the requests of one connection share.
+/// The state that the requests of one connection share.
 struct Session {
     service: ClientService,
     connection: ConnectionInfo,
@@ -100,14 +100,14 @@ struct Session {
     /// Whether this connection serves calls that need a quorum. The first such call decides.
     is_admitted: OnceLock<bool>,
     has_backup: AtomicBool,
-    /// Ends the connection after its running calls.
+    /// Cancelling this token ends the connection after its running calls.
     graceful_close: CancellationToken,
-    /// Ends it at once with [`GOAWAY_NOTHING_STARTED`].
+    /// Cancelling this token ends the connection at once with [`GOAWAY_NOTHING_STARTED`].
     immediate_close: CancellationToken,
 }
 
 impl ClientService {
-    /// What to run for each connection on a port of this `kind`.
+    /// The handler for each connection on a port of this `kind`.
     pub fn for_port(
         api: Arc<Api>,
         kind: PortKind,
@@ -202,9 +202,10 @@ impl ClientService {
         resource_guard
     }
 
-    /// A gRPC client uses its other endpoints until this one completes the HTTP/2 handshake. etcd
-    /// delays that until it is ready. Without a leader that may be never, and the operator needs a
-    /// backup, so the delay is then short. So is that of a member that cannot serve.
+    /// Delays the HTTP/2 handshake while this member is not ready, because a gRPC client uses its
+    /// other endpoints until the handshake completes. etcd does the same. Without a leader the
+    /// member may never be ready, and the operator needs a backup, so the delay is then short. It
+    /// is also short at a member that cannot serve.
     async fn delay_handshake(&self) {
         let mut views = self.api.node.subscribe_to_views();
         let until = Instant::now() + LEADERLESS_DELAY;
@@ -218,8 +219,8 @@ impl ClientService {
     }
 }
 
-/// Waits until the client closes its side. Closing first would answer its next frame with a reset,
-/// and it would lose what it has not received yet.
+/// Waits until the client closes its side. Closing first would answer the client's next frame with
+/// a TCP reset, and the client would lose what it has not received yet.
 async fn until_closed(mut stream: impl AsyncRead + Unpin) -> io::Result<()> {
     tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
 }
@@ -312,7 +313,7 @@ impl Session {
             memory_account.is_unauthenticated().then(|| memory_account.open_call());
         let mut answer = self.dispatch(request).await;
 
-        // The call may just have named a user.
+        // Check again, because the call may just have authenticated the connection.
         if let Some(unauthenticated_call) =
             unauthenticated_call.filter(|_| memory_account.is_unauthenticated())
         {
@@ -326,8 +327,9 @@ impl Session {
         let kind = request.headers().get(CONTENT_TYPE);
         let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
         let is_grpc = wants_grpc && self.service.has_grpc();
-        // A page can make this call only at its own origin, and over HTTP/2 only with TLS. The
-        // certificate then keeps it from passing a member off as that origin.
+        // No browser check is needed: a web page can make this call only at its own origin, and
+        // over HTTP/2 only with TLS. The certificate then keeps the page from passing a member off
+        // as that origin.
         if is_grpc && request.version() == hyper::Version::HTTP_2 {
             return self.call(request).await;
         }
@@ -399,8 +401,8 @@ impl Session {
         let api = &self.service.api;
         let has_grpc = self.service.has_grpc();
         let path = request.uri().path();
-        // These name keys, so they are only for clients that could read all with gRPC. A web page
-        // cannot use HTTP/2 without TLS.
+        // These pages name keys, so they are only for clients that could read all keys with gRPC. A
+        // web page cannot use HTTP/2 without TLS.
         let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && evidence::PATHS.contains(&path) {
             return self.serve_diagnostics(&request).await.map(ResponseBody::from);

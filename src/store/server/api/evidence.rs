@@ -1,5 +1,5 @@
-//! Hands out what a member has counted and remembers: to `laconic doctor`, `budget`, `top`, `trace`
-//! and `postmortem`, and to a directory.
+//! Provides a member's statistics and history to `laconic doctor`, `budget`, `top`, `trace` and
+//! `postmortem`, and saves them to a directory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,21 +21,22 @@ use crate::telemetry::metrics::DiskFigures;
 use crate::telemetry::sensors::kernel::count_disk_writes;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
-/// The path of a member's counts, as JSON.
+/// The HTTP path of a member's statistics, as JSON.
 pub const OBSERVATION_PATH: &str = "/laconic/observation";
 /// The path of a member's latest records, as frames.
 pub const RECORDS_PATH: &str = "/laconic/records";
 /// The path of a member's history, as JSON.
 pub const HISTORY_PATH: &str = "/laconic/history";
 pub const PATHS: [&str; 3] = [OBSERVATION_PATH, RECORDS_PATH, HISTORY_PATH];
-/// The path of what a member knows about its quorum, as JSON. It needs no user.
+/// The HTTP path of a member's view of its quorum, as JSON. It needs no authentication.
 pub const QUORUM_PATH: &str = "/laconic/quorum";
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// A profiler gets about 300 round trips of each link, unless it ends its observation earlier.
+/// How long the links are probed for a profiler: about 300 round trips of each link, unless the
+/// profiler ends its observation earlier.
 const LONGEST_PROBING: Micros = Micros::from_seconds(60);
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 
-/// All that this member has counted since its start.
+/// Collects all statistics that this member has counted since its start.
 async fn observe(api: &Api, detail: Detail) -> Result<Observation, Error> {
     let usage = api.profiler.with_usage(|usage| usage.observe(detail));
     let mut node = api.node.ask(DriverEvent::ReadNode).await?;
@@ -60,9 +61,10 @@ async fn observe(api: &Api, detail: Detail) -> Result<Observation, Error> {
     })
 }
 
-/// What this member remembers of this last time, up to now.
+/// This member's history for the last `age`, up to now.
 async fn history(api: &Api, age: Micros) -> Result<MemberHistory, Error> {
-    // A driver that is stuck is a reason to ask, so its last figures must do then.
+    // A stuck driver thread is a reason to ask for the history, so fall back on its last figures
+    // after a timeout.
     let _ = tokio::time::timeout(DRIVER_TIMEOUT, api.node.ask(DriverEvent::ReadNode)).await;
     let (state, slices) = api.meters.ask(|reply| HistoryRequest::Read { age, reply }).await?;
     let unpack = move || MemberHistory {
@@ -142,7 +144,7 @@ pub fn quorum(api: &Api) -> Response<Body> {
     Response::new(Body::new(serde_json::to_string(&quorum).unwrap_or_default()))
 }
 
-/// Whether a saved observation says what fills the quota. Counting that takes long.
+/// Whether a saved observation includes the storage used by each prefix. Counting that takes long.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum StorageCount {
     Include,
@@ -169,8 +171,7 @@ pub async fn save(api: &Api, storage: StorageCount) -> Result<(), Error> {
     tasks::blocking(write).await.ok_or(Error::Stopped)
 }
 
-/// Saves regularly until the member stops, unless nothing has happened: an idle member writes
-/// nothing.
+/// Saves the observation regularly until the member stops. An idle member writes nothing.
 pub async fn save_periodically(api: Arc<Api>) {
     if api.node.subscribe_to_views().wait_for(|view| view.is_ready).await.is_err() {
         return;

@@ -23,7 +23,7 @@ const HEADERS: u8 = 1;
 const PADDED_OR_PRIORITY: u8 = 0x28;
 /// The index of `:authority` in HPACK's static table.
 const AUTHORITY: usize = 1;
-/// A string of length 1.
+/// The new value of the authority: an HPACK string of length 1.
 const REPLACEMENT: &[u8] = b"\x01x";
 
 /// A client's bytes with each authority replaced. `input` must start with the [`PREFACE`].

@@ -14,8 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::tasks::locked;
 
-/// A corked stream holds at most this much, which is one record of TLS. A larger write is not
-/// copied.
+/// The most bytes that a stream holds back, which is one TLS record. A larger write is not copied.
 const MAX_HELD_BYTES: usize = 16 << 10;
 
 /// A stream that holds small writes back. Use a reference to it inside [`Corked::run`], or end

@@ -31,7 +31,7 @@ enum Phase {
     Idle,
 }
 
-/// The phase of one connection. A clone is the same connection.
+/// Tracks the phase of one HTTP/1 connection. Clones share the state.
 #[derive(Clone)]
 pub struct KeepAlive(watch::Sender<Phase>);
 
@@ -52,8 +52,9 @@ impl KeepAlive {
         ActiveRequest(self.clone())
     }
 
-    /// Ends when the headers of a request are overdue. Until then, it keeps the connection in the
-    /// list of `idle` ones between two requests, with the token that will `close` it.
+    /// Completes when the headers of a request are overdue. Until then, it keeps the connection in
+    /// the list of `idle` ones between two requests, with the token that will `close` the
+    /// connection.
     pub async fn until_overdue(&self, idle: &Arc<IdleConnections>, close: &CancellationToken) {
         let mut phases = self.0.subscribe();
         loop {

@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::tasks::locked;
 
-/// An idle connection closes at once, unless its next request has just arrived. After this time,
-/// another one is closed.
+/// How long to wait for an evicted idle connection to close. It closes at once, unless its next
+/// request has just arrived. After this time, another one is closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A limit on open connections. Each holds one permit.

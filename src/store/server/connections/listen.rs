@@ -35,7 +35,7 @@ const SPARE_CONNECTIONS: usize = 16;
 const TOO_MANY: &str = "too many connections";
 /// How many pairs of reason and address are logged at most.
 const MAX_LOGGED: usize = 1_000;
-/// How many of them the history gets per second.
+/// The most rejections that are recorded in the history per second.
 const MAX_RECORDED_REJECTIONS: usize = 16;
 
 /// A connection, with or without TLS.
@@ -57,13 +57,14 @@ impl ConnectionInfo {
         self.certificate.as_ref().and_then(der::common_name).filter(|name| !name.is_empty())
     }
 
-    /// The name in its certificate, or else its address.
+    /// The common name in the other end's certificate, or else its address.
     pub fn name(&self) -> String {
         self.common_name().unwrap_or_else(|| self.address.to_string())
     }
 }
 
-/// The rejected connections that the history has not taken yet: whose, why, and how many.
+/// The rejected connections that the history has not taken yet: the address, the reason, and the
+/// count.
 static REJECTED: Mutex<Vec<(IpAddr, RequestError, u64)>> = Mutex::new(Vec::new());
 
 /// The connections that were rejected since the last call.
@@ -119,8 +120,9 @@ pub fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     Ok(sockopt::set_tcp_keepintvl(stream, Duration::from_secs(5))?)
 }
 
-/// The kernel would take megabytes that it cannot send yet. For that long, a client on a slow link
-/// would look as if it had stopped reading. This limit does not count the bytes that are in flight.
+/// Limits the unsent bytes in the kernel's socket buffer. The kernel would otherwise take megabytes
+/// that it cannot send yet, and a client on a slow link would look as if it had stopped reading.
+/// The limit does not count the bytes that are in flight.
 #[cfg(target_os = "linux")]
 fn limit_unsent_bytes(stream: &TcpStream) {
     use nix::sys::socket::setsockopt;
@@ -142,7 +144,7 @@ pub struct Port {
     config: PortConfig,
 }
 
-/// What a port does with each new connection.
+/// The settings for each new connection on a port.
 #[derive(Clone)]
 struct PortConfig {
     tls: Option<Arc<Tls>>,
@@ -309,7 +311,8 @@ async fn run(stream: TcpStream, address: IpAddr, config: PortConfig, serve: Serv
     }
 }
 
-/// Does the TLS handshake if the port has TLS. `None`: the connection is rejected or has closed.
+/// Does the TLS handshake if the port has TLS. `None` means that the connection is rejected or has
+/// closed.
 async fn tls_handshake(
     stream: TcpStream,
     PortConfig { tls, is_for_clients, is_measured }: PortConfig,

@@ -1,4 +1,4 @@
-//! Tells the log, the history and the metrics how the cluster keeps its budget.
+//! Reports to the log, the history and the metrics how the cluster keeps its budget.
 
 use laconic_history::Event;
 use laconic_history::budget_words::event_words;

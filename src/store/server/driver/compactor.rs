@@ -48,7 +48,7 @@ impl Retention {
         }
     }
 
-    /// Within how long an old version is dropped.
+    /// The longest time until an old version is compacted.
     pub fn longest_delay(self) -> Micros {
         let (interval, min_age, _) = self.schedule();
         Micros(interval.saturating_add(min_age).as_micros().try_into().unwrap_or(u64::MAX))

@@ -36,21 +36,23 @@ use crate::telemetry::sensors::kernel;
 use crate::telemetry::{Telemetry, damage, spans};
 use crate::{supervisor, tasks};
 
-/// The most events in one turn.
+/// The most events that are handled in one iteration of the loop.
 const MAX_EVENTS_PER_TURN: usize = 256;
 /// The driver wakes this often, so that it notices when the process has not run.
 const LONGEST_SLEEP: Micros = Micros::from_millis(250);
 /// A shorter delay is ordinary scheduling, and not a pause of the process.
 const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
-/// The history gets the node's figures this often.
+/// The interval at which the node's statistics are passed to the history.
 const STATS_INTERVAL: Micros = Micros::from_millis(100);
 /// How many records stay in memory for `laconic trace`.
 const RECENT_RECORDS: usize = 1 << 15;
-/// A removed member may still have to answer the request that removed it.
+/// How long a removed member keeps running, because it may still have to answer the request that
+/// removed it.
 const EXIT_DELAY_AFTER_REMOVAL: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often a stopping member tries a repair again, and looks whether its files are whole.
+/// The interval at which a stopping member retries a repair, and checks whether its files are
+/// intact.
 const REPAIR_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const STALLED_MESSAGE: &str = "the disk has stalled, so the last entries may not be synced";
 const UNREPAIRED_MESSAGE: &str = "a repair has not ended in time, so the next start may lack data";
@@ -66,7 +68,8 @@ pub enum Exit {
     Restart,
 }
 
-/// The parts that a driver works with. It gives each of its own threads only some of them.
+/// The components that a driver works with. The driver gives each of its own threads only some of
+/// them.
 pub struct Dependencies {
     pub handle: Arc<NodeHandle>,
     pub flags: Arc<Flags>,
@@ -95,13 +98,13 @@ pub struct Driver {
     recent_records: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
     own_results: Vec<DriverEvent>,
-    /// The requested end. The driver first handles the events that arrived with that request.
+    /// The requested exit. The driver first handles the events that arrived with that request.
     exit: Option<Exit>,
     /// The time of the exit, if this member was removed.
     exit_at: Option<Micros>,
-    /// When this thread last ran, or when it has asked to be woken.
+    /// When this thread last ran, or the time at which it has asked to be woken.
     awake_at: Micros,
-    /// When the history last got the node's figures.
+    /// When the node's statistics were last passed to the history.
     stats_read_at: Micros,
     /// The longest delay of this thread since `stats_read_at`.
     longest_turn: Micros,
@@ -190,7 +193,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Makes the directory remember that another member knows a later state of it.
+    /// Stores a flag in the data directory which says that another member knows a later state of
+    /// it.
     async fn mark_directory_outdated(&self, flag: Flag) -> Result<Exit, Failure> {
         let values = self.handle.value_files().expect("a member's state has files");
         let raised = tasks::blocking(move || flag.set(&mut values.volume().files()?)).await;
@@ -296,7 +300,7 @@ impl Driver {
         }
     }
 
-    /// Gives the history the node's figures, and the node those of the kernel.
+    /// Passes the node's statistics to the history, and the kernel's disk counters to the node.
     fn read_node_stats(&mut self, now: Micros) -> NodeReading {
         self.stats_read_at = now;
         if !self.node.goals().budget.is_empty() {
@@ -337,7 +341,8 @@ impl Driver {
         Ok(sealed.map_err(|_| self.failure(STALLED_MESSAGE))??)
     }
 
-    /// Whether a stop must wait. If files are lacking, it also waits for room on a full disk.
+    /// Whether a shutdown must wait for a repair. If files are missing, it also waits for space on
+    /// a full disk.
     fn needs_repair(&self, directory: DirectoryState) -> bool {
         match directory {
             DirectoryState::Intact => self.node.is_repairing(),
@@ -455,7 +460,8 @@ impl Driver {
         }
     }
 
-    /// Starts `job`. A small job runs here, which is quicker than the way to a worker and back.
+    /// Starts `job`. A small job runs on this thread, which is quicker than passing it to a worker
+    /// and back.
     fn apply(&mut self, mut job: Box<ApplyJob>) {
         let began = Instant::now();
         if job.can_run_inline() {

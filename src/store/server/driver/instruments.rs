@@ -1,4 +1,5 @@
-//! Feeds a member's records to the instruments, and publishes the state of its node.
+//! Feeds a member's records to the black box, the record file and the metrics, and publishes the
+//! state of its node.
 
 use std::fs;
 use std::path::Path;
@@ -62,7 +63,7 @@ fn new_sink(ranks: &Membership, flags: &Flags, started: f64) -> MetricsSink {
     sink
 }
 
-/// Publishes the totals and the minimum that `laconic budget` reports.
+/// Publishes the totals and their lower bounds that `laconic budget` reports.
 fn publish_costs(sink: &mut MetricsSink, costs: &CostCounters) {
     let CostCounters { sent_messages: sent, lower_bound: minimum, commits, .. } = costs;
     let mut spent = Spent { bytes_written: costs.log_bytes_written, ..Spent::default() };
@@ -140,7 +141,7 @@ impl Instruments {
         }
     }
 
-    /// Makes room for the series of new members.
+    /// Adds the metric series for new members.
     fn add_member_series(&mut self, ranks: usize, node: &Node) {
         if ranks <= self.ranks.count() {
             return;

@@ -1,4 +1,5 @@
-//! Tells the log and the metrics what a leader does to serve clients faster (rules R90 and R92).
+//! Reports to the log and the metrics what a leader does to serve clients faster (rules R90
+//! and R92).
 
 use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::frame::LatencyGain;

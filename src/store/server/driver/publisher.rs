@@ -1,4 +1,4 @@
-//! Shows the node's state to the other threads, as a series of immutable views.
+//! Publishes the node's state to the other threads, as a series of immutable views.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -30,7 +30,7 @@ pub struct ViewPublisher {
     profiler: Arc<Profiler>,
     peers: Arc<Peers>,
     contact: LeaderContact,
-    /// Rings for the thread that runs [`wake_streams`].
+    /// Wakes the thread that runs [`wake_streams`].
     wakeup: SyncSender<()>,
 }
 
@@ -67,7 +67,7 @@ impl ViewPublisher {
         self.wake();
     }
 
-    /// Whether this member has served clients, and now cannot.
+    /// Whether this member was ready and now cannot serve, so that it redirects its clients.
     pub fn redirects_clients(&self) -> bool {
         let view = self.views.borrow();
         view.is_ready && view.availability == Availability::CannotServe

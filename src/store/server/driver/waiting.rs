@@ -35,7 +35,8 @@ impl Answer {
 pub struct WaitingClients {
     writes: FxHashMap<RequestId, Waiter<Outcome>>,
     reads: FxHashMap<RequestId, Waiter<ReadResult>>,
-    /// The answers of this turn. They wake the clients' threads once, and not each by itself.
+    /// The responses of this turn. They are delivered together, so that the clients' threads are
+    /// woken only once.
     answers: Vec<Answer>,
     batches: mpsc::UnboundedSender<Vec<Answer>>,
 }

@@ -32,15 +32,16 @@ use crate::telemetry::{Telemetry, damage};
 /// A write that takes this long is logged.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
 
-/// How often the needed files, and the files that an old view keeps, are looked at again.
+/// The interval at which the needed files are checked, and the removal of unused files is retried.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A save waits this long for the views that keep its unused files, and looks that often.
+/// After a snapshot, wait this long for the clones of the state that retain its unused files, and
+/// check at that interval.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 const REMOVAL_RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// The free space is checked after this many bytes.
+/// The free disk space is checked after this many written bytes.
 const SPACE_CHECK_BYTES: usize = 256 << 10;
-/// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
-/// deleting, compacting and cleaning up.
+/// Puts are refused when a disk has less free space than this, and less than an eighth of its size.
+/// The rest is for deletions, compaction and garbage collection.
 const RESERVED_BYTES: u64 = 128 << 20;
 
 /// Whether a member's directory has all that its next start needs.
@@ -51,7 +52,8 @@ pub enum DirectoryState {
     LacksIdentity,
     /// A needed file was deleted, replaced or truncated, and its repair has not ended.
     LacksFiles,
-    /// A directory that was away lacks needed files. The log has stopped, so no save can help.
+    /// The data directory was missing and has returned without some needed files. The log has
+    /// stopped, so no snapshot can help.
     ReturnedWithoutFiles,
     Lost,
 }
@@ -85,7 +87,7 @@ fn spawn<J: Send + 'static>(
     Ok(queue)
 }
 
-/// Runs `job`, and lets `meter` show it while it runs.
+/// Runs `job`, and records in `meter` that it is running.
 fn timed<T>(clock: MonotonicClock, meter: &Mutex<WorkMeter>, job: impl FnOnce() -> T) -> T {
     locked(meter).begin(clock.now());
     let result = job();
@@ -106,7 +108,7 @@ fn check_free_space(directory: &Directory, handle: &NodeHandle) {
     let view = handle.view();
 
     let least = RESERVED_BYTES.min(room.size / 8);
-    // A clean-up in progress will give back what it has taken.
+    // A running garbage collection will free the space that it has used for copies.
     let borrowed = view.state.keys.files().map_or(0, |files| files.space().borrowed_bytes());
     let is_nearly_full = room.free + borrowed.min(least / 2) < least;
     if !is_nearly_full || view.state.has_alarm(alarm::NO_SPACE) {
@@ -220,7 +222,8 @@ fn on_log_failed(error: StoreError, directory: &OwnDirectory, handle: &NodeHandl
         return;
     }
 
-    // A deleted segment may have caused the failure, and the exit would close it.
+    // A deleted segment may have caused the failure. Restore it first, because the exit would close
+    // its last open descriptor.
     repair_files(directory, handle, LogState::Stopped);
     handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
 }
@@ -324,8 +327,8 @@ fn check_directory(directory: &OwnDirectory, handle: &NodeHandle) {
     }
 }
 
-/// Keeps the stored identity whole and up to date. Call this before each save, which may remove the
-/// segment that shows that the directory was not emptied.
+/// Keeps the stored identity whole and up to date. Call this before each snapshot, which may remove
+/// the segment that shows that the directory was not emptied.
 fn update_identity(directory: &OwnDirectory, handle: &NodeHandle) {
     if is_lost(directory, handle) || !restore_identity(directory, handle) {
         return;
@@ -347,7 +350,8 @@ fn run_snapshot_writer(
     let values = handle.value_files().expect("a member's state has files");
     let mut check_at = Instant::now();
     loop {
-        // A check can cause a save, so a check after each save could keep the disk busy for ever.
+        // A check can trigger a snapshot, so a check after each snapshot could keep the disk busy
+        // for ever.
         if Instant::now() >= check_at {
             check_directory(directory, handle);
             check_at = Instant::now() + FILE_CHECK_INTERVAL;
@@ -359,7 +363,7 @@ fn run_snapshot_writer(
         let next = jobs.recv_timeout(FILE_CHECK_INTERVAL);
         update_identity(directory, handle);
         let job = match next {
-            // A save would leave new files in a directory that was emptied.
+            // A snapshot would leave new files in a directory that was emptied.
             Ok(_) if is_lost(directory, handle) => {
                 report_save(handle, SaveResult::Failed, RemovalResult::Done);
                 continue;
@@ -407,8 +411,8 @@ fn run_applier(jobs: Receiver<Box<ApplyJob>>, handle: &NodeHandle, telemetry: &T
     }
 }
 
-/// Queues a job. A thread ends only after it has told the driver why, so a job that it no longer
-/// takes is not missed.
+/// Queues a job for a worker thread. A thread ends only after it has told the driver why, so a
+/// failed send can be ignored.
 fn queue<J>(thread: &Sender<J>, job: J) {
     let _ = thread.send(job);
 }
@@ -451,7 +455,7 @@ impl Workers {
         Ok(Workers { log, save, repair, apply, directory })
     }
 
-    /// What the next start would find.
+    /// The state in which the next start would find the data directory.
     pub async fn directory_state(&self, handle: &Arc<NodeHandle>) -> DirectoryState {
         let (directory, handle) = (self.directory.clone(), handle.clone());
         let look = move || directory_state(&directory, &handle);

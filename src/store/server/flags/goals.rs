@@ -45,7 +45,8 @@ impl Flags {
         Ok(settings)
     }
 
-    /// A request that takes longer than this is slow. Only the flag can make a batch's wait so.
+    /// The latency goal: a request that takes longer is slow. The goal from a profile is raised so
+    /// that the batching delay alone makes no request slow; only the flag can set it lower.
     pub fn latency_goal(&self) -> Micros {
         let profile = self.profile();
         let batch_wait = goal(self.batch_wait, profile.batch_wait_ms).unwrap_or_default();

@@ -20,7 +20,8 @@ pub enum Program {
     Etcd,
 }
 
-/// These were meant for one start, or for the earlier cluster. A name also stands for longer ones.
+/// Flags that were meant for one start, or for the earlier cluster, and are not carried over. A
+/// name also stands for all flags that begin with it.
 const DROPPED_FLAGS: [&str; 10] = [
     "bump-revision",
     "discovery",
@@ -66,7 +67,7 @@ pub fn merged_variables(
         let plain = name.trim_start_matches("experimental-");
         let flag = find_flag(&command, plain);
         let is_only_ours = flag.and_then(Arg::get_help_heading) == Some("Laconic only");
-        // Flags that Laconic ignores are kept for the way back.
+        // Keep the flags that Laconic ignores, for a migration back to etcd.
         let is_known = flag.is_some() || unsupported::ignored_because(plain).is_some();
         let is_left_behind = DROPPED_FLAGS.iter().any(|start| name.starts_with(start))
             || (is_only_ours && program == Program::Etcd);

@@ -18,11 +18,11 @@ const BUILT_IN: [(&str, &str); 3] = [
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Profile {
-    /// As `--failover-goal`.
+    /// The same as `--failover-goal`, in milliseconds.
     pub failover_goal_ms: Option<u32>,
-    /// As `--batch-wait`.
+    /// The same as `--batch-wait`, in milliseconds.
     pub batch_wait_ms: Option<u32>,
-    /// As `--latency-goal`.
+    /// The same as `--latency-goal`, in milliseconds.
     pub latency_goal_ms: Option<u32>,
     budget: BudgetTable,
 }

@@ -15,7 +15,7 @@ use super::unsupported;
 /// A flag's value, and the place where the operator wrote it.
 pub(super) struct Setting {
     pub value: String,
-    /// The flag, the variable, or the file and its key. Messages name it.
+    /// The flag, the variable, or the file and its key that gave the value. Error messages name it.
     place: String,
 }
 
@@ -25,7 +25,7 @@ pub(super) type Settings = BTreeMap<String, Setting>;
 /// Environment variables by their name.
 pub type Environment = BTreeMap<String, String>;
 
-/// What the command line asks for.
+/// The action that the command line asks for.
 pub enum Invocation {
     /// Print this help or version.
     Print(String),
@@ -79,18 +79,19 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
     Ok(Invocation::Serve { flags: Box::new(flags), warnings })
 }
 
-/// The settings that count, of a process in the directory `base`.
+/// The effective settings of a process that runs in the directory `base`.
 pub(super) fn combined(
     mut given: Settings,
     environment: &Environment,
     base: &Path,
     warnings: &mut Vec<String>,
 ) -> Result<Settings, Failure> {
-    // This says what to do with the other settings, so no file replaces it.
+    // `--check` says what to do with the other settings, so a configuration file does not replace
+    // it.
     let check = given.remove_entry("check");
     let mut settings = from_environment(environment);
     settings.extend(given);
-    // Our unit sets this, whatever settings the operator has.
+    // Our systemd unit sets `--marker-file`, so a configuration file does not replace it.
     let marker = settings.remove_entry("marker-file");
     if let Some(file) = settings.remove("config-file").filter(|file| !file.value.is_empty()) {
         for Setting { place, .. } in settings.values() {
@@ -146,7 +147,8 @@ pub(super) fn find_flag<'a>(command: &'a Command, name: &str) -> Option<&'a Arg>
     command.get_arguments().find(|flag| flag.get_long() == Some(name))
 }
 
-/// clap's first paragraph. The others are about a command line that the operator never typed.
+/// Keeps only the first paragraph of clap's error. The others are about a command line that the
+/// operator never typed.
 fn as_one_line(error: &clap::Error) -> Failure {
     let text = error.to_string();
     let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error:");

@@ -105,7 +105,7 @@ pub fn ignored_because(name: &str) -> Option<&'static str> {
     find(IGNORED, name)
 }
 
-/// What to do instead of this flag, if it is refused.
+/// The alternative to this flag, if the flag is refused.
 pub fn alternative(name: &str) -> Option<&'static str> {
     find(REFUSED, name)
 }

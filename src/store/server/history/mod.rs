@@ -1,7 +1,7 @@
-//! Keeps this member's history.
+//! Keeps this member's history of statistics.
 //!
-//! The `sampler` has a thread of its own. It notices when the process does not run, and makes a
-//! slice each second from the member's sensors. The `writer` writes the file on another thread, so
+//! The `sampler` has a thread of its own. It detects pauses of the process, and each second
+//! collects the member's sensors into a *slice*. The `writer` writes the file on another thread, so
 //! that a stalled disk is recorded too.
 
 mod past;

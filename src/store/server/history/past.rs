@@ -10,7 +10,7 @@ use crate::member::handle::NodeHandle;
 use crate::telemetry::Telemetry;
 use crate::telemetry::sensors::kernel::memory_kills;
 
-/// What a member that starts remembers.
+/// The history that a starting member has read from its file.
 pub struct LoadedHistory {
     pub(super) history: History,
     /// The size of the file; `None` if the file must be rewritten.
@@ -18,7 +18,7 @@ pub struct LoadedHistory {
     pub(super) start: Start,
 }
 
-/// What the file must say about this process before the member serves.
+/// The record of this start, which must be in the history file before the member serves.
 #[derive(Clone)]
 pub(super) struct Start {
     pub event: Event,
@@ -47,7 +47,8 @@ impl LoadedHistory {
         let was_ahead =
             history.correct_future_times(unix_now().since(telemetry.profiler.clock.now()));
 
-        // A move or a restore opens the directory before this start. That is no earlier run.
+        // A migration or a restore opens the directory before this start. That does not count as an
+        // earlier run.
         let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);
         let incarnation = node.incarnation();
         let is_new = was_only_restored || incarnation <= handle.identity.first_incarnation.max(1);
@@ -65,7 +66,8 @@ impl LoadedHistory {
     }
 }
 
-/// A member publishes its client URLs through the log before it serves.
+/// Whether the member with this `id` has never served. A member publishes its client URLs through
+/// the log before it serves.
 fn has_never_served(node: &Node, id: u64) -> bool {
     let state = node.state();
     let is_unpublished = state.members.find(id).is_ok_and(|(_, own)| own.client_urls.is_empty());

@@ -1,4 +1,5 @@
-//! The thread that notices pauses, probes slow links, and makes a slice each second.
+//! The thread that detects pauses, probes slow links, and records one slice of statistics each
+//! second.
 
 use std::io;
 use std::net::IpAddr;
@@ -33,19 +34,19 @@ use crate::telemetry::sensors::lease_ages::LeaseAges;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
 const SECOND: u64 = 1_000_000;
-/// The thread measures pauses to within the time that it sleeps. Waking costs CPU time, so that
-/// is shortest only after a pause or a slow request.
+/// The sampler's sleep times. It measures pauses only to within its sleep time, and waking costs
+/// CPU time, so the shortest is used only after a pause or a slow request.
 const SHORTEST_TICK: Micros = Micros::from_millis(20);
 const BUSY_TICK: Micros = Micros::from_millis(50);
 const IDLE_TICK: Micros = Micros::from_millis(200);
 /// A thread that wakes less late than this was not paused.
 const SHORTEST_PAUSE: Micros = Micros::from_millis(15);
-/// A reader ends the current slice, but waits until that slice is this long.
+/// A request for the history ends the current slice early, but waits until that slice is this long.
 const SHORTEST_SLICE: Micros = Micros::from_millis(50);
-/// How long a member waits for its first save, and for each of its last two.
+/// How long a member waits for its first write of the history file, and for each of its last two.
 const SAVE_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// What the sampler reads.
+/// The components that the sampler reads from.
 pub struct Sources {
     pub handle: Arc<NodeHandle>,
     pub flags: Arc<Flags>,
@@ -54,7 +55,7 @@ pub struct Sources {
     pub tls: Vec<Arc<Tls>>,
     /// The most connections of clients.
     pub max_connections: u64,
-    /// Within how long the member compacts by itself, if it does.
+    /// The longest time until the member compacts a revision, if automatic compaction is on.
     pub max_compaction_delay: Option<Micros>,
     pub loaded_history: LoadedHistory,
 }
@@ -87,11 +88,12 @@ struct Sampler {
     pauses: Processor,
     /// Whether the sampler has looked for the locks from before the start.
     has_adopted_locks: bool,
-    /// The time of the last backup that the schedule knows of.
+    /// The time of the last backup that the schedule for saving the history knows of.
     known_backup: Option<Micros>,
     /// How long the thread sleeps.
     tick: Micros,
-    /// These wait for the current slice, because it has what happened just before they asked.
+    /// The requests that wait for the current slice, because it has what happened just before they
+    /// asked.
     waiting_requests: Vec<SliceRequest>,
 }
 
@@ -333,7 +335,7 @@ impl Sampler {
         }
     }
 
-    /// What the member is, without its slices.
+    /// The member's description for its history, without the slices.
     fn state(&self) -> MemberHistory {
         let now = self.started_at + self.now();
         let mut state = self.reading.observation.without_counts();
@@ -383,8 +385,8 @@ impl Sampler {
         });
     }
 
-    /// Notes in the file that this process runs. Otherwise the next process could not tell an early
-    /// crash from an orderly stop, or from an upgrade of a version that kept no history.
+    /// Records in the file that this process runs. Otherwise the next process could not tell an
+    /// early crash from an orderly stop, or from an upgrade of a version that kept no history.
     fn save_start(&mut self, start: Start) {
         let marker = CompressedSlice::of(&Slice::start_marker(self.started_at, start.event));
         let job = match self.schedule.save_at_start(marker.clone()) {

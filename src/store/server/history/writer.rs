@@ -17,7 +17,7 @@ use crate::telemetry::sensors::meters::Meters;
 /// How often the certificates' files are looked at.
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Records for the file.
+/// Records to append to the history file, or to replace its content with.
 pub enum Job {
     Append(Vec<u8>),
     Replace(Vec<u8>),

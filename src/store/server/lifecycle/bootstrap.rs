@@ -23,7 +23,8 @@ use crate::member::identity::{Identity, Origin, random};
 use crate::security::tls::Tls;
 
 const SEGMENT_BYTES: usize = 1 << 20;
-/// `--force-new-cluster` skips this many terms, which clients may have seen at the lost members.
+/// `--force-new-cluster` raises the term by this much, because clients may have seen higher terms
+/// at the lost members.
 const FORCED_TERM_INCREASE: u64 = 1_000;
 
 /// A member's files, after its start has opened them.
@@ -91,8 +92,9 @@ fn check_owner(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
     Err(Failure::environment(flags.directory().display(), format!("{cause}: {REPLACE}")))
 }
 
-/// A member that is told to restore serves nothing else (rule R77). But a unit or a pod may keep
-/// the flag after the first start, so a cluster that was founded from the same snapshot goes on.
+/// Checks that an existing data directory was restored from the file of `--restore`, because a
+/// member with that flag must serve no other data (rule R77). A unit or a pod may keep the flag
+/// after the first start, so a cluster that was founded from the same snapshot continues.
 fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
     let Some(file) = &flags.restore else { return Ok(()) };
     let refused = |cause: &dyn Display| {

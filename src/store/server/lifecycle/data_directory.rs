@@ -15,7 +15,7 @@ use laconic_wal::{Directory, Volume};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 
-/// The room for the subdirectory and the markers, with the names of some thousands of files.
+/// The disk space for the subdirectory and the markers, with the names of some thousands of files.
 const CONVERSION_BYTES: usize = 256 << 10;
 
 /// A data directory, which this process has locked.
@@ -137,8 +137,9 @@ impl DataDirectory {
         Ok(doubtful)
     }
 
-    /// No version could start if the disk filled up in the middle of a conversion. This takes the
-    /// space on trial, because a quota and the blocks kept for root do not show in the free space.
+    /// Checks that the disk has space for a conversion, because no version could start if it filled
+    /// up in the middle. This allocates the space as a test, because a quota and the blocks kept
+    /// for root do not show in the free space.
     fn check_free_space(&self) -> io::Result<()> {
         let mut files = self.outer.files()?;
         // That name is usually free. If it were a link, the trial would change another file.
@@ -183,7 +184,8 @@ impl DataDirectory {
         );
     }
 
-    /// An operator may try the new version as root, and the service's user must start it next.
+    /// Gives the new files to the data directory's owner. An operator may try the new version as
+    /// root, and the service's user must start it next.
     fn chown_to_owner(&self) {
         let Ok(directory) = self.path.metadata() else { return };
         for name in [SUBDIRECTORY, IDENTITY] {
@@ -192,8 +194,8 @@ impl DataDirectory {
         }
     }
 
-    /// Two stores must not be mixed. While an earlier version can still start, an interrupted move
-    /// has put only the identity and its copy there.
+    /// Checks that the subdirectory holds no other store. While an earlier version can still start,
+    /// an interrupted conversion has put only the identity and its copy there.
     fn check_subdirectory_is_free(&self) -> Result<(), Failure> {
         let subdirectory = self.path.join(SUBDIRECTORY);
         let device = |path: &Path| path.metadata().ok().map(|directory| directory.dev());
@@ -216,7 +218,8 @@ impl DataDirectory {
     }
 }
 
-/// With writable files, the member would serve until it needs a new one.
+/// Checks that the directory is writable. If only its files were, the member would serve until it
+/// needs a new file.
 fn check_writable(path: &Path) -> Result<(), Failure> {
     match accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS) {
         Err(Errno::ACCESS) => {
@@ -226,7 +229,8 @@ fn check_writable(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// ZFS reports success when a file asks for space in advance, but gives it none.
+/// Warns if the reserve file occupies no blocks. ZFS reports success when a file preallocates
+/// space, but gives it none.
 pub fn warn_if_reserve_is_empty(subdirectory: &Path) {
     let reserve = subdirectory.join(RESERVE);
     if reserve.metadata().is_ok_and(|file| file.blocks() * 512 < file.len() / 2) {
@@ -270,7 +274,7 @@ pub fn move_member_files(from: &Path, to: &Path) -> Result<(), Failure> {
     if has_marker(from) {
         moved.push(IDENTITY.to_owned());
     }
-    // Only a marker may replace its like.
+    // Only a marker may replace another marker.
     let is_marker = |name: &str| match name {
         ETCD_DATA => to.join(name).is_file(),
         IDENTITY => has_marker(from) && has_marker(to),

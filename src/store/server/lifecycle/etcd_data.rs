@@ -13,7 +13,8 @@ use crate::flags::{ClusterState, Flags};
 
 const ETCD_BLOCKER: &str = "This is a data folder of Laconic. etcd would serve an empty store \
     here, and this file stops it.\n";
-/// Debian has etcd's data one level below `/var/lib/etcd`, and a move keeps it two levels below.
+/// How many directory levels are searched for etcd's data. Debian has it one level below
+/// `/var/lib/etcd`, and a migration keeps it two levels below.
 const SEARCHED_LEVELS: u32 = 2;
 
 /// Fails if the first start of a member with these `flags` would hide etcd's data.
@@ -34,8 +35,8 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
     Ok(())
 }
 
-/// How to keep the keys in etcd's `directory`. Its database can lack the latest writes if etcd has
-/// run there, so a member never takes it unasked.
+/// The advice on how to keep the keys in etcd's `directory`. etcd's database can lack the latest
+/// writes if etcd has run there, so a member never imports it by itself.
 fn advice(directory: &Path) -> String {
     format!(
         "if `etcdutl snapshot restore` has just made it, run `laconic-restore SNAPSHOT \
@@ -55,7 +56,8 @@ fn find(path: &Path, levels: u32) -> Option<PathBuf> {
     fs::read_dir(path).ok()?.flatten().find_map(|entry| find(&entry.path(), levels))
 }
 
-/// An upgrade of Kubernetes or a rollback may start etcd on this directory.
+/// Writes a file that keeps etcd from starting on this directory, which an upgrade of Kubernetes or
+/// a rollback might try.
 pub fn write_etcd_blocker(directory: &mut Directory, path: &Path) -> io::Result<()> {
     if path.join(ETCD_DATA).is_dir() {
         let aside = directory.make_folder("etcd")?;

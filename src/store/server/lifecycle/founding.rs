@@ -95,8 +95,9 @@ impl<'a> NewMember<'a> {
         Ok(NewMember { listed_members: listed_members(flags)?, own_urls, origin, is_restored, tls })
     }
 
-    /// A restored cluster counts its terms from 1 again. Clients such as Patroni reject a lower
-    /// term under a known ID, so its ID also depends on its snapshot (rule R57).
+    /// The ID of the new cluster. A restored cluster counts its terms from 1 again, and clients
+    /// such as Patroni reject a lower term under a known ID. So the ID also depends on the snapshot
+    /// (rule R57).
     fn cluster_id(&self) -> u64 {
         let snapshot = self.is_restored.then_some(self.origin.initial_state_hash);
         let numbers = ids_of(&self.listed_members).into_iter().chain(snapshot);
@@ -185,7 +186,8 @@ impl<'a> NewMember<'a> {
             ));
         }
         let since = members.slots[rank.rank()].first_incarnation;
-        // A founder brings its own first state. A later member gets all from the cluster.
+        // A founding member brings its own first state. A later member gets its state from the
+        // cluster.
         let is_founder = since == 0;
         if is_founder && let Some(conflict) = origin.conflict(self.origin) {
             return Err(conflict.to_owned());

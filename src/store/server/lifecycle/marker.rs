@@ -12,7 +12,8 @@ use crate::flags::{ClusterState, Flags};
 
 const TEXT: &str = "This machine has held a store. While this file exists, it founds no other.\n";
 
-/// What the marker has after a start with these `flags`. It identifies their restore, if any.
+/// The content of the marker file after a start with these `flags`. It identifies the restored
+/// snapshot, if any.
 fn content(flags: &Flags) -> String {
     let Some(backup) = &flags.restore else { return TEXT.to_owned() };
     let changed = backup.metadata().map(|it| format!("{}.{:09}", it.mtime(), it.mtime_nsec()));
@@ -49,7 +50,7 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
     Err(Failure::environment(flags.directory().display(), cause))
 }
 
-/// Notes that this machine holds a store. A member that cannot do so still serves.
+/// Records that this machine holds a store. A member that cannot do so still serves.
 pub fn set(flags: &Flags) {
     let Some(marker) = &flags.marker_file else { return };
     if let Err(error) = write(marker, &content(flags)) {

@@ -38,7 +38,7 @@ pub fn problems(flags: &Flags) -> Vec<String> {
     lines
 }
 
-/// What would stop a member with the user and the files of this process.
+/// The problems that would stop a member with the user and the files of this process.
 pub fn file_problems(flags: &Flags) -> Vec<Failure> {
     let mut found = Vec::from_iter(restore::check_file(flags).err());
     for file in logging::files(flags) {

@@ -31,14 +31,15 @@ const WARN_AFTER: Duration = Duration::from_secs(15);
 const OUTDATED: &str = "another member knows a later state of this directory";
 /// Why `--force-new-cluster` is of no use.
 pub const NOTHING_LEFT: &str = "Without the lost part, this store would be empty";
-/// The advice that gives up no file.
+/// The advice for an operator who wants to keep all files.
 pub const RESTORE: &str = "keep this directory and --restore a backup into an empty one";
 
 /// The files of a member that has run before.
 pub struct ReopenedFiles {
     pub disk: Disk<Directory>,
     pub recovered: RecoveredState,
-    /// False if it has lost its term, and has not asked the others. It cannot rejoin them then.
+    /// False if the member has lost its term file, and has not asked the others for their terms. It
+    /// cannot rejoin them then.
     pub has_own_term: bool,
 }
 
@@ -152,7 +153,8 @@ fn explain(unusable: StartupFailure, directory: &str) -> Failure {
     })
 }
 
-/// What `--force-new-cluster` does to a damaged log, without a subject (rule R82).
+/// Describes what `--force-new-cluster` does to a damaged log, as a sentence without a subject
+/// (rule R82).
 pub fn describe(intact: IntactPrefix) -> String {
     let IntactPrefix { index, revision, keys, lost_entries } = intact;
     let count = lost_entries.map_or("an unknown number of".to_owned(), |count| count.to_string());
@@ -171,7 +173,7 @@ pub fn report_repairs(repairs: &[Repair]) {
     }
 }
 
-/// Logs how the recovery goes of the entries that the log has lost after the index `readable`.
+/// Logs the progress of recovering the entries that the log has lost after the index `readable`.
 pub async fn report_recovery(handle: Arc<NodeHandle>, readable: Index) {
     tracing::warn!(
         "the log has lost entries after index {readable}. Until the other members have sent them, \

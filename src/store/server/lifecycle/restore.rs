@@ -46,7 +46,7 @@ pub fn first_state(
     let reader =
         Reader { revision_bump: flags.bump_revision, skips_hash: flags.skip_hash_check, values };
     let state = reader.read(file).map_err(|error| match error.kind() {
-        // Only a write meets these, so they are not the snapshot's fault.
+        // Only a write can cause these errors, so they are not the snapshot's fault.
         ErrorKind::StorageFull
         | ErrorKind::QuotaExceeded
         | ErrorKind::FileTooLarge
@@ -84,7 +84,7 @@ fn without_values(path: &Path, file: File, skips_hash: bool) -> Result<State, Fa
     reader.read(file).map_err(|error| Failure::input(path.display(), error))
 }
 
-/// How much `state` has, in words.
+/// Describes the revision and the size of `state` in words.
 pub fn describe(state: &State) -> String {
     let mut words = format!("revision {}", state.keys.revision());
     let counts = [

@@ -54,7 +54,8 @@ pub fn serve(arguments: &[String]) -> Result<(), Failure> {
         Ok(Exit::Restart) => Err(start_again()),
         exit => exit,
     };
-    // The supervisor must also learn of flags that cannot be read, so this does not ask `Flags`.
+    // Check the raw arguments, because the supervisor must also learn of flags that cannot be
+    // parsed.
     if arguments.iter().any(|argument| argument == "--supervised") {
         match &exit {
             Ok(Exit::Stopped | Exit::Restart) => {}
@@ -137,11 +138,11 @@ fn cannot_start_threads(error: io::Error) -> Failure {
     Failure::environment("cannot start threads", error)
 }
 
-/// All that a member needs from its flags, its ports and its directory.
+/// The settings, ports and files that a member needs to start.
 struct StartupResources {
     settings: Settings,
     retention: Option<Retention>,
-    /// For clients, and for peers.
+    /// The TLS settings for clients, and for peers.
     tls: [Option<Arc<Tls>>; 2],
     tokens: Tokens,
     client_ports: ClientPorts,
@@ -280,7 +281,7 @@ fn log_start(identity: &Identity, flags: &Flags) {
     );
 }
 
-/// A member that is ready may still refuse every put.
+/// Warns if the member refuses every put although it is ready.
 fn warn_of_refusals(state: &State, flags: &Flags) {
     if state.alarms.is_closed() {
         tracing::warn!("{CLOSED}");
@@ -295,7 +296,8 @@ fn warn_of_refusals(state: &State, flags: &Flags) {
     }
 }
 
-/// The other members call the stored URLs, so a change of the flags alone cuts this one off.
+/// Checks that the flags have the stored peer URLs. The other members call the stored URLs, so a
+/// change of the flags alone cuts this member off.
 fn check_peer_urls(identity: &Identity, flags: &Flags, logged: &Members) {
     let id = identity.member_id;
     let found = logged.find(id).or_else(|_| identity.known_members.find(id));
@@ -343,7 +345,8 @@ impl ClientPorts {
             let accept = port.accept(room.clone(), service(PortKind::Clients, room.idle.clone()));
             let stopping = api.stopping.clone();
             tasks::spawn_on(threads, async move {
-                // The drain takes all room, so one more accept would report too many connections.
+                // Draining takes all connection permits, so one more accept would report too many
+                // connections.
                 tokio::select! {
                     biased;
                     () = stopping.cancelled() => {}
@@ -361,7 +364,8 @@ impl ClientPorts {
     }
 }
 
-/// Publishes this member's name and URLs. Once that is applied, it has caught up and may serve.
+/// Publishes this member's name and URLs through the log. Once that entry is applied, the member
+/// has caught up and may serve.
 async fn publish_member(handle: Arc<NodeHandle>, flags: Arc<Flags>) {
     let Flags { name, advertise_client_urls: advertised, listen_client_urls, .. } = &*flags;
     let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
@@ -376,7 +380,7 @@ async fn publish_member(handle: Arc<NodeHandle>, flags: Arc<Flags>) {
             // The member is being removed, or is about to exit.
             return;
         }
-        // The member has said why it takes no entries (rule R81).
+        // With this error, the member has already logged why it accepts no entries (rule R81).
         if error != Error::Corrupt {
             tracing::info!("waiting for a quorum and for the log");
         }

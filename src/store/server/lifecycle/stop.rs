@@ -35,9 +35,10 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
         _ = orphaned, if api.flags.supervised => {}
     }
     tracing::info!("stopping");
-    // One member's count is enough, and it takes long.
+    // Only the leader counts the storage by prefix, because one count is enough and it takes long.
     let storage = if api.node.is_leader() { StorageCount::Include } else { StorageCount::Skip };
-    // The term must not rise while its clients reconnect: Patroni would discard what it just read.
+    // Transfer leadership first. The term must not rise while this member's clients reconnect, or
+    // Patroni would discard what it has just read.
     transfer_leadership(&api).await;
     api.stopping.cancel();
     tokio::select! {
@@ -83,7 +84,8 @@ pub async fn on_removal(api: Arc<Api>) {
     api.stopping.cancel();
 }
 
-/// Spares the other members' clients the wait for an election.
+/// Transfers leadership before the exit, which spares the other members' clients the wait for an
+/// election.
 async fn transfer_leadership(api: &Api) {
     let connected = api.node.view().connected;
     if !api.node.is_leader() || connected.len() == 1 {

@@ -17,18 +17,18 @@ const POLL: Duration = Duration::from_millis(200);
 /// A wait of this length may need the operator. The other members are reminded this often.
 const WARN_AFTER: Duration = Duration::from_secs(15);
 
-/// What the answers so far have shown.
+/// The other members' replies so far to the question for their terms.
 struct TermReplies<'a> {
     identity: &'a Identity,
     /// The members that have ever run, by rank.
     slots: BTreeMap<u32, MemberSlot>,
-    /// The last answer of each member ID. A member up to version 0.3 gives no outlook.
+    /// The last reply of each member ID. A member up to version 0.3 reports no status.
     peer_statuses: BTreeMap<u64, Option<PeerStatus>>,
     term_bound: Option<TermBound>,
 }
 
 impl TermReplies<'_> {
-    /// Takes what is new in `members`. They may be older or newer than those before.
+    /// Merges `members` into the known members. The list may be older or newer than earlier ones.
     fn merge_members(&mut self, members: &Members) {
         for (rank, slot) in members.slots_by_rank() {
             let known = self.slots.entry(rank.0.into()).or_default();
@@ -75,8 +75,8 @@ impl TermReplies<'_> {
         }
     }
 
-    /// What the operator must do, if each missing member waits in the same way. This member has the
-    /// name `own_name`, and its log ends at `own_end`.
+    /// The advice for the operator, if each missing member has lost its term too and waits in the
+    /// same way. This member has the name `own_name`, and its log ends at `own_end`.
     fn advice(&self, own_name: &str, own_end: LogEnd) -> Option<String> {
         let peer_statuses = || self.peer_statuses.values().flatten();
         let id = self.identity.member_id;
@@ -91,15 +91,15 @@ impl TermReplies<'_> {
             };
             parties.push(MemberLog { name: member.name, id: member.id, end, is_waiting });
         }
-        // All members must arrive at the same words.
+        // Sort, so that all members give the same advice.
         parties.sort_by(|one, other| one.name.cmp(&other.name));
         Some(stalemate::advice(&parties, peer_statuses().any(|peer_status| peer_status.has_leader)))
     }
 }
 
-/// What all other members know. It waits for each, because any of them may be the only one that
-/// knows of this member's last vote. `None` if there is no other member. The readable part of this
-/// member's log ends at `end`.
+/// Collects the terms of all other members. It waits for each, because any of them may be the only
+/// one that knows of this member's last vote. Returns `None` if there is no other member. The
+/// readable part of this member's log ends at `end`.
 pub async fn ask_all_for_terms(
     flags: &Flags,
     tls: Option<&Tls>,

@@ -12,7 +12,8 @@ use crate::member::directory::lacks_identity;
 use crate::security::auth::now;
 use crate::tasks;
 
-/// A crash shortens a token's life by at most the time between two saves.
+/// The token file is saved this many times per token TTL. A crash shortens a token's life by at
+/// most the time between two saves.
 const SAVES_PER_TTL: u32 = 5;
 
 /// Reads the file, and keeps it up to date from then on.
@@ -37,7 +38,8 @@ pub async fn save(api: Arc<Api>) {
         let Some(simple) = api.tokens.simple() else { return };
         let uses = simple.encode_uses();
         let directory = api.flags.subdirectory();
-        // A reset of the machine must leave nothing.
+        // Write no file into an emptied directory, because a reset of the machine must leave
+        // nothing.
         if uses == *saved || lacks_identity(&directory) {
             return;
         }

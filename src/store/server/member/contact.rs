@@ -5,14 +5,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use laconic_mvcc::node::Node;
 use laconic_raft::{Member, MemberSet, Micros, Term};
 
-/// A request that has waited this long makes its member ask the leader's connection for a receipt.
+/// After a request has waited this long, its member asks the leader to confirm that it receives
+/// this member's bytes (a receipt).
 const MIN_WAIT_BEFORE_CHECK: Micros = Micros::from_millis(250);
-/// A member asks at most this long before it gives up. A missing receipt closes a connection after
-/// 3 s, and that must not come first.
+/// The longest time that a member asks for receipts before it gives up. A missing receipt closes a
+/// connection after 3 s, and that must not come first.
 const RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
 /// The receipts of a working connection are at most this far apart while they are asked for.
 const RECEIPT_GAP: Micros = Micros::from_seconds(1);
-/// The driver looks at the contact at least this often. A longer gap is a pause of the process.
+/// The driver checks the contact with the leader at least this often. A longer gap is a pause of
+/// the process.
 const CHECK_INTERVAL: Micros = Micros::from_millis(250);
 const PAUSE_THRESHOLD: Micros = Micros::from_millis(450);
 
@@ -21,17 +23,17 @@ const PAUSE_THRESHOLD: Micros = Micros::from_millis(450);
 pub enum Availability {
     /// The member has a leader, or may get one within the failover goal.
     Available,
-    /// The member cannot serve, and sends its clients away. Either it has had no leader that
-    /// answers for longer than that, or its disk has failed and the others commit without it.
+    /// The member cannot serve, and redirects its clients. Either it has had no responsive leader
+    /// for longer than the failover goal, or its disk has failed and the others commit without it.
     CannotServe,
     /// The member has no leader, and knows that the other members have none either.
     LastSurvivor,
 }
 
-/// What the connections with one other member have shown.
+/// The signs of life on the connections with one other member.
 #[derive(Default)]
 pub struct PeerLiveness {
-    /// When bytes last arrived from it.
+    /// When bytes last arrived from the peer.
     last_received_at: AtomicU64,
     /// When the peer last confirmed that it gets this member's bytes.
     receipt_at: AtomicU64,
@@ -51,7 +53,7 @@ impl PeerLiveness {
 pub trait Links {
     fn liveness(&self, member: Member) -> &PeerLiveness;
 
-    /// Asks the connection to `member` for a receipt.
+    /// Asks `member` to confirm that it receives this member's bytes.
     fn check(&self, member: Member);
 }
 
@@ -61,17 +63,19 @@ pub struct LeaderContact {
     /// The last time at which messages passed in both directions, as far as is known.
     last_contact_at: Micros,
     checked_at: Micros,
-    /// When a majority has last begun to refuse its calls.
+    /// When a majority last began to refuse this member's connections.
     refused_at: Micros,
-    /// The term of the last leader that it has had.
+    /// The term of this member's last leader.
     last_leader_term: Term,
-    /// Whether the operator has said that the others are lost. A leader disproves that.
+    /// Whether the operator has declared that the other members are lost. Hearing from a leader
+    /// disproves that.
     is_declared_survivor: bool,
     /// Whether the member has had no leader that answers for too long.
     is_leader_overdue: bool,
 }
 
-/// How long a member may lack a leader that answers. A dead one is replaced in this time.
+/// How long a member may lack a responsive leader before it stops serving. A dead leader is
+/// replaced in this time.
 fn leaderless_limit(node: &Node) -> Micros {
     let tuning = node.raft().tuning();
     let goal = node.goals().failover.unwrap_or(Micros(tuning.election_timeout_min_us * 3 / 2));
@@ -151,7 +155,7 @@ impl LeaderContact {
         }
     }
 
-    /// Whether a majority has recently begun to refuse this member's calls. Those members are
+    /// Whether a majority has recently begun to refuse this member's connections. Those members are
     /// probably restarting, and no other member could serve the clients either.
     fn awaits_restart(&mut self, now: Micros, node: &Node) -> bool {
         let is_new_outage = self.refused_at <= self.last_contact_at && !self.is_leader_overdue;
@@ -167,8 +171,8 @@ impl LeaderContact {
         node.raft().trusted_leader().filter(|_| !self.is_leader_overdue)
     }
 
-    /// Until when this member's messages have reached `leader`, as far as is known. Heartbeats do
-    /// not show that, because a link can fail in one direction.
+    /// The last time at which this member's messages are known to have reached `leader`. Heartbeats
+    /// do not show that, because a link can fail in one direction.
     fn reached_at(&self, now: Micros, node: &Node, links: &impl Links, leader: Member) -> Micros {
         let doubted_since = match node.oldest_request_at() {
             _ if self.is_leader_overdue => self.last_contact_at,

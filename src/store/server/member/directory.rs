@@ -27,7 +27,7 @@ const DELETION_PAUSE: Duration = Duration::from_secs(1);
 /// Both copies of the identity fit into this space.
 const IDENTITY_ROOM_BYTES: u64 = 64 << 10;
 
-/// How a directory was lost.
+/// The way in which a data directory was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DirectoryLoss {
     /// The directory's path leads to another directory, or to none.
@@ -45,8 +45,8 @@ pub struct OwnDirectory {
     values: Arc<ValueFiles>,
     /// The identity that was stored last. A thread holds this lock until its change is synced.
     identity: Mutex<Identity>,
-    /// The log's last segment and the history. While one of them is left, the directory is not
-    /// empty.
+    /// The log's last segment and the history file. While one of them is left, the directory does
+    /// not count as emptied.
     recent_files: Mutex<[RecentFile; 2]>,
     /// The first loss. The log may have missed a write since, so a loss lasts until the next start.
     loss: OnceLock<DirectoryLoss>,
@@ -95,7 +95,7 @@ impl OwnDirectory {
             && !locked(&self.recent_files).iter().any(RecentFile::has_survived)
     }
 
-    /// What is wrong with the directory now. A disk that fails to answer does not count.
+    /// How the directory is lost now, if it is. A disk that fails to answer does not count.
     fn current_loss(&self) -> Option<DirectoryLoss> {
         // A directory that disappears between the two checks must fail the second check.
         let is_emptied = self.is_emptied();
@@ -136,7 +136,8 @@ impl OwnDirectory {
     /// # Errors
     /// Any I/O error, or if the whole directory turns out to be lost.
     pub fn restore_identity(&self) -> io::Result<Option<PathBuf>> {
-        // These come first, because a file that is made after the deletion proves nothing.
+        // Take these stamps first, because a file that is created after the deletion proves
+        // nothing.
         let recent_names = [SEGMENT.name(self.values.last_segment()), HISTORY.to_owned()];
         let stamps = recent_names.map(|name| Stamp::of(self.path.join(name)));
         let deleted = [IDENTITY, IDENTITY_COPY].into_iter().find(|it| is_missing(&self.path, it));
@@ -161,8 +162,8 @@ impl OwnDirectory {
         Ok(Some(self.path.join(deleted)))
     }
 
-    /// A reset deletes one file after another, so at first it looks like a job that deletes only
-    /// some files.
+    /// Waits until no more files disappear. A reset deletes one file after another, so at first it
+    /// looks like a job that deletes only some files.
     fn wait_for_end_of_deletion(&self) -> io::Result<()> {
         let mut left = self.names()?;
         loop {

@@ -1,4 +1,4 @@
-//! What the other threads send to the driver.
+//! The events that the other threads send to the driver.
 
 use std::sync::{Arc, Weak};
 
@@ -30,7 +30,7 @@ pub enum LinkState {
     Unreachable,
 }
 
-/// Whose account a request to the driver is counted in.
+/// The account to which a request to the driver is charged.
 pub(super) enum BilledTo {
     /// The member itself.
     Member,
@@ -55,13 +55,14 @@ impl BilledTo {
 pub struct Waiter<T> {
     pub(super) reply: Reply<T>,
     pub(super) billed_to: BilledTo,
-    /// The request counts at its gate until the node answers, also if the client leaves (rule R87).
+    /// The admission ticket. The request counts at its gate until the node answers, even if the
+    /// client leaves (rule R87).
     pub(super) ticket: Option<AdmissionTicket>,
 }
 
 impl<T> Waiter<T> {
-    /// Whether the client waits on the clients' threads. The member's own requests must not depend
-    /// on them.
+    /// Whether the waiter is a client, which runs on the clients' threads. The member's own
+    /// requests must not depend on those threads.
     pub const fn is_client(&self) -> bool {
         !matches!(self.billed_to, BilledTo::Member)
     }
@@ -76,7 +77,8 @@ impl<T> Waiter<T> {
         self.reply.is_closed()
     }
 
-    /// The gate needs the node's `batch_time`.
+    /// Sends the result of a write. The admission gate needs the node's `batch_time` to size its
+    /// window.
     pub fn answer_write(
         self,
         result: Result<T, Error>,
@@ -100,7 +102,7 @@ impl<T> Waiter<T> {
     }
 }
 
-/// What the driver reports about its node.
+/// The driver's report about its node.
 pub struct NodeStatus {
     /// The text of `/status`.
     pub json: String,

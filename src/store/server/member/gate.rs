@@ -13,11 +13,11 @@ use tokio::sync::oneshot;
 
 use crate::tasks::locked;
 
-/// The windows count their time from here.
+/// The time origin for the gates' concurrency limits.
 static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// Guards one resource. A clone is the same gate. Requests are woken under its lock, so each is
-/// always either in the queue or answered.
+/// An admission gate for one resource, at which tasks wait. Clones share the gate. Requests are
+/// woken under its lock, so each is always either in the queue or answered.
 #[derive(Clone)]
 pub struct Gate(Arc<Mutex<admission::AdmissionGate<oneshot::Sender<()>>>>);
 
@@ -25,8 +25,9 @@ fn wake(request: oneshot::Sender<()>) {
     request.send(()).expect("a ticket leaves the queue when it is dropped");
 }
 
-/// A request at a gate. It waits or is in progress until this is dropped. Whoever does the work
-/// keeps the ticket, so a client that leaves makes no room for further work.
+/// A request's admission ticket. The request waits or is in progress until the ticket is dropped.
+/// The thread that does the work keeps the ticket, so a client that leaves makes no room for
+/// further work.
 pub struct AdmissionTicket {
     gate: Gate,
     cost: u64,
@@ -49,7 +50,8 @@ impl Gate {
         locked(&self.0).queue_length()
     }
 
-    /// A request of this `cost` arrives. If it must wait, `sender` gives its flow and its size.
+    /// Admits or queues a request of this `cost`. If it must wait, `sender` returns its flow and
+    /// its size.
     pub fn admit_or_queue(
         &self,
         cost: u64,
@@ -72,7 +74,7 @@ impl Gate {
         is_admitted.then(|| self.admitted(cost))
     }
 
-    /// Counts this `cost` at once, also if the window is full.
+    /// Admits a request of this `cost` at once, even if the concurrency limit is reached.
     pub fn force_admit(&self, cost: u64) -> AdmissionTicket {
         locked(&self.0).charge(cost);
         self.admitted(cost)
@@ -89,7 +91,7 @@ impl AdmissionTicket {
         matches!(self.stage, TicketState::Waiting(..))
     }
 
-    /// Waits for its turn.
+    /// Waits until the request is admitted.
     pub async fn wait(&mut self) -> Result<(), Error> {
         poll_fn(|context| self.poll_admission(context)).await
     }
@@ -106,7 +108,7 @@ impl AdmissionTicket {
         Poll::Ready(if is_refused { Err(Error::TooManyRequests) } else { Ok(()) })
     }
 
-    /// Replaces the estimate with which it was admitted by the real `cost`.
+    /// Replaces the estimated cost with which the request was admitted by the real `cost`.
     pub fn set_cost(&mut self, cost: u64) {
         assert!(
             matches!(self.stage, TicketState::Admitted { .. }),
@@ -117,8 +119,8 @@ impl AdmissionTicket {
         state.release(std::mem::replace(&mut self.cost, cost), wake);
     }
 
-    /// The request's write has succeeded, so the window learns how long that took, and the node's
-    /// `batch_time`.
+    /// Reports that the request's write has succeeded. The gate adapts its concurrency limit to the
+    /// write's latency and the node's `batch_time`.
     pub fn finish(mut self, batch_time: Micros) {
         let TicketState::Admitted { at } = std::mem::replace(&mut self.stage, TicketState::Ended)
         else {

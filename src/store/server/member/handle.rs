@@ -22,7 +22,7 @@ use super::view::View;
 use crate::reply::{self, Reply};
 use crate::telemetry::account;
 
-/// A watch request waits this long for a silent leader.
+/// How long a watch request waits for a silent leader.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The driver's ends of a [`NodeHandle`]'s channels.
@@ -79,7 +79,7 @@ impl NodeHandle {
         self.views.borrow().is_learner(self.identity.member_id)
     }
 
-    /// Whether this member cannot serve, and sends its clients away (rule R72).
+    /// Whether this member cannot serve, and redirects its clients (rule R72).
     pub fn cannot_serve(&self) -> bool {
         self.views.borrow().availability == Availability::CannotServe
     }
@@ -201,7 +201,7 @@ impl NodeHandle {
         view.early_commit_index > view.state.index || self.gets_late_notices()
     }
 
-    /// Whether this member has a leader that may hold back commits.
+    /// Whether this member has a leader that may delay its commit notices (rule R75).
     fn gets_late_notices(&self) -> bool {
         let leader = self.views.borrow().leader;
         leader.is_some_and(|leader| leader != self.identity.me()) && !self.is_learner()
@@ -210,7 +210,8 @@ impl NodeHandle {
     /// Waits until the view has every write that was answered before this call. It never fails,
     /// because a watch must work without a leader too.
     async fn catch_up(&self) {
-        // A stream's account is counted only at its end, which may be in another report.
+        // Charge the member, because a stream's account is counted only at its end, which may be in
+        // another report.
         self.catch_up_for(BilledTo::Member).await;
     }
 

@@ -20,14 +20,15 @@ pub fn id_of(bytes: &[u8]) -> u64 {
     hash.as_ref().first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
-/// Where a cluster's history begins. Members with different origins have unrelated logs, although
-/// their cluster ID may be the same (rule R57).
+/// Identifies where a cluster's history begins. Members with different origins have unrelated logs,
+/// although their cluster ID may be the same (rule R57).
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Origin {
-    /// Identifies the founders' first state. 0: they were of a version that did not store it.
+    /// Identifies the founders' first state. 0 means that they were of a version that did not store
+    /// it.
     #[prost(fixed64, tag = "1")]
     pub initial_state_hash: u64,
-    /// A random number from the latest `--force-new-cluster`; 0: there was none.
+    /// A random number from the latest `--force-new-cluster`. 0 means that there was none.
     #[prost(fixed64, tag = "2")]
     pub forced_cluster_nonce: u64,
 }
@@ -67,8 +68,8 @@ pub struct Identity {
     /// The members that founded the cluster.
     #[prost(message, required, tag = "5")]
     pub initial_members: Members,
-    /// The latest members that it knew before this start. It needs their URLs before it has any
-    /// log, and after it has lost its state.
+    /// The latest members that this member knew before this start. It needs their URLs before it
+    /// has any log, and after it has lost its state.
     #[prost(message, required, tag = "6")]
     pub known_members: Members,
     #[prost(message, required, tag = "7")]
@@ -154,14 +155,14 @@ impl Identity {
         [IDENTITY_MAGIC, &id_of(&body).to_be_bytes(), &body].concat()
     }
 
-    /// `None` if `content` is damaged.
+    /// Decodes an identity file. Returns `None` if `content` is damaged.
     fn from_file(content: &[u8]) -> Option<Identity> {
         let (checksum, body) = content.strip_prefix(IDENTITY_MAGIC)?.split_first_chunk()?;
         Identity::decode(body).ok().filter(|_| *checksum == id_of(body).to_be_bytes())
     }
 }
 
-/// What one of the two files has.
+/// The content of one of the two identity files.
 enum IdentityFile {
     Intact(Identity),
     Missing,
@@ -170,7 +171,7 @@ enum IdentityFile {
 }
 
 impl IdentityFile {
-    /// A longer file is not searched for a flipped bit, which would take seconds.
+    /// The largest file that is searched for a flipped bit. A larger one would take seconds.
     const MAX_TRIED_BYTES: usize = 8 << 10;
 
     fn in_file(directory: &mut Directory, name: &str) -> Result<IdentityFile, Failure> {

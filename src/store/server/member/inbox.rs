@@ -1,15 +1,15 @@
 //! The queue of the driver's events.
 //!
 //! Waking a thread costs more than most events do. So a client's request does not wake the driver
-//! by itself: that happens once for all the requests that the clients' threads have at hand.
+//! by itself: that happens once for all the requests that the clients' threads have ready.
 
 use tokio::sync::{Notify, mpsc};
 
 /// When this many events wait for the driver, their senders wait too.
 const CAPACITY: usize = 1_024;
 
-/// The senders' end. If the driver has stopped, the process is about to exit, so events are
-/// dropped.
+/// The sending end of the driver's event queue. If the driver has stopped, the process is about to
+/// exit, so events are dropped.
 pub struct Inbox<E> {
     queue: mpsc::Sender<E>,
     /// Wakes the driver.
@@ -43,7 +43,8 @@ impl<E> Inbox<E> {
         self.wakeup.notify_one();
     }
 
-    /// Passes a client's request to the driver, together with the others that are at hand.
+    /// Passes a client's request to the driver, which is woken once for all requests that are
+    /// ready.
     pub async fn send_in_batch(&self, event: E) {
         let _ = self.queue.send(event).await;
         self.has_requests.notify_one();

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant, SystemTime};
 /// again meanwhile, and the reset would miss the new file.
 const MAX_RESET_TIME: Duration = Duration::from_secs(30);
 
-/// Tells a file from a later file of the same name, which may even get the same inode.
+/// Identifies a file, and distinguishes it from a later file of the same name, which may even get
+/// the same inode.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Stamp {
     path: PathBuf,
@@ -39,7 +40,8 @@ impl RecentFile {
         Stamp::of(seen.path.clone()).as_ref() == Some(seen)
     }
 
-    /// The file to follow from now on. It is the `current` file, unless a reset may be in progress.
+    /// The file to follow from now on: the `current` file, unless a reset of the machine may be in
+    /// progress.
     pub fn next_state(self, current: Option<Stamp>) -> RecentFile {
         match self {
             RecentFile::Seen(_) if !self.has_survived() => {

@@ -12,7 +12,7 @@ use super::events::DriverEvent;
 use super::handle::NodeHandle;
 use crate::tasks;
 
-/// The pause before a read is repeated. It doubles each time, up to the longest.
+/// The pause before a read is retried. It doubles each time, up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
@@ -23,10 +23,10 @@ static READERS: Semaphore = Semaphore::const_new(64);
 const MAX_DEPENDENCIES: usize = 64;
 static DEPENDENCIES: Semaphore = Semaphore::const_new(MAX_DEPENDENCIES);
 
-/// How long one request still waits for repairs.
+/// Tracks how much longer one request may wait for the repair of a value.
 pub struct RepairWait<'a> {
     handle: &'a NodeHandle,
-    /// Set at the first failure.
+    /// When the request gives up. Set at the first failure.
     deadline: Option<Instant>,
     pause: Duration,
 }
@@ -36,7 +36,7 @@ impl RepairWait<'_> {
         RepairWait { handle, deadline: None, pause: FIRST_PAUSE }
     }
 
-    /// The pause before the attempt with this `error` is repeated; `None` if it is not.
+    /// The pause before the attempt with this `error` is retried. `None` if there is no retry.
     fn pause_after(&mut self, error: Option<Error>) -> Option<Duration> {
         if error != Some(Error::Repairing) {
             return None;
@@ -115,7 +115,7 @@ pub async fn load(handle: &NodeHandle, keys: &Keys, version: &Version) -> Result
 }
 
 /// Makes sure that the values which decide the write `request` can be read, so that no member is
-/// blocked by a lost one (rule R61). Hold the result until the write has ended.
+/// blocked by a lost value (rule R61). Hold the returned permit until the write has ended.
 pub async fn check_dependencies(
     handle: &NodeHandle,
     request: &Request,

@@ -1,4 +1,4 @@
-//! What the other threads see of the node.
+//! The immutable view of the node that the other threads read.
 
 use laconic_mvcc::frame::{LIMITS_SINCE, OVERDRAFT_SINCE, USERS_SINCE, VERSION};
 use laconic_mvcc::node::Node;
@@ -13,17 +13,18 @@ pub struct View {
     pub state: State,
     pub term: Term,
     pub commit: Index,
-    /// The highest index that this leader has announced. A follower may have served it (rule R93).
+    /// The highest index that this leader has allowed followers to commit early. A follower may
+    /// have served it (rule R93).
     pub early_commit_index: Index,
-    /// `None` also while its leader does not answer this member. A member that sends its clients
-    /// away because of its disk still names its leader.
+    /// The leader. `None` also while the leader does not answer this member. A member that
+    /// redirects its clients because of its disk still names its leader.
     pub leader: Option<Member>,
     pub availability: Availability,
     /// The core's committed configuration.
     pub configuration: Configuration,
     /// This member, and those that it has a connection to.
     pub connected: MemberSet,
-    /// The members that it has tried and failed to connect to.
+    /// The members that this member has tried and failed to connect to.
     pub unreachable: MemberSet,
     /// By rank, the version of the peer protocol that each member spoke when it was last connected.
     pub peer_versions: [u32; RANKS],
@@ -69,14 +70,15 @@ impl View {
         older.map(|(rank, _)| Member(rank)).collect()
     }
 
-    /// Whether every member that has ever served is connected. Any other cannot serve before it has
-    /// announced its client URLs.
+    /// Whether every member that has ever served is connected. Other members cannot serve before
+    /// they have published their client URLs.
     pub fn are_all_connected(&self) -> bool {
         let mut members = self.state.members.current();
         members.all(|(rank, it)| it.client_urls.is_empty() || self.connected.contains(rank))
     }
 
-    /// Whether all those members are known to have this `version` of the peer protocol.
+    /// Whether all members that have ever served are known to support this `version` of the peer
+    /// protocol.
     pub fn all_peers_support(&self, version: u32) -> bool {
         let mut members = self.state.members.current();
         self.are_all_connected()

@@ -11,7 +11,8 @@ use crate::connections::listen::Connection;
 /// A transfer fails after this time without progress. Its connection may look open for ever.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Blocks until the runtime has done each read or write.
+/// A synchronous wrapper around a connection. It blocks until the runtime has done each read or
+/// write.
 pub struct BlockingConnection(pub BufStream<Connection>);
 
 fn wait<T>(operation: impl Future<Output = io::Result<T>>) -> io::Result<T> {

@@ -1,8 +1,9 @@
-//! Reaches a member that this one cannot call, but that can call this one (rule R95).
+//! Reaches a member that this member cannot dial, but that can dial this member (rule R95).
 //!
 //! This member asks for a *callback* on the connection that the other member has opened. That
-//! member calls once more, and is admitted like any caller. After the handshake, the two swap their
-//! roles. So each connection still carries frames in one direction, and a snapshot has its own.
+//! member opens another connection, and is admitted like any caller. After the handshake, the two
+//! swap their roles. So each connection still carries frames in one direction, and a snapshot has
+//! its own connection.
 
 use std::convert::Infallible;
 use std::sync::Mutex;
@@ -13,18 +14,20 @@ use tokio::time::{Duration, sleep};
 use super::handshake::{OutgoingConnection, TrafficKind};
 use crate::tasks::locked;
 
-/// This member's own calls have this much time before it asks, and between two requests. That is
-/// enough for a second call after a refusal.
+/// How long this member dials by itself before it asks for a callback, and between two such
+/// requests. That is enough for a second attempt after a refusal.
 const CALLBACK_DELAY: Duration = Duration::from_millis(600);
 
 /// The callbacks between this member and one other. The arrays are indexed by [`TrafficKind`].
 #[derive(Default)]
 pub struct Callbacks {
-    /// Takes requests to the latest connection on which the other member has offered callbacks.
+    /// Sends requests for a callback to the latest connection on which the other member has offered
+    /// callbacks.
     requests: watch::Sender<Option<mpsc::Sender<TrafficKind>>>,
     /// The tasks that wait for a callback.
     waiting: Mutex<[Option<oneshot::Sender<OutgoingConnection>>; 2]>,
-    /// Signalled when the other member has asked. Repeated requests start only one call.
+    /// Signalled when the other member has asked for a callback. Repeated requests start only one
+    /// connection.
     requested: [Notify; 2],
 }
 
@@ -44,7 +47,8 @@ impl Callbacks {
         is_open(&self.requests.borrow())
     }
 
-    /// Asks for a callback until one comes. Run this beside a call of this member's own.
+    /// Asks for a callback until one comes. Run this concurrently with this member's own attempt to
+    /// connect.
     pub async fn ask(&self, traffic: TrafficKind) -> OutgoingConnection {
         loop {
             let (waiter, callback) = oneshot::channel();
@@ -79,7 +83,8 @@ impl Callbacks {
 
     /// The other member has asked for a callback.
     pub fn on_request(&self, traffic: TrafficKind) {
-        // A request during a call is dropped, and comes again if that call fails.
+        // A request that arrives while this member is dialling is dropped, and comes again if that
+        // attempt fails.
         self.requested[traffic as usize].notify_waiters();
     }
 

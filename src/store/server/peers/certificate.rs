@@ -21,7 +21,7 @@ use crate::member::handle::NodeHandle;
 use crate::security::tls::Tls;
 use crate::tasks;
 
-/// How long to wait for the other members' lists. The caller waits a little longer.
+/// How long to wait for the other members' member lists. The caller waits a little longer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether `caller` may act as the member in `claimed`. Without TLS, anyone may.

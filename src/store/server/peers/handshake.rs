@@ -25,13 +25,14 @@ use crate::telemetry::metrics::{self, families};
 
 pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
 const MAX_HELLO_BYTES: u32 = 1 << 20;
-/// The kind of error for a call that a process has taken, and has not answered.
+/// The error kind for a connection that a process has accepted, but whose handshake it has not
+/// answered.
 pub const HANDSHAKE_UNANSWERED: ErrorKind = ErrorKind::ResourceBusy;
-/// How long one address may take to accept a call, and then to answer it. Looking up its name does
-/// not count.
+/// How long one address may take to accept a connection, and then to answer the handshake. Looking
+/// up its name does not count.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a connection carries.
+/// The kind of traffic that a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrafficKind {
     Frames,
@@ -49,7 +50,8 @@ pub struct Hello {
     pub to: u64,
     #[prost(uint32, tag = "3")]
     pub rank: u32,
-    /// The caller. `None`: it is not a member yet, and only wants the `HelloResponse`.
+    /// The calling member. `None` if the caller is not a member yet, and only wants the
+    /// `HelloResponse`.
     #[prost(message, optional, tag = "4")]
     pub slot: Option<MemberSlot>,
     /// The caller's version of the protocol; 0 means 1.
@@ -61,13 +63,14 @@ pub struct Hello {
     /// caller's last one.
     #[prost(bool, tag = "7")]
     pub is_for_snapshot: bool,
-    /// The caller's start, if that was a moment ago, or its end: see `lifecycle_notice`.
+    /// A notice that the caller has just started or is stopping, as JSON: see `lifecycle_notice`.
     #[prost(string, tag = "8")]
     pub lifecycle_notice: String,
     /// The name of a caller that has a lifecycle notice, and no slot.
     #[prost(string, tag = "9")]
     pub name: String,
-    /// Where the log of a caller ends that waits for the terms of the others.
+    /// The end of the caller's log, if the caller has lost its term and waits for the terms of the
+    /// others.
     #[prost(message, optional, tag = "10")]
     pub waits_at: Option<LogEnd>,
     /// Whether the caller understands requests for a callback. Versions up to 0.5 would take them
@@ -108,11 +111,12 @@ pub struct HelloResponse {
     /// The ID of the member that answers.
     #[prost(fixed64, tag = "20")]
     pub member_id: u64,
-    /// What the answering member knows about the caller's rank, for a caller that only wants the
-    /// `HelloResponse`.
+    /// The answering member's bounds on the term and the incarnation of the caller's rank, for a
+    /// caller that only wants the `HelloResponse`.
     #[prost(message, optional, tag = "21")]
     pub term_bound: Option<TermBound>,
-    /// For a caller that waits for the terms of the others.
+    /// The answering member's status, for a caller that has lost its term and waits for the terms
+    /// of the others.
     #[prost(message, optional, tag = "22")]
     pub peer_status: Option<PeerStatus>,
     /// Whether the member that answers still waits for this callback, and will send on it.
@@ -154,7 +158,7 @@ pub struct OutgoingConnection {
 
 /// How an [`OutgoingConnection`] connection was opened.
 pub enum DialKind {
-    /// The kernel can be asked about this socket.
+    /// This member has dialled. The socket allows asking the kernel for statistics.
     Dialled(OwnedFd),
     Callback,
 }
@@ -197,11 +201,13 @@ pub async fn dial_again(
     let hosts = urls.iter().map(|url| (url.host.as_str(), url.port));
     let mut race = Race::new(hosts, last_used, DIAL_TIMEOUT);
     let mut rejection = None;
-    // One address is greeted at a time, because a member keeps only a caller's last connection.
+    // Do the handshake with one address at a time, because a member keeps only a caller's last
+    // connection.
     let FailedAttempt { host, error } = loop {
         let connected = match race.next_connection().await {
             Ok(connected) => connected,
-            // The answer of a process says more than an address without one.
+            // Prefer a process's rejection as the error, because it says more than an address at
+            // which nothing listens.
             Err(failed) => break rejection.unwrap_or(failed),
         };
 
@@ -247,7 +253,8 @@ async fn handshake(
         return Err(io::Error::other(hello_response.refusal));
     }
     if hello.slot.is_some() {
-        // A follower has no other exchange that times the link alone.
+        // Record the handshake's round trip, because a follower has no other exchange that times
+        // the link alone.
         let id = format!("{:x}", hello.to);
         metrics::histogram(&families::ROUND_TRIP_SECONDS, &[&id]).observe(sent_at.elapsed());
     }

@@ -40,14 +40,14 @@ fn invalid(why: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why.into())
 }
 
-/// What a member says to another that calls it.
+/// A member's decision about a peer that connects to it.
 enum Admission {
     Accepted,
     Removed,
     Refused(String),
 }
 
-/// What becomes of a connection after its handshake.
+/// How a connection is used after its handshake.
 enum HandshakeOutcome {
     /// The caller has all that it wanted, or is not wanted.
     Done,
@@ -58,7 +58,7 @@ enum HandshakeOutcome {
 }
 
 impl Peers {
-    /// What to run for each connection on a peer port.
+    /// The handler for each connection on a peer port.
     pub fn service(self: &Arc<Peers>) -> Serve {
         let peers = self.clone();
         Arc::new(move |connection, caller| Box::pin(peers.clone().serve(connection, caller)))
@@ -118,7 +118,8 @@ impl Peers {
         }
     }
 
-    /// `None` if the call fails, or the other member no longer waits for it.
+    /// Opens the connection for a callback. Returns `None` if that fails, or the other member no
+    /// longer waits for it.
     async fn call_back(&self, mut slot: MemberSlot, traffic: TrafficKind) -> Option<Receiver> {
         // A member that takes frames only with TLS must not take them from a plaintext URL.
         if self.flags.listen_peer_urls.iter().all(|url| url.is_tls) {
@@ -229,7 +230,8 @@ impl Peers {
             return HandshakeOutcome::Receive(Box::new(hello), slot);
         }
 
-        // What waits for this rank is not meant for an earlier member that had it.
+        // Frames that are queued for this rank are not meant for an earlier member that had the
+        // rank.
         let Some(to) =
             self.slot(rank).filter(|known| known.first_incarnation == slot.first_incarnation)
         else {
@@ -289,7 +291,8 @@ impl Peers {
         Admission::Accepted
     }
 
-    /// The first frame closes the `predecessor` of this connection.
+    /// Receives frames and passes them to the node. The first frame closes the `predecessor` of
+    /// this connection.
     async fn receive_frames(
         &self,
         mut input: Receiver,

@@ -18,7 +18,8 @@ pub enum Opener {
     ThisMember,
 }
 
-/// The tokens that close a new connection, and the one whose frames come before its own.
+/// The tokens that close a new incoming connection, and the earlier connection whose frames come
+/// before its own.
 #[derive(Default)]
 pub struct ReplacementTokens {
     pub replaced: CancellationToken,
@@ -31,7 +32,8 @@ pub struct ReplacementTokens {
 pub struct IncomingConnections {
     /// By [`Opener`], the token that closes the latest connection.
     latest: Mutex<[CancellationToken; 2]>,
-    /// How many are open. It stays locked while the node is told, which keeps the reports in order.
+    /// The number of open connections. The lock is held while the node is notified, which keeps the
+    /// reports in order.
     open_count: tokio::sync::Mutex<usize>,
 }
 

@@ -1,5 +1,6 @@
 //! A member tells the others that it has started, that it cannot, or that it ends, and why. A
-//! member that is down cannot be asked, and one with a full or empty disk has no history of that.
+//! member that is down cannot be asked, and a member with a full or empty disk cannot record the
+//! event in its own history.
 //!
 //! Such a *lifecycle notice* is an event of the history, as JSON in a `Hello`. Earlier versions
 //! ignore it.
@@ -53,7 +54,7 @@ pub async fn report_failed_start(flags: &Flags, failure: &Failure) {
         let (urls, tls, hello) = ([url.to_string()], tls.clone(), hello.clone());
         calls.spawn(async move { dial(&urls, tls.as_deref(), &hello).await.is_ok() });
     }
-    // The others do without it if they are slow.
+    // The notice is best effort, so do not wait for slow members.
     let _ = tokio::time::timeout(SHUTDOWN_NOTICE_TIMEOUT, calls.join_all()).await;
 }
 
@@ -85,7 +86,8 @@ impl Peers {
         let is_named = |slot: &MemberSlot| slot.removed_at == 0 && slot.member.name == hello.name;
         let Some(rank) = view.state.members.slots.iter().position(is_named) else { return };
         let (from, slot) = (Member(rank as u8), &view.state.members.slots[rank]);
-        // A second process of a member that runs fails too, and means nothing.
+        // Ignore the notice if the member is connected: a second process of a running member fails
+        // to start too, and that means nothing.
         let is_down = !view.connected.contains(from);
         let tls = self.tls.as_ref();
         if !is_down || !may_act_as(&self.handle, &self.flags, tls, caller, from, slot).await {
@@ -109,7 +111,7 @@ impl Peers {
         for slot in others.filter_map(|rank| self.slot(rank)) {
             calls.spawn(self.clone().send_hello(slot));
         }
-        // The others do without it if they are slow.
+        // The notice is best effort, so do not wait for slow members.
         let _ = tokio::time::timeout(SHUTDOWN_NOTICE_TIMEOUT, calls.join_all()).await;
     }
 

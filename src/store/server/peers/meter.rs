@@ -19,7 +19,8 @@ use crate::telemetry::sensors::tcp::TcpMeter;
 #[derive(Default)]
 struct Outbound {
     probes: ProbeMeter,
-    /// This keeps the socket open, so it must go with the connection.
+    /// The connection's TCP statistics and its socket. This keeps the socket open, so it must be
+    /// dropped with the connection.
     tcp: Option<(TcpMeter, OwnedFd)>,
     /// Whether the other member answers probes.
     has_receipts: bool,
@@ -79,7 +80,7 @@ impl LinkMeter {
         outbound.probes.on_closed(now);
     }
 
-    /// Whether to send a probe now. If so, its time runs.
+    /// Whether to send a probe now. If so, its timer starts.
     pub fn begin_probe(&self, now: Micros) -> bool {
         let mut outbound = locked(&self.outbound);
         outbound.has_receipts && outbound.probes.begin_probe(now)

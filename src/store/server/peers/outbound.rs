@@ -1,4 +1,5 @@
-//! This member's links with the others: their addresses, their queues, and the calls to them.
+//! This member's links to its peers: their addresses, their queues, and the dialling of
+//! connections.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -142,8 +143,8 @@ impl Peers {
         }
     }
 
-    /// A member has connected. What it says about itself counts, because this member's log may be
-    /// far behind.
+    /// Handles a member that has connected. Its own description of itself is trusted, because this
+    /// member's log may be far behind.
     pub(super) fn on_hello(&self, rank: Member, slot: &MemberSlot) {
         let link = &self.links[rank.rank()];
         let is_newer = link
@@ -175,7 +176,8 @@ impl Peers {
         &self.links[member.rank()].meter
     }
 
-    /// Times a receipt from `member`. Unlike a check, this never closes the connection.
+    /// Measures the round trip to `member` by asking for a receipt. Unlike a check, this never
+    /// closes the connection.
     fn probe(&self, member: Member) {
         if self.meter(member).begin_probe(self.telemetry.profiler.clock.now()) {
             self.send(member, Vec::new(), Span::none());
@@ -187,7 +189,7 @@ impl Peers {
         (0..RANKS as u8).map(Member).for_each(|member| self.probe(member));
     }
 
-    /// Probes the links that may have been slow in `slice`.
+    /// Probes the links that may have been slow during the period of `slice`.
     pub fn probe_suspicious(&self, slice: &Slice, latency_goal: Micros) {
         slice.links_to_probe(latency_goal).for_each(|rank| self.probe(Member(rank)));
     }
@@ -303,8 +305,9 @@ impl Peers {
         still_counts && !view.is_removed(rank, slot.first_incarnation)
     }
 
-    /// Ends when a member that speaks `version` must be refused. One that has never served may be
-    /// connected when the cluster gets its first user or limit (rules R63 and R86).
+    /// Completes when a member that speaks `version` must be refused. A member that has never
+    /// served may still be connected when the cluster gets its first user or limit (rules R63
+    /// and R86).
     pub(super) async fn until_too_old(&self, version: u32) {
         if version >= VERSION {
             return std::future::pending().await;

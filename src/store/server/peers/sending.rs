@@ -26,7 +26,7 @@ use crate::telemetry::metrics::families;
 /// A frame that has waited this long for a connection is dropped.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 const REDIAL_AFTER: Duration = Duration::from_millis(500);
-/// The pause between two calls while a callback carries the frames.
+/// The pause between two attempts to dial while a callback connection carries the frames.
 const REDIAL_BESIDE_CALLBACK_AFTER: Duration = Duration::from_secs(2);
 /// Without a pause, a member that closes each connection would cause a busy loop.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
@@ -43,13 +43,14 @@ fn name_of(slot: &MemberSlot) -> String {
     member_name(&slot.member.name, slot.member.id)
 }
 
-/// Makes this member's own calls to whichever member has one rank.
+/// Dials whichever member has one rank.
 struct Dialler<'a> {
     peers: &'a Peers,
     rank: Member,
-    /// A member that stays down is reported once.
+    /// The last error, so that a member that stays down is logged only once.
     last_error: Option<String>,
-    /// Where that member has last answered, unless it has been refused there since.
+    /// The address at which the member last answered, unless it has refused a connection there
+    /// since.
     last_address: Option<SocketAddr>,
 }
 
@@ -66,7 +67,7 @@ impl Dialler<'_> {
         }
     }
 
-    /// Makes one call, and counts its failure.
+    /// Dials once, and counts a failure.
     async fn dial(&mut self, slot: &MemberSlot) -> io::Result<OutgoingConnection> {
         let meter = self.peers.meter(self.rank);
         let failures =
@@ -102,7 +103,7 @@ impl Dialler<'_> {
         is_new
     }
 
-    /// Calls until the member answers, and tells the driver of the failures.
+    /// Dials until the member answers, and tells the driver of the failures.
     async fn until_connected(&mut self) -> OutgoingConnection {
         let is_up = &self.peers.link(self.rank).is_up;
         self.last_error = None;
@@ -120,17 +121,18 @@ impl Dialler<'_> {
                 self.peers.report(self.rank, state).await;
             }
 
-            // The second call follows at once. A process that is ending can still take one call,
-            // and the first one may have tried only the last used address.
+            // The second attempt follows at once. A process that is exiting can still accept one
+            // connection, and the first attempt may have tried only the last used address.
             if !is_first_failure {
-                // A call from that member ends the wait early.
+                // A connection from that member ends the wait early.
                 let _ = timeout(REDIAL_AFTER, is_up.notified()).await;
             }
             sleep(SHORTEST_PAUSE).await;
         }
     }
 
-    /// Calls until the member answers. A callback works meanwhile, so the driver is not told.
+    /// Dials until the member answers. A callback connection works meanwhile, so the driver is not
+    /// told of failures.
     async fn until_connected_beside_callback(&mut self) -> OutgoingConnection {
         loop {
             let slot = self.needed_slot().await;

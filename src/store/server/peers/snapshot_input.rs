@@ -13,7 +13,7 @@ use crate::member::handle::NodeHandle;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What the decoding thread is doing.
+/// The current activity of the thread that decodes a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Activity {
     Receiving,

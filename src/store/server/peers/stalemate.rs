@@ -1,7 +1,7 @@
 //! Members that have lost their terms need an answer from every other member (rule R67). Two of
 //! them would wait for each other for ever, and rightly so: they may have committed writes without
-//! the others. So they tell the running members where their logs end, and learn the same of each
-//! other from those. Then all can name the one command that keeps the most.
+//! the others. So they tell the running members where their logs end, and learn each other's log
+//! ends from those members. Then all can advise the one command that keeps the most data.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,11 +14,12 @@ use prost::Message;
 
 use crate::tasks::locked;
 
-/// A waiting member calls several times a second, unless calls to others take their full time.
+/// A waiting member is forgotten after this time without a call. It calls several times a second,
+/// unless calls to others take their full time.
 const WAITING_MEMBER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Where the readable part of a member's log ends. A later end has all that is committed of an
-/// earlier one, so the fields compare in the right order.
+/// Where the readable part of a member's log ends. A log with a later end has all committed entries
+/// of a log with an earlier end, so the fields compare in the right order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct LogEnd {
     #[prost(uint64, tag = "1")]
@@ -39,24 +40,24 @@ impl fmt::Display for LogEnd {
     }
 }
 
-/// What a running member tells one that waits.
+/// The status that a running member reports to a member that has lost its term.
 #[derive(Clone, PartialEq, Message)]
 pub struct PeerStatus {
-    /// The end of its own log.
+    /// The end of the running member's log.
     #[prost(message, required, tag = "1")]
     pub end: LogEnd,
     #[prost(bool, tag = "2")]
     pub has_leader: bool,
-    /// The members that wait, by rank.
+    /// The log ends of the members that have lost their terms, by rank.
     #[prost(btree_map = "uint32, message", tag = "3")]
     pub waiting: BTreeMap<u32, LogEnd>,
 }
 
-/// The last call of a member that waits.
+/// The last call of a member that has lost its term.
 struct LastCall {
     at: Instant,
     end: LogEnd,
-    /// What the member has last asked the operator to do.
+    /// The advice that the member has last given the operator.
     advice: String,
 }
 
@@ -76,7 +77,7 @@ impl WaitingMembers {
         calls.insert(rank, LastCall { at: Instant::now(), end, advice });
     }
 
-    /// Where the logs of those end that still call.
+    /// The log ends of the waiting members that still call, by rank.
     pub fn log_ends(&self) -> BTreeMap<u32, LogEnd> {
         let mut calls = locked(&self.0);
         calls.retain(|_, call| call.at.elapsed() < WAITING_MEMBER_TIMEOUT);
@@ -84,7 +85,7 @@ impl WaitingMembers {
     }
 }
 
-/// A member of a cluster in which several wait.
+/// The log end of one member, in a cluster in which several members have lost their terms.
 pub struct MemberLog {
     pub name: String,
     pub id: u64,
@@ -92,8 +93,8 @@ pub struct MemberLog {
     pub is_waiting: bool,
 }
 
-/// What ends the wait of these `members`, which are all members. `has_leader` says whether those
-/// that run have a leader.
+/// The advice that ends the wait of the members without a term. `members` are all members.
+/// `has_leader` says whether the running ones have a leader.
 pub fn advice(members: &[MemberLog], has_leader: bool) -> String {
     let waiting = Vec::from_iter(members.iter().filter(|party| party.is_waiting));
     let names = Vec::from_iter(waiting.iter().map(|party| &*party.name)).join(" and ");

@@ -48,8 +48,9 @@ pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
     version_1::encode(&Frame::decode(&*frame)?)
 }
 
-/// Reads receipts until the connection closes or is found dead. After each `doubt`, it calls `ask`,
-/// which must send an empty frame. It passes each request for a callback to `on_request`.
+/// Reads receipts until the connection closes or is found dead. Whenever `doubt` is notified, it
+/// calls `ask`, which must send an empty frame. It passes each request for a callback to
+/// `on_request`.
 pub async fn watch_receipts(
     mut input: impl AsyncRead + Unpin,
     version: u32,

@@ -4,10 +4,11 @@
 //! All that it has sent counts until it is answered, wherever the HTTP library keeps it. On any
 //! other connection, only the calls without a user count.
 //!
-//! When the sum passes the bound, those that have held the most for the longest are ended. But
-//! large connections can come and go faster than a password is hashed, so half of the bound is kept
-//! for small ones, such as logins. An ended connection keeps its memory until its task runs, which
-//! can be after hundreds of others. So no unauthenticated connection is read until then.
+//! When the sum passes the bound, the connections that have held the most memory for the longest
+//! time are closed. But large connections can come and go faster than a password is hashed, so half
+//! of the bound is kept for small ones, such as logins. A closed connection keeps its memory until
+//! its task runs, which can be after hundreds of others. So no unauthenticated connection is read
+//! until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,32 +23,34 @@ use tokio_util::sync::CancellationToken;
 
 use crate::tasks::locked;
 
-/// What all unauthenticated connections may hold together.
+/// The most memory that all unauthenticated connections may hold together.
 const MAX_BYTES: usize = 32 << 20;
 /// The largest message of a call without a user. A login needs far less.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 10;
-/// About what an open call takes: its task, its buffers and one message.
+/// The approximate memory of an open call: its task, its buffers and one message.
 const CALL_BYTES: usize = 32 << 10;
 /// This many bytes are enough for a login.
 const LOGIN_BYTES: usize = 2 * CALL_BYTES;
-/// About what an unread HTTP/2 frame or an unsent answer takes at least.
+/// The approximate minimum memory of an unread HTTP/2 frame or an unsent response.
 const FRAME_BYTES: usize = 256;
-/// A buffer grows by doubling, and the allocator keeps its earlier copies for a while. So a byte in
-/// it can take this many.
+/// The memory per buffered byte. A buffer grows by doubling, and the allocator keeps its earlier
+/// copies for a while.
 const BUFFER_GROWTH_FACTOR: usize = 4;
-/// What the read buffer of HTTP/1 takes at most. A connection keeps it between requests.
+/// The most memory that the read buffer of HTTP/1 takes. A connection keeps the buffer between
+/// requests.
 const MAX_BUFFER_BYTES: usize = 1 << 20;
 
-/// What one connection holds without a user.
+/// The memory that one connection holds without being authenticated.
 struct MemoryUse {
-    /// Tells it from an earlier holding of its connection.
+    /// Distinguishes this record from an earlier record of the same connection.
     serial: u64,
     /// Since when the connection has held its bytes and calls.
     since: Instant,
-    /// What the connection's requests may take, since all of them were last answered.
+    /// The memory that the connection's requests may take, counted since all of them were last
+    /// answered.
     bytes: usize,
     unsent_bytes: usize,
-    /// What the connection's buffer may have kept from earlier requests.
+    /// The memory that the connection's buffer may have kept from earlier requests.
     buffer_bytes: usize,
     calls: usize,
     has_answered: bool,
@@ -67,11 +70,11 @@ impl MemoryUse {
 #[derive(Default)]
 struct MemoryUses {
     by_connection: BTreeMap<u64, MemoryUse>,
-    /// The sum of their sizes.
+    /// The total memory of all unauthenticated connections.
     bytes: usize,
     /// The token that closes each connection that still has its buffers.
     open: BTreeMap<u64, CancellationToken>,
-    /// Those of them that were told to close.
+    /// The open connections that were told to close.
     closing: BTreeSet<u64>,
     /// The connections that wait until none is closing.
     waiting: Vec<Waker>,
@@ -94,7 +97,7 @@ impl MemoryUses {
         Some(usage)
     }
 
-    /// Frees an eighth of the bound, so that the search is rare.
+    /// Evicts connections until an eighth of the limit is free, so that this search is rare.
     fn evict(&mut self) {
         let now = Instant::now();
         let weight = |usage: &MemoryUse| {
@@ -179,7 +182,7 @@ impl ConnectionAccount {
         }
     }
 
-    /// Changes this connection's holding, which it creates if necessary.
+    /// Changes the record of this connection's memory, and creates the record if necessary.
     fn update_usage(&self, change: impl FnOnce(&mut MemoryUse)) {
         let mut usages = locked(&self.unauthenticated.usages);
         usages.by_connection.entry(self.id).or_insert_with(|| MemoryUse {
@@ -310,12 +313,12 @@ impl Drop for UnsentBytes {
     }
 }
 
-/// How much a connection reads ahead of its calls.
+/// The connection's protocol, which determines how far it reads ahead of its calls.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
-    /// One buffer.
+    /// HTTP/1 reads ahead by one buffer.
     Http1,
-    /// A window for each of its streams.
+    /// HTTP/2 reads ahead by a window for each of its streams.
     Http2,
 }
 
@@ -327,7 +330,8 @@ pub struct CountedStream<S> {
 }
 
 impl<S> CountedStream<S> {
-    /// The caller must drop the result as soon as [`ConnectionAccount::closed`] is cancelled.
+    /// Wraps `stream`. The caller must drop the result as soon as [`ConnectionAccount::closed`] is
+    /// cancelled.
     pub fn new(
         stream: S,
         protocol: Protocol,

@@ -1,4 +1,4 @@
-//! Follows each call from its arrival to its last byte. Then it is counted for its client, its
+//! Tracks each call from its arrival to its last byte. The call is then counted for its client, its
 //! prefix and its operation, and logged if it was slow.
 
 use std::hash::{BuildHasher, DefaultHasher, Hash, Hasher};
@@ -29,9 +29,9 @@ use crate::tasks::locked;
 const SLOW_LOG_INTERVAL: Micros = Micros::from_seconds(1);
 /// A request is slow after this time, if the flag is 0. It is etcd's default.
 const DEFAULT_SLOW_AFTER: Micros = Micros::from_millis(300);
-/// A read that takes this long is named by the requests that wait for it.
+/// A read that takes this long is named as the cause in the logs of the requests that wait for it.
 const LONG_SCAN: Micros = Micros::from_millis(10);
-/// A list of more keys should have pages.
+/// A range read of more keys than this should be paginated.
 const PAGE_KEYS: u64 = 1_000;
 /// A request is huge if it touches this many keys, reads this much, or writes this much.
 const HUGE_KEYS: u64 = 10_000;
@@ -85,7 +85,7 @@ pub fn count_events<'a>(events: impl Iterator<Item = &'a SharedEvent>) {
     account.profiler.with_usage(|usage| usage.add_events(&client, sizes));
 }
 
-/// What a member knows about its clients.
+/// Collects a member's statistics about its clients' requests.
 pub struct Profiler {
     pub clock: MonotonicClock,
     pub controllers: Controllers,
@@ -107,7 +107,7 @@ struct ProfilerState {
     usage: Usage,
     members: Arc<Members>,
     slow_log: SlowLog,
-    /// The long read that ended last, in words.
+    /// A description of the long read that ended last.
     last_scan: Option<Arc<str>>,
 }
 
@@ -121,7 +121,8 @@ struct SlowLog {
 }
 
 impl SlowLog {
-    /// Counts a slow request. If it gets a line, returns how many before it got none.
+    /// Counts a slow request. If it may be logged, returns how many slow requests before it were
+    /// not logged.
     fn admit(&mut self, now: Micros) -> Option<u64> {
         if now < self.next_at {
             self.skipped += 1;
@@ -161,7 +162,7 @@ impl Profiler {
         call(&mut locked(&self.state).usage)
     }
 
-    /// Keeps a notable event for the budget.
+    /// Keeps a notable event for the budget report.
     pub fn record_notable_event(&self, event: NotableEvent) {
         self.with_usage(|usage| usage.record_notable_event(self.clock.now(), event));
     }
@@ -181,7 +182,7 @@ impl Profiler {
         locked(&self.state).members = members.clone();
     }
 
-    /// The long read that ended last, in words.
+    /// A description of the long read that ended last.
     pub fn last_scan(&self) -> Option<Arc<str>> {
         locked(&self.state).last_scan.clone()
     }
@@ -293,7 +294,7 @@ fn request_span(parent: &Parent, operation: Operation) -> tracing::Span {
     )
 }
 
-/// What a span may say about `error`.
+/// The text about `error` that a span may show.
 fn error_in_span(error: &RequestError, hides_prefixes: bool) -> &str {
     // The text of a limit's refusal names the limited prefix.
     if hides_prefixes && error.kind == ErrorKind::Limited {
@@ -316,14 +317,15 @@ fn complete(span: &tracing::Span, served: &ServedRequest, hides_prefixes: bool) 
     }
 }
 
-/// How a long read has waited for its turn.
+/// The times at which a long read was queued and admitted.
 pub struct ScanWait {
     pub asked_at: Micros,
     pub admitted_at: Micros,
     pub was_behind_others: bool,
 }
 
-/// One call. The driver and the response hold it too, so it outlives a client that has left.
+/// The statistics of one call. The driver and the response hold the account too, so it outlives a
+/// client that has left.
 pub struct Account {
     profiler: Arc<Profiler>,
     served: Mutex<ServedRequest>,
@@ -394,7 +396,7 @@ impl Account {
         CURRENT.scope(self.clone(), work.instrument(self.span.clone()))
     }
 
-    /// An account for one request on this stream.
+    /// Opens a separate account for one request on this stream.
     pub fn for_stream_request(&self, operation: Operation) -> Arc<Account> {
         Account::open(&self.profiler, &self.served().client, operation, Timing::Timed, None)
     }
@@ -417,7 +419,7 @@ impl Account {
         self.timeout.get_or_init(|| Micros(timeout.as_micros().try_into().unwrap_or(u64::MAX)));
     }
 
-    /// The call ends with `error`, unless it has another or was answered.
+    /// Records that the call ends with `error`, unless it has another error or was answered.
     pub fn fail(&self, error: RequestError) {
         if locked(&self.answered_at).is_none() {
             self.served().error.get_or_insert(error);
@@ -475,7 +477,7 @@ fn hash_count(count: u64) -> u64 {
     hasher.finish()
 }
 
-/// Notes the size of a response to the read `request`, and the wasteful patterns that it shows.
+/// Records the size of a response to the read `request`, and the wasteful patterns that it shows.
 pub fn record_read(served: &mut ServedRequest, request: &Request, response: &Response) {
     let (Request::Range(asked), Response::Range(answer)) = (request, response) else { return };
     served.keys = answer.kvs.len() as u64;
@@ -489,7 +491,8 @@ pub fn record_read(served: &mut ServedRequest, request: &Request, response: &Res
         return;
     }
 
-    // Any change in the range changes its count or its newest revision, so no value is hashed.
+    // A change in the range changes its count or its newest revision, so the fingerprint need not
+    // hash any value.
     let newest = answer.kvs.iter().map(|version| version.mod_revision).max();
     let question =
         FxBuildHasher.hash_one((&served.client, &asked.key, &asked.range_end, asked.revision));

@@ -7,11 +7,12 @@ use laconic_raft::Member;
 use super::account::name_of;
 use super::metrics::{DiskFigures, SERIES};
 
-/// Why a member does not catch up.
+/// The message for a member that cannot catch up because its disk is full.
 pub const NO_SPACE_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
 needs: free as much as the store's size on it, or replace the member";
 
-/// What a member says whose data directory is gone. Its open files still work, until it stops.
+/// The message for a member whose data directory is gone. Its open files still work, until it
+/// stops.
 pub const NO_DIRECTORY: &str = "the data directory was deleted or moved, so this member takes no \
 more writes, and loses its data when it stops. If the directory was moved, move it back. Otherwise \
 run `etcdctl snapshot save` now, at another member if there is one";

@@ -1,4 +1,4 @@
-//! Finds the controller behind a write, at a bounded cost.
+//! Finds the Kubernetes controller that has made a write, at a bounded cost.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,8 +9,8 @@ use laconic_raft::Micros;
 
 use crate::tasks::locked;
 
-/// JSON must be read to its end. At most this much of it is read in each period, so about a
-/// hundredth of a CPU.
+/// The most bytes of JSON that are parsed in each period, which takes about a hundredth of a CPU. A
+/// JSON object must be read to its end.
 const MAX_JSON_BYTES_PER_PERIOD: usize = 1 << 20;
 const PERIOD: Micros = Micros::from_millis(100);
 
@@ -36,8 +36,8 @@ fn put_of(request: &Request) -> Option<&PutRequest> {
 }
 
 impl Controllers {
-    /// The controller behind `request`, if it writes an object that names one. An object that is
-    /// not read counts for the last one's controller if it has the same prefix.
+    /// The Kubernetes controller behind `request`, if it writes an object that names one. An object
+    /// that is not parsed is attributed to the last object's controller if it has the same prefix.
     pub fn of(&self, request: &Request, now: impl Fn() -> Micros) -> Option<Arc<str>> {
         let put = put_of(request).filter(|put| is_object(&put.value))?;
         if !put.value.starts_with(b"{") {

@@ -33,7 +33,7 @@ struct Shared {
     changed: Condvar,
 }
 
-/// Takes whole lines. Clones share the queue.
+/// A queue of whole log lines. Clones share the queue.
 #[derive(Clone)]
 pub struct LogQueue(Arc<Shared>);
 

@@ -29,7 +29,7 @@ pub fn files(flags: &Flags) -> impl Iterator<Item = &Path> {
     names.filter(|name| !STDERR.contains(name) && *name != STDOUT).map(Path::new)
 }
 
-/// The places in `--log-outputs`. One that fails does not stop the others, or the member.
+/// The outputs in `--log-outputs`. An output that fails does not stop the others, or the member.
 struct Outputs(Vec<File>);
 
 impl Outputs {

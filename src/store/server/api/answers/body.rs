@@ -18,10 +18,11 @@ use crate::security::unauthenticated::{UnauthenticatedCall, UnsentBytes};
 
 pub type HttpResponse = hyper::Response<ResponseBody>;
 
-/// Makes the last frame of a body, if that body needs one, from the result of its call.
+/// A function that builds the last frame of a body from the result of its call, if the body needs
+/// such a frame.
 pub type LastFrameFn = fn(Result<(), Status>) -> Option<Result<Frame<Bytes>, Status>>;
 
-/// The connection's end of a buffer. Dropping it stops the call.
+/// The connection's handle for taking responses out of a buffer. Dropping it cancels the call.
 pub struct ResponseReceiver(Arc<ResponseBuffer>);
 
 impl ResponseReceiver {
@@ -80,7 +81,8 @@ impl Default for ResponseBody {
 }
 
 impl ResponseBody {
-    /// Keeps a call without a user open, and counts its bytes, until the client has them.
+    /// Keeps an unauthenticated call open, and counts its bytes, until the client has received
+    /// them.
     pub fn count_for(&mut self, unauthenticated_call: Arc<UnauthenticatedCall>) {
         self.unauthenticated_call = Some(unauthenticated_call);
     }
@@ -153,7 +155,7 @@ pub struct Chunk(Box<InFlightChunk>);
 
 struct InFlightChunk {
     payload: Payload,
-    /// How much of the payload's first piece has left.
+    /// How many bytes of the payload's first piece have been sent.
     sent_of_piece: usize,
     origin: Option<ChunkOrigin>,
     _unauthenticated_bytes: Option<UnsentBytes>,
@@ -192,8 +194,8 @@ impl Buf for Chunk {
         &self.0.payload.first[self.0.sent_of_piece..]
     }
 
-    /// hyper puts the next buffer into the same write. So this fills all `slices` that it can, or
-    /// the end of an HTTP chunk would follow the first piece.
+    /// hyper puts the next buffer into the same write. So fill as many `slices` as possible, or the
+    /// end of an HTTP chunk would be sent right after the first piece.
     fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         let rest = self.0.payload.rest.iter().map(|piece| &piece[..]);
         let pieces = std::iter::once(self.chunk()).chain(rest).filter(|piece| !piece.is_empty());

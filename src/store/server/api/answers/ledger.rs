@@ -1,4 +1,5 @@
-//! The unread answers of a whole member, and the decision to reset a stream.
+//! Accounts for the responses that a member's clients have not read yet, and decides which stalled
+//! streams to reset.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, Weak};
@@ -11,21 +12,21 @@ use super::reader::ClientReader;
 use super::registry::Registry;
 use super::response_buffer::{CallKind, ResponseBuffer};
 
-/// While answers wait, the member looks for stalled streams this often.
+/// While responses wait for memory, the member looks for stalled streams at this interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A client may read its streams in any order. So after this stall, a stream no longer holds back
 /// the other calls of its connection.
 const CONNECTION_BYPASS_STALL: Duration = Duration::from_secs(1);
-/// A client that delays only its own calls may pause for this long.
+/// How long a client may stop reading if that delays only its own calls.
 const OWN_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
-/// The unread answers of a member.
+/// Accounts for the memory of all responses that a member's clients have not read yet.
 pub struct ResponseLedger {
     pub(super) gates: PoolGates,
-    /// The buffers that have a permit.
+    /// The response buffers that hold a memory permit.
     pub(super) buffers_with_permit: Registry<Weak<ResponseBuffer>>,
-    /// The answers that wait at those gates, each with the reader of its connection.
+    /// The responses that wait for memory, each with its pool and the reader of its connection.
     pub(super) waiters: Registry<(MemoryPool, Arc<ClientReader>)>,
     /// Only one of the waiting answers looks for stalled streams, and that answer holds this lock.
     stall_check_lock: tokio::sync::Mutex<StallChecks>,
@@ -57,13 +58,14 @@ impl ResponseLedger {
         self.gates.of(COMMON_POOL).waiting()
     }
 
-    /// Takes permits away from stalled streams, until this future is dropped.
+    /// Resets stalled streams to free their memory, until this future is dropped.
     pub(super) async fn evict_stalled(&self) -> ! {
         let mut looks = self.stall_check_lock.lock().await;
         loop {
             sleep_until(looks.last_at + CHECK_INTERVAL).await;
             let pause = std::mem::replace(&mut looks.last_at, Instant::now()).elapsed();
-            // If the member itself has not run, its connections must get their turn first.
+            // If the member's process was paused, let its connections run first, so that they are
+            // not mistaken for stalled.
             if pause >= CONNECTION_BYPASS_STALL {
                 continue;
             }
@@ -76,7 +78,7 @@ impl ResponseLedger {
         }
     }
 
-    /// Returns whether it has reset a stream.
+    /// Looks for stalled streams once. Returns whether a stream was reset.
     pub(super) fn check_stalls(&self, now: Instant) -> bool {
         let outlets =
             self.buffers_with_permit.items().into_iter().filter_map(|buffer| buffer.upgrade());
@@ -89,7 +91,7 @@ impl ResponseLedger {
             stream.buffer.release_from_connection();
         }
 
-        // An answer waits for several pools, so the memory in one pool may be enough.
+        // A response waits for several pools at once, so freeing memory in one pool may be enough.
         POOLS.into_iter().any(|pool| self.reset_in(pool, &stalled))
     }
 

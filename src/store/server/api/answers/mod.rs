@@ -1,12 +1,12 @@
-//! Backpressure for responses: one account of the answers that clients have not read yet (rule
-//! R87).
+//! Backpressure for responses: limits the memory of the responses that clients have not read yet
+//! (rule R87).
 //!
-//! A call computes its answer's size from the index, and makes a `reservation` before it loads any
-//! value. That gives the answer a `permit` in one of the member's pools. The encoded answer then
-//! waits in the call's `response_buffer`, from which the HTTP `body` takes it in pieces. Each piece
-//! gives its part of the permit back when its memory is freed.
+//! A call computes its response's size from the key index, and makes a `reservation` before it
+//! loads any value. That gives the response a `permit` in one of the member's memory pools. The
+//! encoded response then waits in the call's `response_buffer`, from which the HTTP `body` takes it
+//! in pieces. Each piece returns its part of the permit when its memory is freed.
 //!
-//! The `reader` of a connection knows whether the client still makes progress. While answers wait
+//! The `reader` of a connection knows whether the client still makes progress. While responses wait
 //! for memory, the member's `ledger` resets the streams that have stalled.
 
 mod body;

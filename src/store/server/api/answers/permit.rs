@@ -4,11 +4,13 @@ use laconic_mvcc::admission::ConcurrencyLimit;
 
 use crate::member::gate::{AdmissionTicket, Gate};
 
-/// A smaller answer counts towards no bound. The limit on streams bounds the number of those.
+/// A response below this size needs no memory permit. The limit on streams bounds the number of
+/// such responses.
 pub const UNCOUNTED_RESPONSE_BYTES: usize = 16 << 10;
 
-/// A part of the memory for unread answers. It admits answers until it is full, so the last answer
-/// may exceed it. Otherwise an answer that is larger than the pool could never be sent.
+/// A part of the memory for unread responses. A pool admits responses until it is full, so the last
+/// response may exceed its size. Otherwise a response that is larger than the pool could never be
+/// sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryPool {
     position: usize,
@@ -24,13 +26,13 @@ pub const COMMON_POOL: MemoryPool =
 /// long as possible. Thus no answer waits because much larger answers are read slowly.
 pub const POOLS: [MemoryPool; 5] = [
     COMMON_POOL,
-    // A page of a list.
+    // For a page of a list.
     MemoryPool { position: 1, bytes: 32 << 20, max_response_bytes: 16 << 20 },
-    // The largest value.
+    // For the largest value.
     MemoryPool { position: 2, bytes: 16 << 20, max_response_bytes: 2 << 20 },
-    // The events of a watcher that catches up.
+    // For the events of a watcher that catches up.
     MemoryPool { position: 3, bytes: 8 << 20, max_response_bytes: 512 << 10 },
-    // A usual value, or a part of a backup.
+    // For a usual value, or a part of a backup.
     MemoryPool { position: 4, bytes: 8 << 20, max_response_bytes: 128 << 10 },
 ];
 
@@ -39,7 +41,7 @@ pub fn pools_for(bytes: u64) -> impl Iterator<Item = MemoryPool> {
     POOLS.into_iter().filter(move |pool| bytes <= pool.max_response_bytes)
 }
 
-/// A gate for each pool.
+/// An admission gate for each memory pool.
 pub struct PoolGates([Gate; POOLS.len()]);
 
 impl PoolGates {
@@ -57,7 +59,8 @@ impl PoolGates {
     }
 }
 
-/// The memory of one answer. It counts for the member and for the answer's connection.
+/// The memory reserved for one response. It counts towards the limits of both the member and the
+/// response's connection.
 pub struct MemoryPermit {
     pub pool: MemoryPool,
     bytes: u64,

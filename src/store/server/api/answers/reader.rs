@@ -1,4 +1,4 @@
-//! Tells a client that reads slowly from a client that has stopped.
+//! Distinguishes a client that reads slowly from a client that has stopped.
 //!
 //! The streams of a connection take turns, so on a slow link a stream can wait long for its next
 //! turn. That is no stall. A stream stalls only while its whole connection takes nothing, or while
@@ -15,10 +15,11 @@ use crate::tasks::locked;
 /// How long a stream may stall before its reader counts as stopped.
 const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_STALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Buffers on the way, and clients that limit their own rate, take much at once and then nothing
-/// for long. So a client also gets the time to read all that it has taken at 100 kB a second.
+/// Network buffers, and clients that limit their own rate, take much at once and then nothing for a
+/// long time. So the stall timeout grows by the time to read all sent bytes at 100 kB a second.
 const STALL_TIMEOUT_PER_BYTE_US: u64 = 10;
-/// h2 has several queues, so a stream whose window is open can miss a few rounds too.
+/// A stream counts as skipped after it has missed this many rounds of its connection. h2 has
+/// several queues, so a stream whose window is open can miss a few rounds too.
 const MISSED_ROUNDS: usize = 8;
 
 /// The protocol of a connection.
@@ -30,7 +31,7 @@ pub enum Transport {
     Http2,
 }
 
-/// The client's end of one connection.
+/// Tracks how fast the client reads from one connection.
 pub struct ClientReader {
     pub transport: Transport,
     progress: Mutex<Progress>,
@@ -70,7 +71,7 @@ impl ClientReader {
         }
     }
 
-    /// How long a stream has stalled that last made progress at `moved_at`.
+    /// How long a stream has been stalled, given that it last made progress at `moved_at`.
     pub fn stall_duration(&self, now: Instant, moved_at: Instant) -> Duration {
         let progress = locked(&self.progress);
         let is_passed_over = moved_at < progress.round_ends[MISSED_ROUNDS - 1];

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex};
 
 use crate::tasks::locked;
 
-/// A clone is the same list.
+/// A shared list whose items remove themselves. Clones share the same list.
 #[derive(Clone)]
 pub struct Registry<T>(Arc<Mutex<BTreeMap<u64, T>>>);
 
-/// An item stays in its list until this is dropped.
+/// A guard that keeps an item in its list until the guard is dropped.
 pub struct Registration<T> {
     registry: Registry<T>,
     number: u64,

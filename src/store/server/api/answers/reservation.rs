@@ -1,4 +1,4 @@
-//! Gets the permit for a call's next answer, before that answer is loaded.
+//! Reserves memory for a call's next response, before that response is loaded.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
@@ -23,7 +23,7 @@ tokio::task_local! {
     static CURRENT: Arc<Reservation>;
 }
 
-/// The unread answers of one connection.
+/// Accounts for the responses that the client of one connection has not read yet.
 pub struct ConnectionBacklog {
     ledger: Arc<ResponseLedger>,
     gates: PoolGates,
@@ -90,8 +90,8 @@ pub enum Encoding {
     Json,
 }
 
-/// The permit for the next answer of one call. A thread that loads the answer keeps a reference, so
-/// a client that leaves frees no memory that is still in use.
+/// The memory reservation for the next response of one call. A thread that loads the response keeps
+/// a reference, so a client that leaves frees no memory that is still in use.
 pub struct Reservation {
     backlog: Arc<ConnectionBacklog>,
     kind: CallKind,
@@ -144,7 +144,8 @@ impl Reservation {
             return true;
         }
 
-        // An answer that has grown a little while it waited must not lose its turn.
+        // A response that has grown a little while it waited keeps its permit, so that it need not
+        // queue again.
         let mut permit = locked(&self.permit);
         if permit.as_ref().is_some_and(|permit| needed <= permit.bytes() + permit.bytes() / 8) {
             return true;

@@ -49,7 +49,7 @@ impl From<Bytes> for Payload {
 impl Payload {
     pub fn new(mut encoded: Vec<u8>) -> Payload {
         if encoded.len() <= PIECE_BYTES {
-            // The permit counts only the length.
+            // The memory permit covers only the length, so free the spare capacity.
             encoded.shrink_to_fit();
             return Bytes::from(encoded).into();
         }
@@ -73,11 +73,11 @@ impl Payload {
 /// A payload on its way through a buffer.
 pub struct QueuedPayload {
     pub payload: Payload,
-    /// Whether the buffer's permits count the payload.
+    /// Whether the payload counts towards the buffer's memory permits.
     pub is_counted: bool,
 }
 
-/// What a connection gets from a buffer.
+/// The next item that a connection takes from a response buffer.
 pub enum NextChunk {
     Data(QueuedPayload),
     /// All responses are taken, and the call has this result.
@@ -85,11 +85,11 @@ pub enum NextChunk {
     Reset,
 }
 
-/// The way of one call's answers to its client.
+/// The queue of one call's encoded responses on their way to the client.
 pub struct ResponseBuffer {
     pub(super) reader: Arc<ClientReader>,
     pub(super) kind: CallKind,
-    /// The member's buffers that have a permit.
+    /// The member's list of the response buffers that hold a memory permit.
     buffers_with_permit: Registry<Weak<ResponseBuffer>>,
     state: Mutex<State>,
     drained: Notify,
@@ -100,9 +100,9 @@ pub struct ResponseBuffer {
 struct State {
     queue: VecDeque<QueuedPayload>,
     result: Option<Result<(), Status>>,
-    /// The permits of the counted bytes, in the order in which those bytes leave.
+    /// The memory permits for the unsent bytes, in the order in which those bytes are sent.
     permits: VecDeque<MemoryPermit>,
-    /// The counted bytes that the connection has taken, and has not yet freed.
+    /// The bytes with a permit that the connection has taken, and has not yet freed.
     bytes_in_connection: usize,
     registration: Option<Registration<Weak<ResponseBuffer>>>,
     /// When the buffer last made progress, or began to wait for its client.
@@ -136,7 +136,7 @@ impl State {
         Poll::Pending
     }
 
-    /// Gives back the memory of this many counted bytes, whose memory has been freed.
+    /// Returns the permits for this many bytes, whose memory has been freed.
     fn release(&mut self, bytes: usize) {
         let mut left = bytes as u64;
         while left > 0 {
@@ -155,7 +155,7 @@ impl State {
     }
 }
 
-/// The call's side.
+/// The methods that the call's handler uses.
 impl ResponseBuffer {
     pub(super) fn new(
         reader: Arc<ClientReader>,
@@ -236,7 +236,7 @@ impl ResponseBuffer {
     }
 }
 
-/// The connection's side.
+/// The methods that the connection uses.
 impl ResponseBuffer {
     /// Waits for the first response, or for the error that ends the call before it has one.
     pub(super) fn poll_start(&self, context: &Context) -> Poll<Result<(), Status>> {
@@ -315,7 +315,7 @@ impl ResponseBuffer {
     }
 }
 
-/// The member's side.
+/// The methods that the member's ledger of unread responses uses.
 impl ResponseBuffer {
     /// How long the client has not read this call's answers, although it could have.
     pub(super) fn stall_duration(&self, now: Instant) -> Duration {
@@ -331,7 +331,7 @@ impl ResponseBuffer {
             .sum()
     }
 
-    /// Stops counting the present answers for their connection.
+    /// Stops counting the queued responses towards their connection's memory limit.
     pub(super) fn release_from_connection(&self) {
         locked(&self.state).permits.iter_mut().for_each(MemoryPermit::release_from_connection);
     }

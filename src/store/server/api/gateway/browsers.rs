@@ -27,7 +27,8 @@ pub fn allowed_origin(flags: &Flags, headers: &HeaderMap) -> Option<HeaderValue>
     headers.get(header::ORIGIN).filter(|origin| lists(&flags.cors, origin.as_bytes())).cloned()
 }
 
-/// The answer to a request that must go no further; `None` if it may be served.
+/// The response to a browser's request that must be refused or answered at once. `None` if the
+/// request may be served.
 pub fn intercept<B>(
     flags: &Flags,
     client: &ConnectionInfo,

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::schema::{Field, Name, SCHEMA};
 
-/// Accepts what Go accepts, with or without padding.
+/// A base64 decoder that accepts what Go accepts, with or without padding.
 const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::STANDARD,
     GeneralPurposeConfig::new()

@@ -92,7 +92,8 @@ fn response(status: StatusCode, body: impl Into<ResponseBody>) -> HttpResponse {
     response
 }
 
-/// A call must not run without the limit that its client has meant to set.
+/// Refuses a malformed `grpc-timeout`, because a call must not run without the deadline that its
+/// client meant to set.
 fn check_timeout(headers: &HeaderMap) -> Result<(), Status> {
     let given = headers.get("grpc-timeout").filter(|value| !value.is_empty());
     let Some(given) = given.filter(|_| grpc::timeout_of(headers).is_none()) else { return Ok(()) };
@@ -132,7 +133,7 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
         let uri = method.path.parse().map_err(|_| Status::internal("no such method"))?;
         let route = Route::of(&method.path);
 
-        // The caller comes first, because it decides how much of the body may be kept.
+        // Identify the caller first, because that decides how much of the body may be buffered.
         let call = open(&route.method, metadata(request.headers())).await?;
         let mut request = Request::new(translate(method, request.into_body(), &call).await?);
         *request.uri_mut() = uri;

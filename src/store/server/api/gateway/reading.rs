@@ -32,13 +32,14 @@ const NO_OBJECT: &str = "must be an object";
 /// messages, and the store refuses a deeper transaction whatever it holds.
 const MAX_DEPTH: usize = 2 * MAX_TXN_DEPTH;
 
-/// Each enclosing message adds bytes at both ends, which must not copy what lies between them.
+/// A buffer that can grow at both ends. Each enclosing message adds bytes at both ends, which must
+/// not copy the bytes between them.
 type Buffer = VecDeque<u8>;
 
 /// A value's encoding, or what is wrong with it. `None` stands for `null`.
 type Encoded = Option<Result<Buffer, String>>;
 
-/// What the schema expects at the parser's position.
+/// The kind of value that the schema expects at the parser's position.
 #[derive(Clone, Copy)]
 enum Expected {
     /// A whole message with this name.

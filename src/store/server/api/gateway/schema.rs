@@ -25,13 +25,14 @@ pub struct Field {
     /// A scalar type of protobuf, an enum or a message.
     pub kind: Name,
     pub is_list: bool,
-    /// Whether the field excludes the other such fields of its message.
+    /// Whether the field belongs to a `oneof`, and so excludes the other such fields of its
+    /// message.
     pub is_oneof: bool,
 }
 
 #[derive(Default)]
 pub struct Schema {
-    /// By their path after `/v3`.
+    /// The methods, by their path after `/v3`.
     pub methods: HashMap<Name, Method>,
     pub messages: HashMap<Name, Vec<Field>>,
     pub enums: HashMap<Name, Vec<Name>>,

@@ -15,7 +15,7 @@ use tonic::{Code, Status};
 use super::reading::to_protobuf;
 use super::schema::Name;
 
-/// Finds where each object ends. It looks at each byte once, however the bytes arrive.
+/// Splits a stream of bytes into JSON objects. Each byte is scanned once, however the bytes arrive.
 pub struct ObjectSplitter {
     max_bytes: usize,
     /// How many bytes of the current object were looked at.
@@ -24,7 +24,7 @@ pub struct ObjectSplitter {
     position: Position,
 }
 
-/// Braces count only outside of strings.
+/// Whether the scanner is inside a JSON string. Braces count only outside of strings.
 #[derive(Clone, Copy)]
 enum Position {
     Outside,
@@ -77,7 +77,7 @@ impl Decoder for ObjectSplitter {
         Ok(None)
     }
 
-    /// The parser says what is wrong with an incomplete object.
+    /// Passes an incomplete last object on, so that the JSON parser reports what is wrong with it.
     fn decode_eof(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
         let whole = self.decode(input)?;
         if whole.is_some() || self.scanned == 0 {
@@ -111,7 +111,8 @@ pub async fn discard(requests: Requests, max_bytes: usize) {
     let _ = tokio::io::copy(&mut rest, &mut tokio::io::sink()).await;
 }
 
-/// An `object` as a gRPC frame with the message `name`. One that is too large fails as in gRPC.
+/// Converts a JSON `object` into a gRPC frame with the message `name`. An object that is too large
+/// fails as in gRPC.
 pub fn to_frame(name: Name, object: io::Result<BytesMut>) -> Result<Bytes, Status> {
     let object = object.map_err(|error| match error.kind() {
         io::ErrorKind::FileTooLarge => Status::out_of_range(error.to_string()),

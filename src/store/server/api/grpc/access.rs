@@ -31,15 +31,16 @@ tokio::task_local! {
 
 struct Token {
     text: String,
-    /// Set by the first check. A stream outlives its token.
+    /// The token's user, set by the first check. The result is kept because a stream may outlive
+    /// its token.
     caller: OnceLock<Caller>,
 }
 
-/// What a client has shown to prove who it is.
+/// The token or the certificate with which a client authenticates.
 #[derive(Clone)]
 pub struct Credentials {
     pub origin: Arc<LoginConnection>,
-    /// The common name in its certificate, if that names users.
+    /// The common name in the client's certificate, if certificates identify users.
     name: Option<Arc<str>>,
     token: Option<Arc<Token>>,
     /// Why the credentials name no user, if that was found at the start of their call.
@@ -61,7 +62,8 @@ impl Credentials {
         }
     }
 
-    /// The credentials of one request on this connection. A token counts more than the certificate.
+    /// The credentials of one request on this connection. A token takes precedence over the
+    /// certificate.
     pub fn with(&self, headers: &HeaderMap) -> Credentials {
         let token = headers.get(&TOKEN).or_else(|| headers.get(hyper::header::AUTHORIZATION));
         let text = token.map(|token| String::from_utf8_lossy(token.as_bytes()).into_owned());
@@ -75,7 +77,7 @@ impl Credentials {
         caller.and_then(|caller| state.authorize(caller.as_ref(), RequiredPermission::User)).err()
     }
 
-    /// The user of their token, once that is checked.
+    /// The user of the token, once the token is checked.
     pub fn user_of_token(&self) -> Option<&str> {
         Some(&self.token.as_ref()?.caller.get()?.user)
     }
@@ -112,8 +114,8 @@ pub async fn admit(api: &Api, permission: Permission) -> Result<(), Error> {
     }
 }
 
-/// Checks the current call against `state`. Returns its caller, if authentication is on. A need for
-/// keys or leases can take long to check, and belongs to [`check_keys`].
+/// Checks the current call against `state`. Returns its caller, if authentication is on. A
+/// permission for keys or leases can take long to check, and must be checked with [`check_keys`].
 pub fn check(api: &Api, state: &State, need: RequiredPermission) -> Result<Option<Caller>, Error> {
     if !state.auth.is_enabled || matches!(need, RequiredPermission::Nothing) {
         return Ok(None);
@@ -140,16 +142,16 @@ pub async fn check_keys(
     Ok(caller)
 }
 
-/// Who makes the current call; `None` if it has shown nothing.
+/// The caller of the current call. `None` if the client has sent no credentials.
 fn current_caller(api: &Api, state: &State) -> Result<Option<Caller>, Error> {
     CREDENTIALS.try_with(|shown| shown.caller(api, state)).unwrap_or(Ok(None))
 }
 
-/// Checks a stream that has passed before against `state`. Only its user's permissions count, so a
-/// new password does not end it.
+/// Checks an open stream again, against `state`. Only its user's permissions count, so a new
+/// password does not end the stream.
 ///
 /// A stream from before authentication was turned on has no valid token, because none could be
-/// issued. It gets an error after which clients log in and resume it.
+/// issued. It gets an error after which clients log in and resume the stream.
 pub fn check_again(api: &Api, state: &State, need: RequiredPermission) -> Result<(), Error> {
     if !state.auth.is_enabled {
         return Ok(());
@@ -176,8 +178,8 @@ pub fn check_identity(api: &Api) -> Result<(), Error> {
     }
 }
 
-/// Checks the current call against this member's state. That may lack a recent grant or login, so a
-/// denial counts only after it has caught up, if it can.
+/// Checks the current call against this member's state. That state may lack a recent grant or
+/// login, so the member first catches up, if it can, before it denies the call.
 pub async fn require(api: &Api, need: RequiredPermission<'_>) -> Result<Option<Caller>, Error> {
     if matches!(need, RequiredPermission::Nothing) || !api.node.is_auth_enabled() {
         return Ok(None);
@@ -220,8 +222,8 @@ async fn check_current(
     }
 }
 
-/// Checks the current call against users and roles that have every acknowledged change. It is for
-/// an action that is not checked again in the log, or by a linearizable read.
+/// Checks the current call against users and roles that have every acknowledged change. Use this
+/// for an action that is not checked again when it is applied, or by a linearizable read.
 pub async fn require_with_current_users(
     api: &Api,
     need: RequiredPermission<'_>,
@@ -232,7 +234,7 @@ pub async fn require_with_current_users(
     check_identity(api)?;
     let state = match Box::pin(users::current(api)).await {
         Ok(state) => state,
-        // All that this member has was open to every client.
+        // Authentication is off in this member's state, so all its data was open to every client.
         Err(_) if !api.node.is_auth_enabled() => return Ok(()),
         Err(error) => return Err(error),
     };

@@ -26,9 +26,9 @@ async fn change(api: &Api, change: AuthChange) -> ChangeResult {
         return Err(Error::TooLarge);
     }
     if !api.node.view().state.auth.is_used() {
-        // A member with version 1 of the peer protocol cannot read such an entry. It is refused
-        // once the cluster has a user or a role, so no entry may come before the one that adds the
-        // first.
+        // A member with version 1 of the peer protocol cannot read such an entry. Such a member is
+        // refused once the cluster has a user or a role, so no auth entry may come before the one
+        // that adds the first user or role.
         let mut trial = api.admission.linearizable().await?.state.clone();
         if !trial.auth.is_used() {
             trial.apply(write.clone())?;
@@ -43,7 +43,7 @@ async fn change(api: &Api, change: AuthChange) -> ChangeResult {
     kv::write(api, write).await
 }
 
-/// The users and roles with every acknowledged change, if the caller has what it needs.
+/// Reads the users and roles linearizably, if the caller has the permission `need`.
 async fn read(api: &Api, need: RequiredPermission<'_>) -> Result<Arc<Auth>, Error> {
     let state = &api.admission.linearizable().await?.state;
     access::check(api, state, need).map(|_| state.auth.clone())
@@ -64,7 +64,7 @@ pub async fn authenticate(
 ) -> Result<AuthenticateResponse, Error> {
     let mut auth = match users::current(&api).await {
         Ok(state) => state.auth,
-        // The client then goes on without a token, which every member can judge.
+        // The client then continues without a token, which every member can check by itself.
         Err(_) if !api.node.is_auth_enabled() => return login_without_auth(&api),
         Err(error) => return Err(error),
     };

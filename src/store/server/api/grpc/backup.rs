@@ -30,7 +30,7 @@ use crate::telemetry::{account, damage};
 const BLOB_BYTES: usize = 32 << 10;
 /// A backup whose reader has taken nothing for this long is ended, if it keeps old files.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Each backup in progress keeps a view and a thread.
+/// Limits the concurrent backups, because each holds a clone of the state and a thread.
 static BACKUPS: Semaphore = Semaphore::const_new(4);
 
 /// Whether this member has no leader, and too few connections to get one.
@@ -40,13 +40,14 @@ fn lacks_quorum(view: &View) -> bool {
     view.leader.is_none() && !may_reach_quorum
 }
 
-/// Whether a member whose read has failed may give its own log as a backup. It must not if only its
-/// disk keeps it from the latest writes, which the others have.
+/// Whether a member whose linearizable read has failed may return its own log as a backup. It must
+/// not if only its disk keeps it from the latest writes, which the others have.
 async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
     let view = api.node.view();
     if view.leader.is_some() {
-        // A leader's read waits for its announced entries, which no follower may be able to store.
-        // The log of a leader that still has its quorum lacks no acknowledged write (rule R93).
+        // A leader's read waits for the entries that followers may have committed early, and no
+        // follower may be able to store them. The log of a leader that still has its quorum lacks
+        // no acknowledged write (rule R93).
         return Ok(view.early_commit_index > view.commit);
     }
     if lacks_quorum(&view) {
@@ -110,7 +111,8 @@ pub async fn snapshot(
     let snapshot = take_snapshot(&api).await?.pin();
     // The state that admitted the call may have been older than the first user.
     access::check(&api, &snapshot.state, RequiredPermission::Root)?;
-    // The call counts only at its end, and can delay others long before that.
+    // Record the backup now, because the call is counted only at its end and can delay others long
+    // before that.
     let who = printable(account::client().as_bytes());
     api.profiler.record(Event::Acted { who, act: AdminAction::Backup });
     let header = api.header_at(snapshot.state.keys.revision());
@@ -156,7 +158,7 @@ struct BackupReader<'a> {
     keys: &'a Keys,
     /// Whether a lost value may still be left out. The second pass must match the first.
     may_leave_out: Cell<bool>,
-    /// The positions of those that are.
+    /// The positions of the versions that are left out because their values are lost.
     omitted_positions: RefCell<BTreeSet<usize>>,
 }
 
@@ -177,7 +179,7 @@ impl BackupReader<'_> {
             let key = damage::show(version.key());
             tracing::warn!("a backup lacks the key {key} of revision {}", version.revision());
         }
-        // A deletion takes its place in the history, or the key's earlier value would come back.
+        // Replace the lost version with a deletion, or the key's earlier value would come back.
         let key = Bytes::copy_from_slice(version.key());
         let deletion = KeyValue { key, mod_revision: version.revision(), ..KeyValue::default() };
         Ok((version.revision() >= self.keys.compacted()).then_some(deletion))

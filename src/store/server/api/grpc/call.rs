@@ -1,4 +1,5 @@
-//! What unary calls and streams share: whether this member may serve a call, and when it ends one.
+//! The logic that unary calls and streams share: whether this member may serve a call, and when it
+//! ends one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,25 +44,25 @@ pub fn max_message_bytes(api: &Api) -> usize {
     api.flags.max_request_bytes as usize + OVERHEAD_BYTES
 }
 
-/// The other end of a connection.
+/// The client at the other end of a connection.
 pub struct Client {
-    /// What the budget calls it.
+    /// The client's name in the statistics.
     pub name: Arc<str>,
-    /// The number of its connection.
+    /// The number of the client's connection.
     pub connection: u64,
     pub credentials: Credentials,
     pub memory_account: Arc<ConnectionAccount>,
     pub streams: OpenStreams,
 }
 
-/// What is known of a call before its body is read.
+/// The state of a call before its body is read.
 pub struct Call {
     api: Arc<Api>,
     account: Arc<Account>,
     credentials: Credentials,
     /// The call's memory account, if it has no user and its connection has one.
     unauthenticated_call: Option<Arc<UnauthenticatedCall>>,
-    /// The call counts among its connection's open streams, if it is one.
+    /// Counts the call among its connection's open streams, if the call is a stream.
     _stream: Option<OpenStream>,
     method: &'static Method,
     /// The client prefers an error to waiting for a leader, because it can try another member.
@@ -155,7 +156,7 @@ impl Call {
     }
 
     /// The status for a request that could not be read. A client whose token has expired must learn
-    /// of that, and not of the lower limit that follows from it.
+    /// of that, and not of the lower size limit for unauthenticated calls.
     pub fn unreadable_request_status(&self, cause: Status) -> Status {
         let is_too_large = matches!(cause.code(), Code::OutOfRange | Code::ResourceExhausted);
         if let Some(error) = self.credentials.auth_error()
@@ -184,11 +185,13 @@ impl Call {
         self.account.fail(RequestError::new(kind, status.message().to_owned()));
     }
 
-    /// The status for an `error` of this call, in the form after which its client goes elsewhere.
+    /// The gRPC status for an `error` of this call, in the form that makes its client try another
+    /// member where that helps.
     pub fn status(&self, error: Error, kind: CallKind) -> Status {
         self.account.span().record("code", status(error).code() as i64);
         match (error, kind) {
-            // A client logs in to learn whether it must, and a stream ends when either side stops.
+            // These are not counted as errors: a client logs in to learn whether it must, and a
+            // stream ends when either side stops.
             (Error::AuthNotEnabled, _) | (Error::Stopped, CallKind::Stream) => {
                 self.account.on_answered(0)
             }
@@ -219,7 +222,8 @@ impl Call {
         self.api.node.view().configuration.voters.len() > 1
     }
 
-    /// Ends if the call has no user, and must make room for others.
+    /// Completes when an unauthenticated call is evicted to make room for others. Never completes
+    /// for other calls.
     pub async fn until_evicted(&self) -> Status {
         match &self.unauthenticated_call {
             Some(unauthenticated_call) => unauthenticated_call.evicted.cancelled().await,
@@ -293,9 +297,9 @@ impl Call {
         }
     }
 
-    /// Ends with the error that sends a stream to another member: when it requires a leader, and
-    /// none has been possible for [`LEADERLESS_TIMEOUT`], or as soon as this member cannot serve.
-    /// The Go client resumes a watch by itself, so that one need not require a leader.
+    /// Completes with the error that sends a stream to another member: when it requires a leader,
+    /// and none has been possible for [`LEADERLESS_TIMEOUT`], or as soon as this member cannot
+    /// serve. The Go client resumes a watch by itself, so such a watch need not require a leader.
     pub async fn until_leaderless(&self) -> Error {
         let is_resumed =
             self.is_go_client && self.method.without_quorum == WithoutQuorum::RedirectsGoClient;

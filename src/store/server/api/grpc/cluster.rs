@@ -16,7 +16,8 @@ use crate::api::context::Api;
 use crate::member::identity::random;
 use crate::telemetry::metrics::SERIES;
 
-/// Probes list the members with a timeout of a second, also at a member that is cut off.
+/// How long a member list waits for this member to catch up. Probes list the members with a timeout
+/// of a second, also at a member that is cut off.
 const MEMBER_LIST_CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Each handshake between members carries a member's URLs, so they are limited to this size.
@@ -38,7 +39,8 @@ fn checked_peer_urls(urls: &[String]) -> Result<Vec<String>, Error> {
     Ok(sorted(&parsed.map_err(|_| Error::BadUrls)?))
 }
 
-/// A new member counts only after it has caught up, so adding one never costs the quorum.
+/// Adds a member. A new member counts as a voter only after it has caught up, so adding one never
+/// costs the quorum.
 pub async fn add(api: Arc<Api>, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
     let member = MemberInfo {
         // 0 stands for no member in etcd's API.

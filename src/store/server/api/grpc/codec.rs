@@ -20,7 +20,8 @@ use super::messages::{CountedBody, Messages, PREFIX_BYTES};
 use crate::api::answers::{Encoding, HttpResponse, Payload, ResponseReceiver};
 use crate::telemetry::metrics::SERIES;
 
-/// Smaller responses are encoded in less than a millisecond.
+/// A response of this size is encoded on another thread. Smaller responses are encoded in less than
+/// a millisecond.
 const OFFLOAD_BYTES: usize = 1 << 20;
 const OFFLOAD_GZIP_BYTES: usize = 16 << 10;
 const OFFLOAD_JSON_BYTES: usize = 64 << 10;

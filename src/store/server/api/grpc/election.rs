@@ -21,12 +21,12 @@ use crate::member::values;
 use crate::tasks;
 use crate::telemetry::account;
 
-/// The lease of a candidate that brings none, in seconds.
+/// The TTL in seconds of the lease that is granted for a candidate without one.
 const DEFAULT_TTL: i64 = 60;
-/// The pause before a failed withdrawal is repeated.
+/// The pause before a failed deletion of a candidate's key is retried.
 const WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
 
-/// The range of the candidates' keys.
+/// The key range of the candidates for one lock or election.
 struct WaitQueue {
     start: Bytes,
     end: Bytes,
@@ -37,12 +37,14 @@ impl WaitQueue {
         WaitQueue { start: [name, b"/"].concat().into(), end: [name, b"0"].concat().into() }
     }
 
-    /// A candidate learns of the others, so it must be allowed to read their keys.
+    /// The permission to join the queue. A candidate learns of the others, so it must be allowed to
+    /// read their keys.
     fn permission(&self) -> RequiredPermission<'_> {
         RequiredPermission::Read(&self.start, &self.end)
     }
 
-    /// The candidate at `revision` that has the lowest `rank`. Those without one do not count.
+    /// The candidate at `revision` that has the lowest `rank`. Candidates without a rank are
+    /// ignored.
     async fn lowest(
         &self,
         keys: &Keys,
@@ -159,7 +161,8 @@ struct CandidateKey {
     candidate: LeaderKey,
     /// The revision of the write. A later one shows that another call has taken the key over.
     revision: Revision,
-    /// A stopping member waits for its claims, because a key that is left behind blocks the queue.
+    /// A stopping member waits until its candidates' keys are removed, because a key that is left
+    /// behind blocks the queue.
     _delays_stop: watch::Receiver<()>,
 }
 
@@ -178,7 +181,8 @@ impl CandidateKey {
             ..Compare::default()
         });
         if self.revision != *create_revision {
-            // An earlier call may have won with this key, unless a rival is still before it.
+            // An earlier call may have won with this key, unless another candidate is still ahead
+            // of it.
             let rival = WaitQueue::of(name).predecessor(keys, *create_revision).await?;
             let key = Bytes::copy_from_slice(rival.key());
             deletion.compare.push(is_created_at(key, rival.create_revision()));
@@ -186,7 +190,8 @@ impl CandidateKey {
         Some(deletion)
     }
 
-    /// Deletes the key. It would block the queue, so this also waits for a missing leader.
+    /// Deletes the candidate's key. The key would block the queue, so this keeps trying while there
+    /// is no leader.
     async fn withdraw(self, api: Arc<Api>) {
         loop {
             let deletion = self.deletion(&api.node.view().state.keys).await;
@@ -204,7 +209,7 @@ impl CandidateKey {
     }
 }
 
-/// Withdraws a claim if its call ends while it waits.
+/// Deletes a candidate's key if its call ends while it is still waiting.
 struct WithdrawGuard {
     api: Arc<Api>,
     credentials: Credentials,
@@ -233,7 +238,8 @@ impl Drop for WithdrawGuard {
     }
 }
 
-/// Writes the candidate's key. One from an earlier call with the same lease keeps its place.
+/// Writes the candidate's key. A key from an earlier call with the same lease keeps its place in
+/// the queue.
 async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<CandidateKey, Error> {
     let CampaignRequest { name, mut lease, value } = request;
     let _delays_stop = api.lock_candidates.subscribe();
@@ -266,14 +272,15 @@ async fn join_queue(
     let api = api.clone();
     let join = CREDENTIALS.scope(CREDENTIALS.get(), async move {
         let claim = enqueue(&api, request).await;
-        // If this fails, the withdrawal is dropped, and so begins.
+        // If the client has left, the guard is dropped here, which deletes the key.
         let _ = done.send(claim.map(|it| (it.candidate.clone(), WithdrawGuard::of(&api, it))));
     });
     tasks::spawn(account::current().expect("a call has an account").run(join));
     joined.await.map_err(|_| Error::Stopped)?
 }
 
-/// Waits until the key of `rival` is gone. A member that cannot serve would never see that.
+/// Waits until the key of `rival` is deleted. Fails at a member that cannot serve, because it would
+/// never see the deletion.
 async fn until_rival_deleted(api: &Api, rival: &Version) -> Result<(), Error> {
     let key = Bytes::copy_from_slice(rival.key());
     let mut changes = RangeWatcher::of(api, &key, &Bytes::new());

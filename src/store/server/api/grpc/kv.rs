@@ -82,9 +82,10 @@ async fn cost_of(
     if is_wide { api.scan(check).await } else { check(&api.node.view().state) }
 }
 
-/// What applying `request`, which has this many `bytes`, will cost, and the size of the old and new
-/// values that it returns. Each of its ranges needs a search of the keys, and each deleted key a
-/// look at the index. So a request that may have very many of those is estimated on another thread.
+/// Estimates the cost of applying `request`, which has this many `bytes`, and the size of the old
+/// and new values that it returns. Each of its ranges needs a search of the keys, and each deleted
+/// key a look at the index. So a request that may have very many of those is estimated on another
+/// thread.
 async fn estimate(api: &Api, request: &Request, bytes: usize) -> (u64, u64) {
     const BYTES_PER_RANGE: usize = 8;
     let has_ranges = request.has_wide_read() || request.has_wide_delete();
@@ -125,21 +126,22 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     let caller = access::require(api, RequiredPermission::Keys(&request)).await?;
 
     // A write cannot be repeated, so its response needs a memory permit before the write begins.
-    // That wait comes first, while the write holds nothing that others need, such as its prefix's
-    // token.
+    // That wait comes first, while the write holds nothing that others need, such as a token of its
+    // prefix's rate limit.
     let (request, ranges) = check_cost(api, request).await?;
     let (cost, value_bytes) = estimate(api, &request, bytes).await;
     if let Some(reservation) = Reservation::current() {
         reservation.reserve(ranges.returned_bytes + value_bytes).await?;
     }
 
-    // A put that its prefix refuses must not raise the alarm for all.
+    // Check the prefix's limit first, because a put that it refuses must not raise the cluster-wide
+    // NOSPACE alarm.
     let limited = if api.node.has_limits() {
         Some(Box::pin(limits::admit(api, &request)).await?)
     } else {
         None
     };
-    // Deletions pass a full store, because they are the way out.
+    // Deletions are accepted by a full store, because they are the way to free space.
     if request.has_put() {
         SERIES.count_put_bytes(&request);
         check_quota(api, bytes).await?;
@@ -192,7 +194,8 @@ fn deleted_key_count(response: &Response) -> u64 {
     }
 }
 
-/// Lets the history remember who has deleted many keys, and from which revision they can be read.
+/// Records in the history which client has deleted many keys, and at which revision they can still
+/// be read.
 fn record_large_deletion(api: &Api, first_key: &[u8], response: &Response) {
     const MANY_KEYS: u64 = 100;
     let keys = deleted_key_count(response);

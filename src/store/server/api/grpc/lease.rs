@@ -28,8 +28,9 @@ const MIN_TTL: i64 = 2;
 /// never use up the limit on waiting requests.
 const MAX_RENEWALS: usize = 4_096;
 static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
-/// A renewal takes a hundred times its size until its answer is sent. So each stream may have only
-/// a few such, and all streams share the room for more (rule R70).
+/// A renewal takes a hundred times its size in memory until its response is sent. So each stream
+/// may have only this many unsent responses of its own, and all streams share a pool for more
+/// (rule R70).
 const MAX_UNSENT_PER_STREAM: usize = 64;
 static SHARED_UNSENT_PERMITS: LazyLock<Arc<Semaphore>> =
     LazyLock::new(|| Arc::new(Semaphore::new(4 * MAX_RENEWALS)));
@@ -90,7 +91,8 @@ pub async fn keep_alive(
             };
             let permit = RENEWALS.acquire().await;
             let renewal = CREDENTIALS.scope(CREDENTIALS.get(), renew(api.clone(), id));
-            // In a task of its own, it frees its permit even if the client reads no answers.
+            // The renewal runs in a task of its own, so it frees its permit even if the client
+            // reads no responses.
             let renewal = async move {
                 let _permit = permit;
                 Box::pin(renewal).await
@@ -116,7 +118,7 @@ async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {
     // The leader does not know the caller, so this check is the only one.
     access::require_with_current_users(&api, RequiredPermission::WriteLease(id)).await?;
     SERIES.renewals.increment(1);
-    // Taken first, so that the lease was not revoked at or before this revision.
+    // Take the header first, so that the lease was not revoked at or before its revision.
     let header = api.header();
     let ttl = match api.node.query(Query::Renew(id), None).await? {
         ReadResult::Renewed { ttl } => ttl,

@@ -21,8 +21,8 @@ pub async fn list(api: Arc<Api>, (): ()) -> Result<LimitsResponse, Error> {
 
 pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
     let write = Write::Limit(limit);
-    // A member of 0.2.0 cannot read such an entry. It is refused once the cluster has had a limit,
-    // so no entry may come before the one that sets the first.
+    // A member of 0.2.0 cannot read such an entry. Such a member is refused once the cluster has
+    // had a limit, so no limit entry may come before the one that sets the first limit.
     let mut trial = api.admission.linearizable().await?.state.clone();
     let is_first = !trial.limits.is_used();
     let has_limit =
@@ -39,8 +39,8 @@ pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
     list(api, ()).await
 }
 
-/// Gives full prefixes their overdraft, as soon as all members know that rule. This must not wait
-/// until a prefix is full, because a member may be down then.
+/// Enables the overdraft (extra bytes for prefixes at their quota) as soon as all members support
+/// it. This must not wait until a prefix is full, because a member may be down then.
 async fn begin_overdraft(api: &Api) -> Result<(), Error> {
     let is_due =
         |view: &View| !view.state.limits.has_overdraft() && view.all_peers_support(OVERDRAFT_SINCE);
@@ -64,7 +64,8 @@ fn refuse(error: Error, used: &LimitUse) -> Error {
     error
 }
 
-/// A write that the limits have let pass. It counts for their rates until this is dropped.
+/// A write that the prefixes' limits have admitted. It counts towards their rate limits until this
+/// permit is dropped.
 pub struct RatePermit<'a> {
     api: &'a Api,
     prefixes: Vec<Bytes>,
@@ -100,8 +101,9 @@ pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>
     check(api, request).map_err(|(error, used)| refuse(error, &used))
 }
 
-/// Names the limit that has refused a write in the log. Other writes have taken its room, or the
-/// limit is new. Its request is gone, so this is the fullest limit, if possible of its `first_key`.
+/// Names the limit that has refused a write when it was applied, because other writes had used up
+/// the quota or the limit is new. The request is no longer available, so this names the fullest
+/// limit, if possible one that covers `first_key`.
 pub fn explain_refusal(api: &Api, first_key: &[u8]) {
     let limits = &api.node.view().state.limits;
     let sized = limits.all().iter().filter(|used| used.limit.max_bytes > 0);

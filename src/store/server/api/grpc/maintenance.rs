@@ -16,7 +16,7 @@ use crate::tasks;
 use crate::telemetry::damage;
 use crate::telemetry::metrics::DiskFigures;
 
-/// The most lost keys that a status names. The log has all.
+/// The most keys with lost values that a status response names. The member's log names all.
 const MAX_LOST_KEYS: usize = 100;
 
 pub async fn alarm(api: Arc<Api>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
@@ -88,13 +88,15 @@ pub async fn status(api: Arc<Api>, (): ()) -> Result<StatusResponse, Error> {
     })
 }
 
-/// Frees this member's disk space of all that is compacted. Unlike in etcd, it blocks nothing.
+/// Frees the disk space of all compacted versions at this member. Unlike in etcd, this blocks no
+/// request.
 pub async fn defragment(api: Arc<Api>, (): ()) -> Result<(), Error> {
     api.node.catch_up_if_behind().await;
     loop {
         let free = free_bytes(&api).await;
         let result = defragment_once(&api).await;
-        // A step plans with the room before it has freed anything, so the next may have enough.
+        // A defragmentation plans with the free space before it has freed anything, so another one
+        // may have enough.
         if result != Err(Error::NoRoomToCleanUp) || free_bytes(&api).await <= free {
             return result;
         }

@@ -15,7 +15,7 @@ pub trait CountedBody: hyper::body::Body<Data = Bytes, Error = Status> + Unpin {
     /// Counts the arriving message, which will have this many `bytes`, unless it counts already.
     fn count(&mut self, bytes: usize);
 
-    /// That message no longer counts.
+    /// Stops counting the message that has arrived.
     fn release(&mut self);
 }
 
@@ -46,7 +46,8 @@ impl<B: CountedBody> Messages<B> {
     }
 
     /// The message of a unary call, once its body has ended. Until then the call holds only the
-    /// bytes that its first prefix announces, because its ticket counts only those (rule R87).
+    /// bytes that its first prefix announces, because its memory ticket counts only those
+    /// (rule R87).
     pub async fn single(&mut self) -> Result<Bytes, Status> {
         let message = self.next_raw().await?;
         let message = message.ok_or_else(|| Status::internal("the request is missing"))?;

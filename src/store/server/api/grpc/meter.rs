@@ -40,10 +40,10 @@ pub enum StreamingKind {
     BidiStream,
 }
 
-/// How a method counts among the requests of clients.
+/// How the calls of a method count in the metrics of client requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestAccounting {
-    /// A client waits for its answer.
+    /// A client waits for the call's response, so its latency is measured.
     Timed(OperationKind),
     /// The call waits on purpose, as for a lock. So its time means nothing, and its client may
     /// cancel it.
@@ -77,7 +77,7 @@ fn labels(values: &[&str]) -> Vec<Label> {
     names.into_iter().zip(values).map(|(name, value)| Label::new(name, value.to_string())).collect()
 }
 
-/// The series of one method. Finding them by their labels would slow every call down.
+/// The metric handles of one method. Finding them by their labels would slow every call down.
 pub struct MethodSeries {
     kind: &'static str,
     service: &'static str,
@@ -136,17 +136,17 @@ impl MethodSeries {
 
 /// Counts a call when it starts, and when it ends or is dropped.
 pub struct CallMeter {
-    /// `None` without instruments.
+    /// The method's metrics. `None` if instrumentation is off.
     series: Option<&'static MethodSeries>,
     began: Instant,
     timeout: Option<Duration>,
-    /// A call that is dropped before it has one was cancelled.
+    /// The call's status code. A call that is dropped before it has one was cancelled.
     code: OnceLock<Code>,
     only_reads: AtomicBool,
 }
 
 impl CallMeter {
-    /// Without `series`, the meter only keeps the deadline.
+    /// Starts to measure a call. Without `series`, the meter only enforces the deadline.
     pub fn start(series: Option<&'static MethodSeries>, timeout: Option<Duration>) -> CallMeter {
         series.iter().for_each(|series| series.started.increment(1));
         CallMeter {

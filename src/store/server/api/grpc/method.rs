@@ -6,7 +6,7 @@ use laconic_history::{AdminAction, Operation};
 
 use super::meter::{MethodSeries, RequestAccounting, StreamingKind};
 
-/// What a caller needs before the method's handler runs.
+/// The permission that a caller needs before the method's handler runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Permission {
     /// The method never needs a user.
@@ -17,11 +17,11 @@ pub enum Permission {
     User,
     /// Any user, according to users that have every acknowledged change (rule R71).
     CurrentUser,
-    /// The role `root`, according to those users.
+    /// The role `root`, according to users that have every acknowledged change.
     Root,
 }
 
-/// What a member that has no quorum, or cannot serve, does with a call (rule R72).
+/// How a member that has no quorum, or cannot serve, handles a call (rule R72).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum WithoutQuorum {
     /// The member answers, also as a learner. An operator needs these calls most at such a time.
@@ -60,9 +60,9 @@ pub struct Method {
     pub without_quorum: WithoutQuorum,
     pub duration: CallDuration,
     pub accounting: RequestAccounting,
-    /// What the budget and the doctor call it.
+    /// The operation under which the statistics and the doctor count the method.
     pub operation: Operation,
-    /// What the history remembers of each call.
+    /// The administrative action that the history records for each call, if any.
     pub admin_action: Option<AdminAction>,
     pub(super) series: OnceLock<MethodSeries>,
 }
@@ -74,12 +74,12 @@ impl Method {
             .get_or_init(|| MethodSeries::new(self.path, self.streaming_kind, self.accounting))
     }
 
-    /// Whether a member that is not ready refuses it.
+    /// Whether a member that is not ready refuses this method.
     pub const fn needs_ready_member(&self) -> bool {
         !matches!(self.without_quorum, WithoutQuorum::Answers | WithoutQuorum::ReportsNotServing)
     }
 
-    /// Whether a learner starts its handler.
+    /// Whether a learner runs this method's handler.
     pub const fn is_for_learners(&self) -> bool {
         matches!(self.without_quorum, WithoutQuorum::Answers | WithoutQuorum::ReadsLocally)
     }

@@ -1,5 +1,5 @@
-//! Counts the parts of a request before it is decoded. An empty operation has two bytes on the
-//! wire, and takes about 150 in memory (rule R70).
+//! Counts the operations and comparisons of a request before it is decoded. An empty operation has
+//! two bytes on the wire, and takes about 150 in memory (rule R70).
 
 use laconic_history::Operation;
 use laconic_mvcc::api::MAX_TXN_DEPTH;
@@ -8,7 +8,8 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 /// The most parts of a request, unless `--max-txn-ops` allows more. With the default of that flag,
 /// two levels of transactions never have as many.
 const MAX_REQUEST_ITEMS: usize = 1 << 15;
-/// The fields of a transaction that hold operations, and the field of those that holds another.
+/// The protobuf fields of a transaction that hold operations, and the field of an operation that
+/// holds a nested transaction.
 const BRANCH_FIELDS: [u32; 2] = [2, 3];
 const NESTED_TXN_FIELD: u32 = 4;
 

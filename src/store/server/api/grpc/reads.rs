@@ -20,7 +20,8 @@ use crate::telemetry::account::{self, Account};
 fn is_serializable(request: &Request) -> bool {
     let is_serializable_range = |it: &Request| matches!(it, Request::Range(it) if it.serializable);
     let Request::Txn(txn) = request else { return is_serializable_range(request) };
-    // A transaction with only comparisons is linearizable. So is one with a nested one, as in etcd.
+    // A transaction with only comparisons is linearizable. So is a transaction that contains
+    // another, as in etcd.
     let has_operation = txn.operations().next().is_some();
     has_operation && txn.operations().all(is_serializable_range)
 }
@@ -80,7 +81,7 @@ struct Scan {
     account: Option<Arc<Account>>,
 }
 
-/// How far one attempt at a [`Scan`] has come.
+/// The result of one attempt at a [`Scan`].
 enum ScanAttempt {
     Answered(Response),
     NeedsSortAdmission,
@@ -92,8 +93,9 @@ impl Scan {
         Arc::new(Scan { request, caller, reservation, account: account::current() })
     }
 
-    /// Makes attempts until the read has all that it needs. Between two attempts, the read holds no
-    /// thread and no view, so its wait delays nobody else.
+    /// Retries the read until it has its memory and, if it sorts, its admission. Between two
+    /// attempts, the read holds no thread and no view of the state, so its wait delays no other
+    /// call.
     async fn run(self: Arc<Scan>, api: &Api) -> Result<Response, Error> {
         let is_list = match &self.request {
             Request::Range(range) => has_large_response(range, &api.node.view().state.keys),

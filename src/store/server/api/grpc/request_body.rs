@@ -1,7 +1,7 @@
-//! Counts a large request from its first bytes on (rule R87).
+//! Counts the memory of a large request from its first bytes on (rule R87).
 //!
 //! A client may send thousands of requests side by side. Each would take its whole size in memory
-//! before any of them is complete, and so before it reaches the gate of its work.
+//! before any of them is complete, and so before it reaches the admission gate for its operation.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,13 +32,13 @@ struct JsonSize {
     max_bytes: usize,
 }
 
-/// The body of a call. A unary call keeps it, and so the ticket, until its work has ended. A stream
-/// has a ticket only while a message arrives.
+/// The body of a call, whose memory is counted by an admission ticket. A unary call keeps the body,
+/// and so the ticket, until its work has ended. A stream has a ticket only while a message arrives.
 pub struct MeteredRequestBody {
     body: Body,
     api: Arc<Api>,
     account: Arc<Account>,
-    /// `None` for gRPC, whose prefix has the size.
+    /// The size so far of a JSON body. `None` for gRPC, whose prefix has the size.
     json: Option<JsonSize>,
     /// The request's ticket, and the end of the wait for its next bytes.
     ticket: Option<(AdmissionTicket, Pin<Box<Sleep>>)>,
@@ -78,8 +78,9 @@ impl MeteredRequestBody {
         }
     }
 
-    /// Whether the unfinished request must give up its memory. It is read without its turn, or a
-    /// client that stops sending would block others. So only a full queue refuses its ticket.
+    /// Whether the unfinished request must give up its memory. A request is read without waiting
+    /// for admission, or a client that stops sending would block others. So only a full queue
+    /// refuses its ticket.
     fn is_refused(&mut self, context: &mut Context) -> bool {
         let Some((ticket, stall)) = &mut self.ticket else { return false };
         while stall.as_mut().poll(context).is_ready() {

@@ -15,7 +15,8 @@ static API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 pub struct GoClient(u32, u32);
 
 impl GoClient {
-    /// `None` for other clients, which do not send their version.
+    /// Reads the client's version. Returns `None` for other clients, which do not send their
+    /// version.
     pub fn of(headers: &HeaderMap) -> Option<GoClient> {
         let mut numbers = headers.get(&API_VERSION)?.to_str().ok()?.split('.');
         Some(GoClient(numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
@@ -37,7 +38,8 @@ pub fn is_go_client(headers: &HeaderMap) -> bool {
     GoClient::of(headers).is_some()
 }
 
-/// The Go client repeats a write only after this text, but then up to 100 times.
+/// The status for a call that has not started. The Go client repeats a write only after this text,
+/// but then up to 100 times.
 pub fn not_started() -> Status {
     Status::unavailable("there is no connection available")
 }

@@ -32,7 +32,7 @@ pub struct Input {
 type Handler<Q, R, F> = fn(Arc<Api>, Requests<Q>, Responses<R>) -> F;
 
 impl Input {
-    /// Passes the streams to `handler`. It is dropped when the client leaves.
+    /// Passes the streams to `handler`. The handler is dropped when the client disconnects.
     pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> ResponseReceiver
     where
         Q: Message + Default + 'static,

@@ -1,4 +1,4 @@
-//! Finds the users and roles that count now, because this member's own may be outdated (rule R71).
+//! Finds the current users and roles, because this member's own may be outdated (rule R71).
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use crate::tasks;
 /// This member's state, with users and roles that have every acknowledged change.
 ///
 /// # Errors
-/// If this member has no leader, unless it is the last survivor. That one judges by its whole log,
-/// so that the operator can log in and take a backup.
+/// If this member has no leader, unless it is the last survivor. The last survivor uses its whole
+/// log, so that the operator can log in and take a backup.
 pub async fn current(api: &Api) -> Result<State, Error> {
     let mut changes = api.subscribers.subscribe_to_rare_changes();
     let mut confirmed = std::pin::pin!(api.node.confirm_users());
@@ -39,7 +39,7 @@ pub async fn current(api: &Api) -> Result<State, Error> {
 
 /// The users and roles after the last entry of this member's log.
 async fn of_whole_log(api: &Api) -> Result<Arc<Auth>, Error> {
-    /// Any client can ask for them with a login, so they are computed once for each log.
+    /// Any client can trigger this with a login, so the result is cached for each end of the log.
     static LAST: Mutex<Option<(Term, Index, Arc<Auth>)>> = Mutex::const_new(None);
     let mut last = LAST.lock().await;
     let end = api.node.with_node(|node, _| node.raft().log().last()).await?;

@@ -80,15 +80,16 @@ fn progress_ticks(flag: Duration) -> Interval {
     ticks
 }
 
-/// The watchers of one stream, with their permissions and their places under `--max-watchers`.
+/// The watchers of one stream, with their permissions and their permits under `--max-watchers`.
 struct StreamWatchers<'a> {
     api: &'a Api,
     watchers: Watchers,
     guard: WatchGuard,
     permits: Vec<SemaphorePermit<'a>>,
-    /// Shows the watchers to the history.
+    /// Counts the watchers for the member's history.
     resource_guard: ResourceGuard,
-    /// The IDs of those that wait for a lock. The first one opens their holding.
+    /// The IDs of the watchers that wait for a lock, and the guard that counts them. The first such
+    /// watcher creates the guard.
     lock_waiters: Option<(HashSet<i64>, ResourceGuard)>,
     responses: &'a Responses<WatchResponse>,
 }
@@ -153,14 +154,15 @@ impl<'a> StreamWatchers<'a> {
         ready
     }
 
-    /// Shows the history a watcher that waits for a revision in the future.
+    /// Records for the history that a watcher waits for a revision in the future.
     fn report_future_start(&self) {
         let revision = self.api.node.view().state.keys.revision();
         let now = self.api.profiler.clock.now();
         self.resource_guard.set_future_start(now, self.watchers.before_latest_start(), revision);
     }
 
-    /// Sends `ready` when the client has room, and shows the history how far behind it is.
+    /// Sends `ready` when the client can take it, and records for the history how far the stream is
+    /// behind.
     async fn send(&mut self, ready: Vec<WatchResponse>) -> Result<(), Error> {
         ready.iter().filter(|response| response.canceled).for_each(|it| self.on_canceled(it));
         for error in self.watchers.take_errors() {
@@ -199,7 +201,7 @@ impl<'a> StreamWatchers<'a> {
         self.api.profiler.count_error(&account::client(), Operation::Watch, &prefix, error);
     }
 
-    /// Polls until the next events have room, and their values can be read.
+    /// Polls until there is memory for the next events, and their values can be read.
     async fn poll_until_readable(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let mut repair_wait = RepairWait::new(&self.api.node);
         loop {
@@ -237,7 +239,8 @@ impl<'a> StreamWatchers<'a> {
             self.count_error(reason);
         }
         if !revoked.is_empty() {
-            // A poll can fail, and must not take these with it. The next one follows at once.
+            // Return the cancellations at once, because a poll can fail and would lose them. The
+            // next poll follows immediately.
             return Ok(revoked);
         }
 

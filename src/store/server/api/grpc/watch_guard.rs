@@ -19,7 +19,7 @@ pub struct WatchGuard {
     checked_auth: Arc<Auth>,
 }
 
-/// Go's client knows a denial by this text.
+/// The reason for a denied watcher. Go's client recognises a denial by this text.
 fn reason(error: Error) -> RequestError {
     let text = format!("rpc error: code = {:?} desc = {error}", status(error).code());
     RequestError::new(ErrorKind::of(error), text)

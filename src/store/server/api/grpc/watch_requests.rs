@@ -14,9 +14,9 @@ use super::stream::Requests;
 use crate::api::context::Api;
 use crate::tasks::BoxFuture;
 
-/// The requests that have arrived together share one question to the leader, up to this size.
+/// Watch requests that have arrived together share one ReadIndex request, up to this total size.
 const MAX_BATCH_BYTES: usize = 64 << 10;
-/// What a request counts towards that size, besides its content.
+/// The bytes that a request counts towards that total, besides its content.
 const REQUEST_BYTES: usize = 128;
 
 /// The requests of one stream, in their order.
@@ -25,7 +25,8 @@ pub struct WatchRequests {
     requests: Requests<WatchRequest>,
     /// The requests that are read, and not handed out yet.
     pending: VecDeque<WatchRequest>,
-    /// The catch-up that those requests wait for. It began after the last of them had arrived.
+    /// The linearizable read that the pending requests wait for. It began after the last of them
+    /// had arrived.
     catching_up: Option<BoxFuture<()>>,
 }
 

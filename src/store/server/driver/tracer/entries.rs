@@ -15,7 +15,8 @@ use tracing::field::{Empty, display};
 use crate::telemetry::account::name_of;
 use crate::telemetry::spans::{Parent, span_below};
 
-/// Each list keeps this many writes. They can get lost, or wait for a stalled disk.
+/// Each list keeps at most this many traced writes, because writes can get lost or wait for a
+/// stalled disk.
 const MAX_WRITES: usize = 256;
 
 /// A write of a follower that waits for its batch at this leader.
@@ -28,7 +29,7 @@ struct ForwardedWrite {
 /// A write that this leader has appended.
 struct AppendedWrite {
     request: u64,
-    /// `None` once it is committed.
+    /// The span until the write's commit. `None` once the write is committed.
     replicate: Option<Span>,
 }
 
@@ -37,7 +38,7 @@ struct AppendedWrite {
 pub struct TracedEntries {
     forwarded: VecDeque<ForwardedWrite>,
     appended: BTreeMap<Index, AppendedWrite>,
-    /// By their last index.
+    /// The spans of the batches, by their last index.
     batches: BTreeMap<Index, Span>,
     unsynced: BTreeMap<Index, Span>,
     committed: Index,
@@ -65,7 +66,8 @@ impl TracedEntries {
         self.forwarded.push_back(ForwardedWrite { request: write.request, parent, _queue });
     }
 
-    /// This leader has appended `request`. It has an `own` parent if it is a sampled one from here.
+    /// Records that this leader has appended `request`. `own` is its parent span if it is a sampled
+    /// request of this member.
     pub fn on_appended(&mut self, node: &Node, request: u64, index: Index, own: Option<Parent>) {
         let place = self.forwarded.iter().position(|it| it.request == request);
         let forwarded = place.and_then(|place| self.forwarded.remove(place)).map(|it| it.parent);
@@ -83,7 +85,8 @@ impl TracedEntries {
         }
     }
 
-    /// The span includes the rest of an earlier sync, because that is this disk's time too.
+    /// Opens the span for the fsync of the entry at `index`. The span includes the rest of an
+    /// earlier fsync, because that is this disk's time too.
     fn await_sync(&mut self, node: &Node, index: Index, parent: &Parent) {
         let member = name_of(&node.state().members, node.raft().member());
         keep(&mut self.unsynced, index, span_below!(parent, "sync", %member, index = index as i64));

@@ -30,9 +30,9 @@ struct NextSample {
 }
 
 pub struct MessageSampler {
-    /// `None` without instruments.
+    /// One in this many messages is sampled. `None` if instrumentation is off.
     every: Option<u64>,
-    /// By side, kind, form and cause.
+    /// The next sample for each side, kind, form and cause of a message.
     next: [[[[NextSample; Cause::ALL.len()]; Form::COUNT]; Kind::ALL.len()]; 2],
 }
 
@@ -78,7 +78,8 @@ impl MessageSampler {
             Side::Send => span_below!(parent, "send", %kind, %cause, %peer),
             Side::Receive => span_below!(parent, "receive", %kind, %cause, %peer),
         };
-        // A large batch has a traced write more often than a small one, so those would mislead.
+        // Time only sampled messages. A large batch has a traced write more often than a small one,
+        // so timing those would skew the result.
         if is_sampled {
             time_message(&span, kind, message.side);
         }

@@ -9,7 +9,7 @@ use tracing::Span;
 
 use crate::telemetry::spans::{Parent, stage_of};
 
-/// Further requests get no stages, because each commit looks at all of these.
+/// The most requests that are traced at once, because each commit visits all of them.
 const MAX_REQUESTS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,7 +19,7 @@ enum RequestPhase {
     /// A write waits for its commit. It has this entry, if that is known here.
     Commit(Option<Index>),
     Apply,
-    /// A read waits for the leader's word, and for a state that is recent enough.
+    /// A read waits for the leader's read index, and for a state that is recent enough.
     Confirm,
 }
 
@@ -61,7 +61,8 @@ impl Requests {
         }
     }
 
-    /// All queued writes leave for the leader. Returns what it needs to continue their traces.
+    /// Records that all queued writes are forwarded to the leader. Returns what the leader needs to
+    /// continue their traces.
     pub fn on_forwarded(&mut self) -> Vec<TracedWrite> {
         let mut traced = Vec::new();
         for (number, request) in self.0.iter_mut().filter(|(_, it)| it.stage == RequestPhase::Queue)
@@ -73,7 +74,8 @@ impl Requests {
         traced
     }
 
-    /// A write has its entry at `index`. If it is one of these, returns its stage.
+    /// Records that a write has its entry at `index`. If the write is sampled, returns the span of
+    /// its stage.
     pub fn on_appended(&mut self, number: u64, index: Index) -> Option<Parent> {
         let request = self.0.get_mut(&number)?;
         match request.stage {

@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 
 /// An address may guess a user's password this often, and then once in each `GUESS_INTERVAL`.
 const MAX_GUESSES: u32 = 10;
-/// The further guesses for connections that have not failed yet.
+/// The extra password guesses for connections that have not failed yet.
 const RESERVED_GUESSES: u32 = 5;
 const GUESS_INTERVAL: Duration = Duration::from_secs(2);
 /// How many wrong passwords of an address and a user are recognised, and for how long after the
@@ -26,7 +26,8 @@ const WRONG_PASSWORD_RETENTION: Duration = Duration::from_secs(60);
 /// An address and the name of a user.
 pub type Login = (IpAddr, String);
 
-/// Logins that wait for a guess hold this in turn, so the first to come is the first to try.
+/// The queue of logins that wait for their next allowed guess. They hold this lock in turn, so the
+/// first to come is the first to try.
 pub type Queue = Arc<Mutex<()>>;
 
 /// Why a password is not accepted.
@@ -38,7 +39,7 @@ pub enum Refusal {
 }
 
 struct LoginFailures {
-    /// When all guesses so far are forgiven. Each moves this by [`GUESS_INTERVAL`].
+    /// When all guesses so far have expired. Each guess moves this time by [`GUESS_INTERVAL`].
     guesses_expire_at: Instant,
     /// The fingerprints of the latest wrong passwords.
     wrong_passwords: VecDeque<u64>,

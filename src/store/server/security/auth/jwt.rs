@@ -145,7 +145,7 @@ impl Jwt {
         Ok(format!("{text}.{}", BASE64.encode(signature)))
     }
 
-    /// Who has `token`; `None` if it is forged, or not valid at `now`.
+    /// The caller that `token` identifies. `None` if the token is forged, or not valid at `now`.
     pub fn verify(&self, token: &str, now: Duration) -> Option<Caller> {
         let (text, signature) = token.rsplit_once('.')?;
         let signature = BASE64.decode(signature).ok()?;
@@ -163,7 +163,8 @@ impl Jwt {
         let user = claims["username"].as_str()?.to_owned();
         Some(match claims["password_id"].as_str() {
             Some(id) => Caller { user, password_id: id.parse().ok()?, ..Caller::default() },
-            // etcd or another issuer has made it. Any later change may have been the password.
+            // etcd or another issuer has made the token. Any later change of users or roles may
+            // have changed the password.
             None => {
                 let revision = claims["revision"].as_f64().filter(|number| *number >= 1.0)? as u64;
                 Caller { user, revision, ..Caller::default() }

@@ -76,7 +76,7 @@ impl Tokens {
         }
     }
 
-    /// Who has this token; `None` if it is forged or has expired.
+    /// The caller that `token` identifies. `None` if the token is forged or has expired.
     pub fn verify(&self, auth: &Auth, token: &str) -> Option<Caller> {
         let token = token.strip_prefix("Bearer ").unwrap_or(token);
         match self {

@@ -15,9 +15,9 @@ use tokio::time::sleep_until;
 use super::failed_logins::{FailedLogins, Refusal};
 use crate::tasks::{self, locked};
 
-/// etcd's default.
+/// etcd's default bcrypt cost.
 const DEFAULT_COST: u32 = 10;
-/// bcrypt ignores the rest.
+/// bcrypt ignores the bytes of a password beyond this length.
 const MAX_PASSWORD_BYTES: usize = 72;
 
 /// The connection on which a login arrives.
@@ -39,7 +39,8 @@ impl LoginConnection {
 
 pub struct Passwords {
     cost: u32,
-    /// Half of the processors, so that logins never starve the log or other clients.
+    /// Limits hashing to half of the processors, so that logins never starve the log or other
+    /// clients.
     threads: Arc<Semaphore>,
     failed_logins: Arc<Mutex<FailedLogins>>,
     /// The secret key of the fingerprints, by which a wrong password is recognised.
@@ -57,7 +58,8 @@ impl Passwords {
         Passwords { cost, threads, failed_logins: Arc::default(), fingerprints: RandomState::new() }
     }
 
-    /// The thread keeps its permit, so a client that leaves cannot start more of them.
+    /// Runs `work` on a hashing thread. The thread keeps its permit, so a client that leaves cannot
+    /// start more threads.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, Error> + Send + 'static,
@@ -105,7 +107,8 @@ impl Passwords {
         }
     }
 
-    /// Checks a password if it may be checked now. `None`: it is right.
+    /// Checks a password, unless the rate limit forbids that now. Returns `None` if the password is
+    /// right.
     async fn try_once(
         &self,
         user: &User,
@@ -113,14 +116,16 @@ impl Passwords {
         from: &Arc<LoginConnection>,
     ) -> Result<Option<Refusal>, Error> {
         let hash = String::from_utf8_lossy(&user.password).into_owned();
-        // With the hash in it, a password that is wrong now can become right.
+        // The fingerprint includes the stored hash, so a password that is wrong now can become
+        // right after a change.
         let fingerprint = self.fingerprints.hash_one((&hash, password));
         let password = password.to_owned();
         let failed_logins = self.failed_logins.clone();
         let login = (from.address, user.name.clone());
         let from = from.clone();
         self.run(move || {
-            // This is judged only now, or attempts that wait for a thread together would all pass.
+            // Check the rate limit only now, or attempts that wait for a thread together would all
+            // pass.
             let now = Instant::now();
             let refusal =
                 locked(&failed_logins).refusal(&login, fingerprint, from.has_failed(), now);

@@ -32,12 +32,13 @@ pub struct SimpleTokens {
     ttl: Duration,
     /// When each token was last used here, by its signature.
     used_at: Mutex<HashMap<Vec<u8>, Duration>>,
-    /// Signs while the cluster has no key. A member that cannot write must still let root log in,
-    /// because its backup may be the last copy of the store.
+    /// The key that signs tokens while the cluster has no key. A member that cannot write must
+    /// still let root log in, because its backup may be the last copy of the store.
     own_key: Option<Bytes>,
 }
 
-/// A signature, and the time of its last use in nanoseconds.
+/// The size of one record in the token file: a signature, and the time of its last use in
+/// nanoseconds.
 const USE_BYTES: usize = SHA256_OUTPUT_LEN + size_of::<u64>();
 
 /// A random key for the signatures of a whole cluster.
@@ -92,7 +93,8 @@ impl SimpleTokens {
         }
     }
 
-    /// Who has `token`; `None` if it is forged or has expired. Each use extends its life.
+    /// The caller that `token` identifies. `None` if the token is forged or has expired. Each use
+    /// extends its life.
     pub fn verify(&self, auth: &Auth, token: &str, now: Duration) -> Option<Caller> {
         let (claims, signature) = token.split_once('.')?;
         let claims = BASE64.decode(claims).ok()?;

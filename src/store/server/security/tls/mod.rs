@@ -47,7 +47,7 @@ impl TlsConfigs {
     }
 }
 
-/// What the flags say about one kind of connection.
+/// The TLS files and options from the flags, for one kind of connection.
 struct Sources {
     /// The member's certificate. Without one, `is_auto` lets the member make its own.
     own: Option<Pair>,
@@ -137,8 +137,8 @@ impl Tls {
         if loaded.modified != modified {
             match self.sources.load() {
                 Ok(new) => *loaded = new,
-                // A new owner or mode can end the error without a new time,
-                // so each call tries again.
+                // A change of the file's owner or mode can fix the error without a new modification
+                // time, so each call tries again.
                 Err(error) => loaded.report(error.to_string()),
             }
         }
@@ -189,7 +189,8 @@ impl Sources {
             let certificates = files::certificates(path).unwrap_or_default();
             Vec::from_iter(certificates.iter().filter_map(der::validity)).into_iter()
         };
-        // A chain ends with its first link that does. Of several authorities, one is enough.
+        // A chain expires when its first certificate does. Of several authorities, one valid one is
+        // enough.
         let chains = self.own.iter().chain(&self.dialling_pair).map(|(chain, _)| chain);
         let chains =
             chains.map(|path| (path, periods_in(path).min_by_key(|validity| validity.until)));

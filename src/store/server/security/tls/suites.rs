@@ -6,7 +6,8 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 
 use crate::flags::{Flags, TlsVersion};
 
-/// Go knows these too, after `TLS_`. None has both forward secrecy and authenticated encryption.
+/// The weak cipher suites that Go also knows, without their prefix `TLS_`. None has both forward
+/// secrecy and authenticated encryption.
 const WEAK_SUITES: [&str; 16] = [
     "RSA_WITH_RC4_128_SHA",
     "RSA_WITH_3DES_EDE_CBC_SHA",
@@ -26,7 +27,8 @@ const WEAK_SUITES: [&str; 16] = [
     "ECDHE_RSA_WITH_AES_128_CBC_SHA256",
 ];
 
-/// Whether Go calls our suite `name` so. It also knows ChaCha20 without the name of its hash.
+/// Whether `listed` is Go's name for our suite `name`. Go also knows ChaCha20 without the name of
+/// its hash.
 fn has_go_name(name: Option<&str>, listed: &str) -> bool {
     let name = name.unwrap_or_default().replace("TLS13_", "TLS_");
     name == listed || (listed.ends_with("POLY1305") && name.strip_suffix("_SHA256") == Some(listed))

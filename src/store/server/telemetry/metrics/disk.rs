@@ -7,12 +7,12 @@ use laconic_wal::Room;
 
 use crate::tasks::locked;
 
-/// What was last measured.
+/// The latest measurements of the member's disk.
 #[derive(Clone, Copy, Default)]
 pub struct DiskFigures {
     pub room: Option<Room>,
     pub lost_values: u64,
-    /// Since the start of the process, including what that start has found.
+    /// The damaged files since the start of the process, including those that the start has found.
     pub damaged_files: u64,
     /// Whether the last snapshot from another member did not fit on the disk.
     pub lacks_room_for_snapshot: bool,
@@ -39,7 +39,7 @@ impl DiskFigures {
         figures.lost_values = lost_values;
     }
 
-    /// Returns whether that is new.
+    /// Records whether the last snapshot lacked disk space. Returns whether that has changed.
     pub fn set_lacks_room_for_snapshot(lacks_room: bool) -> bool {
         std::mem::replace(&mut locked(&FIGURES).lacks_room_for_snapshot, lacks_room) != lacks_room
     }

@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use super::tcp::TcpMeter;
 use crate::tasks::locked;
 
-/// A connection in use asks the kernel this often.
+/// The interval at which an active connection reads the kernel's TCP statistics.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 /// The most addresses between two calls of [`take`].
 const MAX_ADDRESSES: usize = 256;
@@ -25,7 +25,7 @@ const MAX_ADDRESSES: usize = 256;
 const ORDERLY_CLOSE_TIME: Duration = Duration::from_secs(1);
 const MAX_ABRUPT_CLOSES: usize = 4;
 
-/// What the connections of clients have shown.
+/// The network statistics of the clients' connections.
 #[derive(Default)]
 pub struct ClientLinkStats {
     pub links: BTreeMap<IpAddr, Link>,
@@ -36,7 +36,7 @@ pub struct ClientLinkStats {
 static OBSERVED: Mutex<ClientLinkStats> =
     Mutex::new(ClientLinkStats { links: BTreeMap::new(), abrupt_closes: Vec::new() });
 
-/// All since the last call.
+/// Takes the statistics since the last call.
 pub fn take() -> ClientLinkStats {
     std::mem::take(&mut locked(&OBSERVED))
 }
@@ -45,7 +45,7 @@ pub fn take() -> ClientLinkStats {
 #[derive(Clone, Default)]
 pub struct OpenStreams(Arc<AtomicU32>);
 
-/// One of them, until this is dropped.
+/// A guard that counts one open stream until it is dropped.
 pub struct OpenStream(OpenStreams);
 
 impl OpenStreams {
@@ -91,7 +91,8 @@ impl MeasuredStream {
         MeasuredStream { stream, client }
     }
 
-    /// Bytes have passed. It asks the kernel, unless that was done within this `pause`.
+    /// Records that bytes have passed, and reads the kernel's statistics unless that was done
+    /// within this `pause`.
     fn measure(&mut self, pause: Duration) {
         let Some(client) = &mut self.client else { return };
         client.active_at = Instant::now();

@@ -1,5 +1,5 @@
-//! Who holds a member's connections, watchers and places in the queues of locks, and whose watch
-//! events are late.
+//! Tracks which clients hold a member's connections, watchers and places in the queues of locks,
+//! and whose watch events are late.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
@@ -19,7 +19,7 @@ const LATE_STREAM_FACTOR: u64 = 20;
 /// A client that takes a batch of events this quickly is reading.
 const QUICK_SEND: Micros = Micros::from_millis(50);
 
-/// A stream that is not up to date.
+/// The backlog of a watch stream that is not up to date.
 #[derive(Clone, Copy)]
 struct StreamDelay {
     since: Micros,
@@ -34,18 +34,20 @@ struct StreamDelay {
 #[derive(Default)]
 struct State {
     amount: u64,
-    /// The prefix that most of it has, by majority vote, and its lead over the others.
+    /// The key prefix of most of the counted items, found by the Boyer-Moore majority vote, and its
+    /// lead over the others.
     prefix: Box<[u8]>,
     lead: u64,
     delay: Option<StreamDelay>,
-    /// A watcher gets no event up to this revision, and since when one has been so far ahead.
+    /// The revision up to which a watcher with a future start gets no event, and since when a
+    /// watcher has been so far ahead.
     future_start: Option<(Revision, Micros)>,
     certificate: Option<Validity>,
     streams: Option<OpenStreams>,
 }
 
 impl State {
-    /// How its stream is not up to date at `revision`, without its names.
+    /// How far this stream is behind at `revision`, if it is. The client's names are left empty.
     fn lateness(&self, now: Micros, revision: Revision) -> Option<LateStream> {
         if let Some((skipped, since)) = self.future_start.filter(|(skipped, _)| *skipped > revision)
         {
@@ -76,20 +78,20 @@ struct Entry {
     state: Mutex<State>,
 }
 
-/// All that clients hold in a member.
+/// The connections, watchers and other resources that clients hold in a member.
 #[derive(Default)]
 pub struct ClientResources {
-    /// By their addresses.
+    /// The entries, by their memory addresses.
     entries: Mutex<HashMap<usize, Arc<Entry>>>,
 }
 
-/// What one connection, stream or call holds, until this is dropped.
+/// A guard that counts the resources of one connection, stream or call until it is dropped.
 pub struct ResourceGuard {
     client_resources: Arc<ClientResources>,
     entry: Arc<Entry>,
 }
 
-/// What all clients hold at one moment.
+/// The resources that all clients hold at one moment.
 #[derive(Default)]
 pub struct ResourceSnapshot {
     pub levels: BTreeMap<ResourceKind, Level>,
@@ -97,12 +99,12 @@ pub struct ResourceSnapshot {
     pub late_watchers: u64,
     /// The connection with the most open streams.
     pub most_streams: Holder,
-    /// The certificate of a connected client that ends first.
+    /// The certificate of a connected client that expires first.
     pub client_certificate: Option<(String, Validity)>,
 }
 
 impl ClientResources {
-    /// `who` holds none of `resource_kind` yet.
+    /// Starts to count the resources of `resource_kind` that the client `who` holds, from zero.
     pub fn open(
         self: &Arc<ClientResources>,
         resource_kind: ResourceKind,
@@ -113,7 +115,7 @@ impl ClientResources {
         ResourceGuard { client_resources: self.clone(), entry }
     }
 
-    /// Counts all holdings. The store is at `revision`.
+    /// Counts the resources of all clients. The store is at `revision`.
     pub fn snapshot(
         &self,
         now: Micros,
@@ -177,7 +179,7 @@ impl ResourceSnapshot {
 }
 
 impl ResourceGuard {
-    /// The client holds one more, which is about `key`.
+    /// Counts one more resource of the client, which concerns `key`.
     pub fn add(&self, key: &[u8]) {
         let prefix = longest_prefix(key);
         let mut state = locked(&self.entry.state);
@@ -196,7 +198,7 @@ impl ResourceGuard {
         locked(&self.entry.state).prefix.clone()
     }
 
-    /// The client holds only this many.
+    /// Lowers the count of the client's resources to `amount`.
     pub fn reduce_to(&self, amount: usize) {
         locked(&self.entry.state).amount = amount as u64;
     }
@@ -223,7 +225,8 @@ impl ResourceGuard {
         });
     }
 
-    /// The client has taken them. The stream is up to date, unless that took long or it `has_more`.
+    /// Records that the client has taken the events. The stream is up to date, unless that took
+    /// long or it `has_more`.
     pub fn end_send(&self, now: Micros, has_more: bool) {
         let delay = &mut locked(&self.entry.state).delay;
         *delay = delay.and_then(|delay| {

@@ -15,14 +15,14 @@ use laconic_raft::Micros;
 
 use crate::tasks::locked;
 
-/// These bound the memory, and the work in each second.
+/// Limits that bound the memory, and the work in each second.
 const MAX_CANDIDATES: usize = 256;
 const MAX_KEY_BYTES: usize = 512;
 const MAX_QUEUE: usize = 1_000;
-/// A start looks at this many leases, and at this many keys of each.
+/// After a restart, the member looks for locks in this many leases, and in this many keys of each.
 const MAX_ADOPTED_LEASES: usize = 10_000;
 const MAX_ADOPTED_KEYS: usize = 4;
-/// A shorter wait is what locks are for.
+/// A wait for a lock is reported from this length on. Shorter waits are normal.
 const LONG_WAIT: Micros = Micros::from_seconds(5);
 
 struct Candidate {
@@ -64,10 +64,11 @@ fn queue<'a>(keys: &'a Keys, name: &[u8]) -> Option<(&'a Version, u64)> {
 }
 
 impl Locks {
-    /// The client `who` has put this `key` of a candidate.
+    /// Records that the client `who` has put this `key` to queue for a lock.
     pub fn add(&self, key: Bytes, who: Arc<str>) {
         let mut candidates = locked(&self.0);
-        // Adopted candidates must leave room for those of this member's own clients.
+        // Candidates from before the restart must leave room for those of this member's own
+        // clients.
         let room = if who.is_empty() { MAX_CANDIDATES / 2 } else { MAX_CANDIDATES };
         if candidates.len() < room {
             candidates.entry(key).or_insert(Candidate { client: who, blocks_since: None });
@@ -88,9 +89,10 @@ impl Locks {
 
     /// The locks for which clients have waited long. Call it once a second.
     pub fn snapshot(&self, now: Micros, latest: impl FnOnce() -> Keys) -> Vec<HeldLock> {
-        // No client waits for the searches below.
+        // Take the candidates out of the lock, so that no client waits for the searches below.
         let mut candidates = std::mem::take(&mut *locked(&self.0));
-        // Keys from before that could lack a candidate, which would then be forgotten.
+        // Read the keys only now. An earlier view could lack a candidate, which would then be
+        // forgotten.
         let keys = &latest();
         let mut queues = BTreeMap::new();
         let mut found = Vec::new();

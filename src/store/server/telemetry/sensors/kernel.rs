@@ -1,5 +1,5 @@
-//! What Linux knows about this process. Each file can be missing, and its figures are then 0. None
-//! of them is on a disk.
+//! Reads Linux's statistics about this process. Each file can be missing, and its figures are
+//! then 0. None of the files is on a disk.
 
 use std::collections::HashMap;
 use std::fs;
@@ -36,8 +36,8 @@ fn word(text: &str, place: usize) -> u64 {
     text.split_whitespace().nth(place).and_then(|word| word.parse().ok()).unwrap_or(0)
 }
 
-/// Puts all syncs and all writes of this process into `spent`, which has only those of the log.
-/// The kernel counts whole pages, and so what wears the disk. The first call is the start.
+/// Replaces the log's counts in `spent` with all fsyncs and all writes of this process. The kernel
+/// counts whole pages, which is what wears the disk. The first call sets the zero point.
 pub fn count_disk_writes(spent: &mut Spent) {
     static AT_START: OnceLock<u64> = OnceLock::new();
     let written = field(&read("/proc/self/io"), "write_bytes:").unwrap_or(0);
@@ -47,7 +47,7 @@ pub fn count_disk_writes(spent: &mut Spent) {
     spent.syncs = laconic_wal::syncs() + HISTORY_SYNCS.load(Ordering::Relaxed);
 }
 
-/// The calling thread writes the log.
+/// Records that the calling thread writes the log.
 pub fn mark_log_thread() {
     if let Ok(directory) = fs::canonicalize("/proc/thread-self") {
         LOG_THREAD.get_or_init(|| directory);
@@ -85,9 +85,9 @@ struct Counters {
     used_us: u64,
     stolen_us: u64,
     major_faults: u64,
-    /// By thread, because threads end.
+    /// The time in the run queue by thread, because threads can end.
     run_queue_ns: HashMap<PathBuf, u64>,
-    /// By cgroup, because a process can be moved.
+    /// The throttled time by cgroup, because a process can be moved.
     throttled_us: HashMap<PathBuf, u64>,
 }
 
@@ -116,7 +116,7 @@ impl Counters {
     }
 }
 
-/// Reads how this process has fared.
+/// Reads the CPU and memory statistics of this process.
 pub struct ProcessStatsReader {
     before: Counters,
 }
@@ -169,8 +169,8 @@ fn memory_limit(cgroup_list: &str) -> u64 {
     directories.iter().filter_map(|directory| limit_of(directory, machine)).min().unwrap_or(machine)
 }
 
-/// The kills in the nearest cgroup of this process that has a limit and any. The larger cgroups
-/// count other programs.
+/// The out-of-memory kills in the nearest cgroup of this process that has a limit and any kills.
+/// The larger cgroups count other programs.
 fn cgroup_kills(cgroup_list: &str) -> Option<MemoryKills> {
     let machine = machine_memory();
     cgroups(cgroup_list, "memory").iter().take(2).find_map(|directory| {
@@ -185,8 +185,9 @@ pub fn machine_kills() -> Option<MachineKills> {
     Some(MachineKills { boot, count: field(&read("/proc/vmstat"), "oom_kill")? })
 }
 
-/// The kills that may have ended the last process, which had noted those `before`. systemd and
-/// kubelet give each process a new cgroup, so often only the machine's count is left.
+/// The out-of-memory kills that may have ended the last process, which had recorded the count
+/// `before`. systemd and kubelet give each process a new cgroup, so often only the machine's count
+/// is left.
 pub fn memory_kills(before: Option<MachineKills>) -> Option<MemoryKills> {
     let cgroup_list = read("/proc/self/cgroup");
     let limit = memory_limit(&cgroup_list);

@@ -7,7 +7,7 @@ use laconic_history::ClusterStatus;
 use laconic_mvcc::state::State;
 use laconic_raft::Micros;
 
-/// These bound the memory, and the work in each second.
+/// Limits that bound the memory, and the work in each second.
 const MAX_MARKS: usize = 1_024;
 const MAX_LEASES: usize = 5_000;
 
@@ -20,7 +20,8 @@ struct AppliedAt {
 
 #[derive(Default)]
 pub struct LeaseAges {
-    /// The oldest first. A mark that is dropped only makes some leases look younger.
+    /// When the member had applied which index, oldest first. Dropping one of these marks only
+    /// makes some leases look younger.
     marks: Vec<AppliedAt>,
 }
 

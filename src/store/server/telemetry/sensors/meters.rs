@@ -1,4 +1,4 @@
-//! What a member's threads measure for its history. The sampler reads it once a second.
+//! The measurements of a member's threads for its history. The sampler reads them once a second.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,7 +36,7 @@ struct NodeFigures {
     longest_turn: Micros,
 }
 
-/// What a member's threads measure for its history.
+/// The measurements of a member's threads for its history.
 pub struct Meters {
     /// The writes of the log, and the jobs on the thread that applies entries.
     pub syncs: Mutex<WorkMeter>,
@@ -54,7 +54,8 @@ pub struct Meters {
     certificates: Mutex<Vec<(String, Validity)>>,
     /// The Unix time at which the member last sent a whole backup.
     last_backup: Mutex<Option<Micros>>,
-    /// What the other members are told, and since when.
+    /// The notice of this member's start or stop that is sent to the other members, and when it was
+    /// set.
     lifecycle_notice: Mutex<(String, Instant)>,
     requests: Sender<HistoryRequest>,
 }
@@ -81,7 +82,8 @@ impl Meters {
         (meters, queued)
     }
 
-    /// The driver has read its node. It has taken no event for up to `longest_turn` before.
+    /// Stores the driver's latest `reading` of its node. `longest_turn` is the longest time for
+    /// which the driver took no event before.
     pub fn set_node(&self, reading: NodeReading, longest_turn: Micros) {
         let mut figures = locked(&self.node);
         figures.reading = reading;
@@ -139,7 +141,7 @@ impl Meters {
             (serde_json::to_string(event).unwrap_or_default(), Instant::now());
     }
 
-    /// That event as JSON; empty once it is too old.
+    /// The current lifecycle notice as JSON. Empty once it is too old.
     pub fn lifecycle_notice(&self) -> String {
         let (lifecycle_notice, since) = &*locked(&self.lifecycle_notice);
         if since.elapsed() < NOTICE_LIFETIME { lifecycle_notice.clone() } else { String::new() }
@@ -157,7 +159,7 @@ impl Meters {
         *locked(&self.certificates) = validity_periods;
     }
 
-    /// The certificate that ends first, of the member's own and that of this `client`.
+    /// The certificate that expires first, of the member's own and that of this `client`.
     pub fn certificate_level(&self, client: Option<(String, Validity)>) -> Option<Level> {
         let own = locked(&self.certificates).clone().into_iter();
         let own = own.map(|(what, validity)| (Holder { what, ..Holder::default() }, validity));

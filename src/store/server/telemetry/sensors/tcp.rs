@@ -1,4 +1,4 @@
-//! What the kernel knows about a connection: `TCP_INFO` of `linux/tcp.h`.
+//! Reads the kernel's statistics of a connection: `TCP_INFO` of `linux/tcp.h`.
 
 use std::os::fd::AsFd;
 
@@ -12,7 +12,7 @@ type Words = [u32; 40];
 
 sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Words, Buffer);
 
-/// Places in [`Words`].
+/// The positions of the fields in [`Words`].
 const ROUND_TRIP_US: usize = 17;
 const RETRANSMISSIONS: usize = 25;
 /// This counter has two words, and only its changes matter.
@@ -46,7 +46,7 @@ impl Get<Words> for Buffer {
     }
 }
 
-/// Follows one connection.
+/// Reads the changes in one connection's TCP statistics.
 pub struct TcpMeter {
     before: Words,
 }

@@ -4,7 +4,7 @@ use std::os::fd::AsFd;
 
 use laconic_history::Link;
 
-/// Follows one connection.
+/// A stand-in for the reader of one connection's TCP statistics.
 pub struct TcpMeter;
 
 impl TcpMeter {

@@ -93,7 +93,7 @@ impl Connection {
         Ok(Connection { sender, _task: task })
     }
 
-    /// An error is one of the connection.
+    /// Sends one export request. An `Err` means that the connection has failed.
     async fn call(
         &self,
         destination: &Destination,
@@ -146,7 +146,7 @@ impl CollectorConnection {
     }
 }
 
-/// Counts what has become of this many `spans`.
+/// Counts this many `spans` under their `outcome`.
 pub fn count(outcome: &'static str, spans: u64) {
     counter!(SPANS_EXPORTED.name, "outcome" => outcome).increment(spans);
 }

@@ -23,7 +23,8 @@ pub struct Destination {
     pub timeout: Duration,
 }
 
-/// The name and the value of the variable for `setting`. That for traces outranks the general one.
+/// The name and the value of the variable for `setting`. The variable for traces takes precedence
+/// over the general one.
 fn variable(setting: &str) -> Option<(String, String)> {
     ["TRACES_", ""].into_iter().find_map(|signal| {
         let name = format!("OTEL_EXPORTER_OTLP_{signal}{setting}");

@@ -10,7 +10,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// What a span belongs to. Unlike a parent in `tracing`, it may end first, or be on another member.
+/// The parent of a span. Unlike a parent in `tracing`, it may end first, or be on another member.
 #[derive(Clone, Debug)]
 pub enum Parent {
     /// Nothing: the span stays in this member, and is not exported.

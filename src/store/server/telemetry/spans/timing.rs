@@ -19,7 +19,7 @@ const MAX_RUNS: usize = 16;
 /// A process has one subscriber, so its sums are global too.
 static MESSAGE_TIMES: LazyLock<Mutex<TimeSamples>> = LazyLock::new(Mutex::default);
 
-/// What is measured of a span.
+/// The times that are measured for a span.
 enum SpanTiming {
     /// When the span was entered and left.
     Runs { clock: MonotonicClock, times: Vec<(Micros, Micros)> },

@@ -29,9 +29,10 @@ pub use reader::MemberTrace;
 
 /// The library's queue has no bound. So no span is opened for it while this many events wait.
 const MAX_QUEUED_EVENTS: i64 = 20_000;
-/// A member that is killed loses the events of this time.
+/// The interval at which the trace is flushed. A member that is killed loses the events of this
+/// time.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
-/// Such an event has 9 kB, so it fits into the smallest file.
+/// The most records in one trace event. Such an event has 9 kB, so it fits into the smallest file.
 const MAX_RECORDS_IN_EVENT: usize = 100;
 const END: &str = "\n]\n";
 
@@ -80,8 +81,8 @@ impl Files {
     }
 }
 
-/// Takes the library's text, which has one event on each line. It never fails, because the
-/// library's thread would panic.
+/// Receives the text of `tracing-chrome`, which has one event on each line. Writing never fails,
+/// because the library's thread would panic.
 struct Writer {
     files: Files,
     unwritten: Vec<u8>,

@@ -13,7 +13,8 @@ use serde_json::Value;
 
 use super::events::{MEMBER, MESSAGE, RECORDS, message_label};
 
-/// About a century. A larger time is damage, and its nanoseconds could overflow.
+/// The largest plausible time, about a century. A larger time is damage, and its nanoseconds could
+/// overflow.
 const MAX_TIME_US: u64 = 4_000_000_000_000_000;
 
 /// The content of one file of `--chrome-trace`.
