@@ -1,4 +1,5 @@
-//! Keeps damaged files, and what was read from them, beside the ones in use (rules R39 and R67).
+//! Quarantine: keeps damaged files, and the data that was read from them, beside the files in use
+//! (rules R39 and R67).
 
 use std::io;
 
@@ -27,7 +28,7 @@ pub(crate) fn replace(files: &mut dyn Files, name: &str, content: &[u8]) -> io::
 pub fn quarantine_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
     match replace(files, &format!("{DAMAGED}{name}"), content) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-            // It may not even have been created.
+            // The unfinished file may not even have been created.
             let _ = files.remove(UNFINISHED);
             Ok(())
         }
@@ -35,7 +36,7 @@ pub fn quarantine_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io:
     }
 }
 
-/// Moves the damaged file `name` out of the way.
+/// Quarantines the damaged file `name` by renaming it.
 ///
 /// # Errors
 /// Any I/O error.
@@ -44,8 +45,8 @@ pub fn quarantine(files: &mut dyn Files, name: &str) -> io::Result<()> {
     files.sync_folder()
 }
 
-/// Removes what a repair needed, and the damaged files beyond `max_bytes`. Call this only when the
-/// member has recovered.
+/// Removes the temporary files of a repair, and the quarantined files beyond `max_bytes`. Call this
+/// only when the member has recovered.
 ///
 /// # Errors
 /// Any I/O error.
@@ -71,8 +72,8 @@ pub fn trim(volume: &dyn Volume, max_bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Keeps the damaged files, and those that `has_data`, in a new subdirectory that only the operator
-/// deletes (rule R82). Returns its path.
+/// Keeps the damaged files, and the files for which `has_data` is true, in a new subdirectory that
+/// only the operator deletes (rule R82). Returns the subdirectory's path.
 ///
 /// # Errors
 /// Any I/O error.
@@ -93,8 +94,8 @@ pub fn quarantine_permanently(
     Ok(files.path(&directory))
 }
 
-/// Moves all that is stored in `directory` into a new directory in it, so that a new store can
-/// begin. Returns where that is.
+/// Moves all stored files of `directory` into a new subdirectory, so that a new store can begin.
+/// Returns the subdirectory's path.
 ///
 /// # Errors
 /// Any I/O error.

@@ -33,19 +33,20 @@ use super::locator::ErrorLocator;
 pub const ALIGNED_BYTES: usize = 8;
 /// The length of a batch without entries.
 pub const MIN_BYTES: usize = 80;
-/// Where a batch records its length.
+/// The bytes in which a batch records its length.
 pub const LENGTH_FIELD: Range<usize> = 24..28;
-/// Where it records its zeros.
+/// The bytes in which a batch records its count of zeros, which detects torn writes.
 pub const ZERO_COUNT_FIELD: Range<usize> = 76..80;
 /// The length of a batch that closes its segment.
 pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
-/// The vote of a replica that has not voted.
+/// The encoding of "no vote".
 const NO_VOTE: u64 = u64::MAX;
 
-/// What a batch of a log that can be repaired has besides.
+/// The extra fields of a batch in a repairable log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extension {
-    /// As in [`laconic_raft::Loss`], while the log lacks entries.
+    /// While the log has lost entries, the position that it must reach to recover. See
+    /// [`laconic_raft::Loss`].
     pub lost_through: Option<Position>,
 }
 
@@ -54,19 +55,19 @@ pub struct Extension {
 pub struct Batch {
     /// How often the replica had started.
     pub incarnation: u32,
-    /// Its place among all batches, from 1.
+    /// The batch's sequence number, from 1.
     pub number: u64,
-    /// Checksum of the batch before.
+    /// The checksum of the previous batch.
     pub previous_checksum: u64,
-    /// What it stores.
+    /// The Raft state and the entries that the batch stores.
     pub unstored: Unstored,
     /// The latest known incarnation of each member. Empty: unchanged.
     pub incarnations: Arc<[Incarnation]>,
-    /// Whether it is the last of its segment, and the next one is there.
+    /// Whether this is the last batch of its segment, which also says that the next segment exists.
     pub closes_segment: bool,
     /// `None` in a closing batch, in a replica's log, and in logs of earlier versions.
     pub extension: Option<Extension>,
-    /// Its checksum, when it was read.
+    /// The batch's checksum. Set only when the batch was read from a file.
     pub checksum: u64,
 }
 
@@ -118,7 +119,7 @@ impl Batch {
     }
 }
 
-/// The room that a segment keeps for these `incarnations` in its first batch.
+/// The bytes that a segment reserves for these `incarnations` in its first batch.
 pub fn incarnations_bytes(incarnations: &[Incarnation]) -> usize {
     16 + 8 * incarnations.len().max(MAX_RANKS)
 }
@@ -138,7 +139,7 @@ fn word(bytes: &[u8], place: usize) -> u64 {
     found.map_or(0, u64::from_le_bytes)
 }
 
-/// The bytes of the batch that `bytes` begin with, if it is whole.
+/// The bytes of the batch at the start of `bytes`, if its checksum matches.
 pub fn verified_batch(bytes: &[u8], id: u64) -> Option<&[u8]> {
     let batch = bytes.get(..stated_length(bytes)).filter(|batch| batch.len() >= MIN_BYTES)?;
     (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
@@ -163,8 +164,8 @@ pub fn stated_length(bytes: &[u8]) -> usize {
     word(bytes, 3) as u32 as usize
 }
 
-/// Whether `bytes` begin with a batch of the store `id` that is whole and has this number or a
-/// later one.
+/// Whether `bytes` begin with an intact batch of the store `id` that has this `number` or a later
+/// one.
 pub fn is_valid_at_or_after(bytes: &[u8], id: u64, number: u64) -> bool {
     // Check the number first, to avoid most checksums.
     let plausible = number..number + (1 << 32);
@@ -194,7 +195,7 @@ pub fn decode_any(bytes: &[u8], id: u64) -> Option<(Batch, usize)> {
         entries.push(Entry { term: u64::from_le_bytes(*term), command: Arc::from(command) });
         rest = tail;
     }
-    // Up to the multiple of 8 there are zeros.
+    // Skip the zeros that pad to a multiple of 8.
     let rest = &rest[rest.len() % ALIGNED_BYTES..];
     let unpack = |incarnation: u64| Incarnation {
         number: incarnation as u32,

@@ -13,7 +13,7 @@ use std::path::Path;
 use super::error::is_damage;
 use super::pages::{PAGE_BYTES, Pages};
 
-/// A write of less than this is followed by that many zeros.
+/// A write of fewer than `SMALL_BYTES` is followed by `AHEAD_BYTES` zeros.
 const SMALL_BYTES: usize = 32 << 10;
 const AHEAD_BYTES: usize = 128 << 10;
 
@@ -21,9 +21,9 @@ const AHEAD_BYTES: usize = 128 << 10;
 #[derive(Debug)]
 pub struct DirectWriter {
     file: File,
-    /// Where the next byte goes.
+    /// The offset of the next byte to write.
     end: usize,
-    /// How far blocks are written, and the file's length.
+    /// The offset up to which blocks have been written, and the file's length.
     written_through: usize,
     size: usize,
     /// The current block, starting at the first aligned address, and room for at least one more.
@@ -37,7 +37,7 @@ fn aligned(memory: &mut [u8]) -> &mut [u8] {
 }
 
 impl DirectWriter {
-    /// Opens the file `path`, to write on at the byte `end`.
+    /// Opens the file `path` for appending at the offset `end`.
     ///
     /// # Errors
     /// If the file cannot be opened. [`is_unsupported`] shows whether direct I/O is the reason.
@@ -51,7 +51,7 @@ impl DirectWriter {
         Ok(DirectWriter { file, end, written_through: 0, size, memory })
     }
 
-    /// Where the next byte goes.
+    /// The offset of the next byte to write.
     pub const fn end(&self) -> usize {
         self.end
     }
@@ -118,8 +118,8 @@ pub fn read_each(path: &Path) -> io::Result<Pages> {
     Ok(Pages { content, unreadable })
 }
 
-/// A file whose reads come from its device. Advice cannot achieve that for a few pages, because the
-/// kernel keeps a large folio that reaches beyond them.
+/// A file that is read with direct I/O, past the page cache. `fadvise` cannot achieve that for a
+/// few pages, because the kernel keeps a large folio that reaches beyond them.
 pub struct DirectReader(File);
 
 impl DirectReader {

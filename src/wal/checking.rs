@@ -14,7 +14,8 @@ use super::{Files, Owner, Pages, Store, StoreError, Volume};
 /// The first damage, or any I/O error.
 pub fn check_log(volume: &dyn Volume, owner: &Owner) -> Result<(), StoreError> {
     let mut found = read(volume, owner);
-    // A write or a snapshot can make one pass see a state that never existed. Damage stays put.
+    // A concurrent write or snapshot can make one pass see a state that never existed. Real damage
+    // shows again in the next pass.
     while let Err(earlier) = found {
         found = read(volume, owner);
         if found.as_ref().is_err_and(|error| error.to_string() == earlier.to_string()) {

@@ -1,9 +1,9 @@
-//! Finds the files of a log in a directory that has other people's files too, as the data
+//! Finds the files of a log in a directory that has other programs' files too, as the data
 //! directories of versions up to 0.3 do.
 //!
 //! A name proves nothing, because a backup job may call its file `snapshot-20261229`. A file that
-//! is left out here counts as deleted, and a start can deal with that. A foreign file that is taken
-//! in could hide the whole log.
+//! is left out here counts as deleted, and a start can deal with that. A foreign file that is
+//! included could hide the whole log.
 
 use std::io;
 
@@ -17,16 +17,17 @@ use super::{Files, Volume, is_damage, snapshot};
 /// The names of the files that belong to a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OwnedFiles {
-    /// The content of these files proves it.
+    /// The files whose content proves that they belong to the store.
     pub certain: Vec<String>,
-    /// The store may need these files, but they may be somebody else's.
+    /// The files that the store may need, but that may belong to another program.
     pub possible: Vec<String>,
 }
 
-/// The first `length` bytes of a file. It is empty if the file is shorter, or damaged there.
+/// The first `length` bytes of a file. The result is empty if the file is shorter, or damaged
+/// there.
 ///
 /// # Errors
-/// Any I/O error that is no damage.
+/// Any I/O error that does not indicate damage.
 pub fn start_of(volume: &dyn Volume, name: &str, length: usize) -> io::Result<Vec<u8>> {
     let mut start = vec![0; length];
     match volume.open(name).and_then(|file| file.read_at(0, &mut start)) {
@@ -77,7 +78,7 @@ pub fn of_log(volume: &dyn Volume, names: &[String]) -> io::Result<OwnedFiles> {
     };
     let segments = Candidate::all(volume, names, SEGMENT);
     let mut snapshots = Candidate::all(volume, names, SNAPSHOT);
-    // A snapshot begins with the header of a segment, so only the rest tells it from a segment.
+    // A snapshot begins with the header of a segment, so only the rest distinguishes the two.
     snapshots.retain(|file| file.id().is_none_or(|id| may_be_snapshot(&mut files, &file.name, id)));
     let proven = || segments.iter().chain(&snapshots).filter(|file| file.id().is_some());
     claims.certain.extend(proven().map(|file| file.name.clone()));
@@ -113,7 +114,7 @@ fn may_be_snapshot(files: &mut dyn Files, name: &str, id: u64) -> bool {
 /// Whether `file`, which has no header, may be a segment of the log with this `id`.
 fn may_continue_log(files: &mut dyn Files, file: &Candidate, id: Option<u64>) -> io::Result<bool> {
     let mut content = match files.read(&file.name) {
-        // Its other pages may be readable.
+        // The file's other pages may be readable.
         Err(error) if is_damage(&error) => return Ok(true),
         read => read?,
     };

@@ -1,4 +1,4 @@
-//! Why a store cannot be used.
+//! The errors that keep a write-ahead log from being used.
 
 use std::io;
 
@@ -23,7 +23,7 @@ const UNREADABLE: &[Errno] = &[
     Errno::UCLEAN,
 ];
 
-/// Why a store cannot be used. Each prints as one line.
+/// An error that keeps a write-ahead log from being used. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// An I/O error.
@@ -45,7 +45,7 @@ pub enum StoreError {
     Damaged {
         /// The segment.
         file: String,
-        /// Where the batch begins that cannot be read.
+        /// The offset of the batch that cannot be read.
         at: usize,
     },
     /// A segment or a snapshot is missing.
@@ -59,17 +59,17 @@ pub enum StoreError {
     Shortened {
         /// The segment.
         file: String,
-        /// How many bytes it has.
+        /// The segment's present size in bytes.
         found: usize,
-        /// Its original size.
+        /// The segment's original size in bytes.
         made: usize,
     },
-    /// Another version of the program wrote it.
+    /// An incompatible version of the program wrote the segment.
     #[error("{file}: format version {found}, and this program reads 1 to {VERSION}")]
     Version {
         /// The segment.
         file: String,
-        /// The version that it names.
+        /// The format version in the segment's header.
         found: u32,
     },
     /// The cluster has members that were not named at this start.
@@ -89,7 +89,8 @@ pub enum StoreError {
         /// The directory.
         folder: String,
     },
-    /// Another replica knows a later state of this one than the directory has (rule R43).
+    /// The directory is an outdated copy: another replica knows a later state of this replica
+    /// (rule R43).
     #[error(
         "{folder}: outdated: replica {by} knows a later state of this replica. Restore its \
          latest directory, or start it with --join"
@@ -97,10 +98,10 @@ pub enum StoreError {
     Outdated {
         /// The directory.
         folder: String,
-        /// The replica that said so.
+        /// The replica that knows the later state.
         by: Address,
     },
-    /// It belongs to another replica, or to another cluster.
+    /// The segment belongs to another replica, or to another cluster.
     #[error("{file}: belongs to replica {found}, not to {expected}")]
     Foreign {
         /// The segment.
@@ -113,7 +114,7 @@ pub enum StoreError {
 }
 
 /// Whether a failed read means that the file is damaged or gone, and not that the system is short
-/// of something.
+/// of a resource.
 pub fn is_damage(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, IsADirectory, NotFound, UnexpectedEof};
     let is_unreadable = Errno::from_io_error(error).is_some_and(|it| UNREADABLE.contains(&it));

@@ -41,7 +41,7 @@ pub trait Files {
     /// See [`Files::names`].
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()>;
 
-    /// Writes `bytes` into a file, from the byte `at` on. It grows if it is too short.
+    /// Writes `bytes` into a file, from the byte `at` on. The file grows if it is too short.
     ///
     /// # Errors
     /// See [`Files::names`].
@@ -94,8 +94,8 @@ pub trait Files {
         self.write(name, at, page)
     }
 
-    /// Syncs a file, and reads what the disk itself has of it. After a failed sync, a cache can
-    /// have more.
+    /// Syncs a file, and reads its content from the disk itself. After a failed sync, the page
+    /// cache can have data that the disk lacks.
     #[doc(hidden)]
     fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
         self.sync(name)?;
@@ -145,7 +145,8 @@ fn make_private(path: &Path, mode: u32) {
     }
 }
 
-/// Makes `file` this long, without writing it. Returns false if its file system cannot do that.
+/// Preallocates `file` to this length, without writing it. Returns false if its file system cannot
+/// do that.
 fn reserve(file: &File, bytes: usize) -> io::Result<bool> {
     match fallocate(file, FallocateFlags::empty(), 0, bytes as u64).map_err(io::Error::from) {
         Err(error) if is_unsupported(&error) => Ok(false),
@@ -157,17 +158,17 @@ fn reserve(file: &File, bytes: usize) -> io::Result<bool> {
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
-    /// Holds the lock while it is open.
+    /// The open directory, which holds the lock.
     directory: File,
     /// The file that was written last.
     open_file: Option<(String, File)>,
-    /// Its end, if it was written with direct I/O.
+    /// The end of the last written file, if that file was written with direct I/O.
     direct_writer: Option<DirectWriter>,
     /// Whether direct I/O is unsupported here.
     lacks_direct_io: bool,
     /// Whether reads bypass the cache, where the file system allows that.
     reads_device: bool,
-    /// Whether other people have files here. Their modes are not ours to change.
+    /// Whether other programs have files here. The store must not change their modes.
     is_shared: bool,
 }
 
@@ -186,7 +187,7 @@ impl Directory {
         Ok(Directory { is_shared: false, ..directory })
     }
 
-    /// Like [`Directory::take`], for a directory in which other people have files too. It changes
+    /// Like [`Directory::take`], for a directory in which other programs have files too. It changes
     /// the mode of no file, and lists only plain files.
     #[doc(hidden)]
     pub fn take_shared(path: &Path) -> Result<Directory, StoreError> {
@@ -201,7 +202,8 @@ impl Directory {
         if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
             // The directory's own name must survive a crash too.
             match File::open(above) {
-                // Whoever may not list the parent has not made this directory in it.
+                // A user who may not list the parent has not created this directory in it, so no
+                // sync is needed.
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
                 opened => opened.and_then(|above| above.sync_all()).map_err(failed)?,
             }
@@ -260,7 +262,7 @@ impl Directory {
         DirBuilder::new().mode(DIRECTORY_MODE).create(self.path.join(&free)).map(|()| free)
     }
 
-    /// How much room the disk has.
+    /// The size and the free space of the disk.
     ///
     /// # Errors
     /// Any I/O error, or [`io::ErrorKind::Unsupported`] if the file system does not say.
@@ -434,7 +436,7 @@ impl Files for Directory {
 
     fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
         self.sync(name)?;
-        // It is only advice, and macOS takes none.
+        // `fadvise` is only a hint, and macOS lacks it.
         #[cfg(target_os = "linux")]
         let _ = rustix::fs::fadvise(self.file(name)?, 0, None, rustix::fs::Advice::DontNeed);
         match self.read(name) {

@@ -1,17 +1,18 @@
-//! Empty files that keep what a member knows about its own directory across restarts. They have no
-//! page that could go bad.
+//! Empty marker files that persist what a member knows about its own directory across restarts.
+//! They have no data page that could be damaged.
 
 use std::io;
 
 use super::files::Files;
 use super::names;
 
-/// Something that is wrong with a directory, or may be.
+/// A persistent flag which says that a directory has, or may have, lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flag {
-    /// A last write was dropped that may have been acknowledged (rule R79).
+    /// A torn last write was dropped, although it may have been acknowledged (rule R79).
     DroppedTornWrite,
-    /// Another member knows a later start of this one (rule R80).
+    /// Another member knows of a later start of this member, so the directory is an old copy
+    /// (rule R80).
     Outdated,
     /// The directory was found outdated after it had been in use, so it may have another history
     /// than the cluster (rule R80).
@@ -20,7 +21,7 @@ pub enum Flag {
 
 #[allow(clippy::missing_errors_doc, reason = "each method can fail with any I/O error")]
 impl Flag {
-    /// The name of its file.
+    /// The name of the flag's file.
     pub const fn name(self) -> &'static str {
         match self {
             Flag::DroppedTornWrite => names::DOUBT,

@@ -3,12 +3,13 @@
 //! # How to read it
 //!
 //! - [`Store`]: batches in segments, written in turn (`writing`) and read at a start (`reading`);
-//! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
-//! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
+//! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do to
+//!   a write;
+//! - [`Snapshot`]: replaces the first segments after the log was compacted (rule R37);
 //! - `parity`: what protects the store's segments from bad `pages`. [`trailer`] does the same for a
 //!   file that is written once (rule R78), and a [`locator`] finds one damaged byte;
 //! - [`repair`]: what a start does about damage. `term_file` outlives the log's end, [`aside`]
-//!   keeps the evidence, and [`checking`] looks for damage while the log is in use;
+//!   quarantines damaged files, and [`checking`] looks for damage while the log is in use;
 //! - [`names`]: what each file is called, and [`claims`]: which files of a shared directory are
 //!   ours;
 //! - [`Files`]: the file system operations. [`Directory`] is the real implementation, with direct
@@ -88,7 +89,7 @@ pub const SEGMENT_BYTES: usize = 4 << 20;
 
 type OnBatch<'a> = Option<&'a mut dyn FnMut(&mut Stored, (u64, usize), &Unstored)>;
 
-/// What was found when a store was opened.
+/// The state that was recovered when a store was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opened {
     /// The replica's restored state.
@@ -108,14 +109,14 @@ pub struct Written {
     pub took: Micros,
 }
 
-/// The batches of one replica, in files.
+/// A replica's write-ahead log: a series of checksummed batches in segment files.
 #[derive(Debug)]
 pub struct Store<F> {
     files: F,
     header: Header,
-    /// Least size of the segments that are made from now on, in bytes.
+    /// The minimum size of new segments, in bytes.
     segment_bytes: usize,
-    /// The current segment's size, and where the next batch goes.
+    /// The current segment's size, and the offset of the next batch.
     size: usize,
     end: usize,
     /// The parity of the current segment, if it has any.
@@ -145,7 +146,7 @@ pub struct Store<F> {
     keeps_segments: bool,
     /// The extension of the last batch that was read, and then of the batches to write.
     extension: Option<Extension>,
-    /// What the term file has, once this start has written it.
+    /// The content of the term file, once this start has written it.
     term_file: Option<TermFile>,
     /// Whether this start has found the term file damaged or missing.
     had_bad_term_file: bool,
@@ -157,7 +158,7 @@ impl<F: Files> Store<F> {
     /// exceed all its earlier incarnations (rule R39).
     ///
     /// # Errors
-    /// If the files are another's, damaged, or cannot be read or written.
+    /// If the files belong to another replica, are, damaged, or cannot be read or written.
     pub fn open(
         files: F,
         owner: &Owner,
@@ -183,7 +184,7 @@ impl<F: Files> Store<F> {
         Store::open_with(files, owner, identity, segment_bytes, Some(&mut on_batch))
     }
 
-    /// A store that has read nothing yet.
+    /// Creates the state of a store that has read no file yet.
     fn unopened(
         files: F,
         owner: &Owner,
@@ -296,8 +297,8 @@ impl<F: Files> Store<F> {
     /// Makes sure that the last batch which this start has read is on the disk.
     fn make_end_durable(&mut self) -> Result<(), StoreError> {
         if self.parity.is_some() {
-            // The repair from parity has synced the segments. A batch that is written again could
-            // be ruined.
+            // The repair from parity has synced the segments. Writing the last batch again could
+            // destroy it in a power loss.
             self.files.sync_folder().map_err(|source| self.failed("", source))?;
         } else if !self.last_batch_bytes.is_empty() {
             // The last batch may exist only in the page cache, after a process crash or a failed
@@ -345,8 +346,9 @@ impl<F: Files> Store<F> {
         }
     }
 
-    /// A snapshot of the cleaned `rows`, each given with its last index. `None` if it would free no
-    /// segment. Write it with [`Snapshot::write`], then call [`Store::retire`].
+    /// A snapshot of the compacted entries in `rows`, each given with its last index. `None` if the
+    /// snapshot would free no segment. Write it with [`Snapshot::write`], then call
+    /// [`Store::retire`].
     pub fn snapshot(&self, rows: Vec<(Index, Entry)>) -> Option<Snapshot> {
         let through = rows.last().map_or(0, |(through, _)| *through);
         let first_needed = self.segments.iter().find(|(_, last)| *last > through);
@@ -408,7 +410,7 @@ impl<F: Files> Store<F> {
         self.size.saturating_sub(self.end + batch::CLOSING_BYTES)
     }
 
-    /// Goes on in a new segment, so that a snapshot can replace the current one.
+    /// Continues the log in a new segment, so that a snapshot can replace the current one.
     ///
     /// # Errors
     /// Any I/O error. Then this store must not be used again.
@@ -418,7 +420,7 @@ impl<F: Files> Store<F> {
         self.sync()
     }
 
-    /// Sets the least size of the next segments.
+    /// Sets the minimum size of the next segments.
     pub const fn set_segment_bytes(&mut self, bytes: usize) {
         self.segment_bytes = bytes;
     }

@@ -1,12 +1,13 @@
-//! Points at one damaged byte in a long text, where a checksum only shows that something is wrong.
+//! An error-locating code: it finds one damaged byte in a long buffer, where a checksum only shows
+//! that something is wrong.
 
 use std::io;
 
 use super::files::Files;
 
-/// The bits of a locator that hold the plain sum. They tell apart all changes of one byte.
+/// The bits of a locator that hold the plain sum. They distinguish all changes of one byte.
 const SUM_BITS: u32 = 16;
-/// A locator takes its text in square blocks with this many rows and columns.
+/// A locator processes its input in square blocks with this many rows and columns.
 const BLOCK_SIDE: usize = 16;
 
 /// A change of one byte.
@@ -19,7 +20,7 @@ pub struct Correction {
 }
 
 impl Correction {
-    /// The change of this `bit` in the byte `at` that offset.
+    /// The correction that flips this `bit` of the byte at the offset `at`.
     pub(crate) const fn of_bit(at: usize, bit: u32) -> Correction {
         Correction { at, bits: 1 << bit }
     }
@@ -29,7 +30,7 @@ impl Correction {
         bytes[self.at] ^= self.bits;
     }
 
-    /// Writes its byte of `content` into the file `name`, and syncs that.
+    /// Writes the corrected byte of `content` into the file `name`, and syncs the file.
     ///
     /// # Errors
     /// Any I/O error.
@@ -38,7 +39,7 @@ impl Correction {
         files.sync(name)
     }
 
-    /// This change in a text that has `offset` more bytes at its front.
+    /// This correction for a buffer that has `offset` more bytes at its front.
     pub(crate) const fn moved_by(self, offset: usize) -> Correction {
         Correction { at: self.at + offset, bits: self.bits }
     }
@@ -60,7 +61,7 @@ impl ErrorLocator {
         locator
     }
 
-    /// Continues the text with `bytes`.
+    /// Adds `bytes` to the end of the input.
     pub fn add(&mut self, bytes: &[u8]) {
         let (blocks, rest) = bytes.as_chunks();
         blocks.iter().for_each(|block| self.add_block(block));
@@ -96,24 +97,26 @@ impl ErrorLocator {
         self.sum = self.sum.wrapping_add(sum.into());
     }
 
-    /// The plain sum, as far as it is stored.
+    /// The stored low bits of the plain sum.
     pub(crate) const fn sum(self) -> u16 {
         self.sum as u16
     }
 
-    /// What the plain sum of a text lacks, according to the locator at its end.
+    /// The difference between the plain sum in the locator at the end of `bytes` and the actual
+    /// sum.
     pub(crate) fn sum_difference(bytes: &[u8]) -> u16 {
         let (text, stated) = bytes.split_last_chunk().expect("a locator follows the text");
         (u64::from_le_bytes(*stated) as u16).wrapping_sub(ErrorLocator::of(text).sum())
     }
 
-    /// The 8 bytes that follow the text.
+    /// The locator as the 8 bytes that follow its input.
     pub const fn encode(self) -> [u8; 8] {
         (self.weighted_sum << SUM_BITS | self.sum() as u64).to_le_bytes()
     }
 
-    /// The change that makes a text agree with the locator at its end, if one byte explains the
-    /// difference. Other damage can look the same, so a checksum must confirm it.
+    /// The correction that makes `bytes` agree with the locator at their end, if one damaged byte
+    /// explains the difference. Other damage can look the same, so a checksum must confirm the
+    /// correction.
     pub fn correction(bytes: &[u8]) -> Option<Correction> {
         let (text, stated) = bytes.split_last_chunk()?;
         let stated = u64::from_le_bytes(*stated);

@@ -4,7 +4,7 @@
 /// A kind of file whose name ends with a number.
 #[derive(Clone, Copy, Debug)]
 pub struct Numbered {
-    /// What comes before the number.
+    /// The part of the name before the number.
     pub prefix: &'static str,
     digits: usize,
 }
@@ -45,39 +45,41 @@ pub const STATE: Numbered = Numbered { prefix: "state-", digits: 20 };
 /// Values that were copied out of other files. Such a file has no header.
 pub const VALUES: Numbered = Numbered { prefix: "values-", digits: 8 };
 
-/// Says who the member is. In the data directory, a marker of this name keeps versions up to 0.3
-/// from starting.
+/// The file with the member's identity. In the data directory, a marker of this name keeps versions
+/// up to 0.3 from starting.
 pub const IDENTITY: &str = "identity";
 /// No other member can say which cluster a directory belongs to, so the directory has the identity
 /// twice.
 pub const IDENTITY_COPY: &str = "identity.copy";
-/// The first bytes of both.
+/// The first bytes of both identity files.
 pub const IDENTITY_MAGIC: &[u8] = b"laconic member 1\n";
-/// What a member must still know if the end of its log is lost.
+/// The file with the term and the other state that a member must still know if the end of its log
+/// is lost.
 pub const TERM: &str = "term";
-/// What the member remembers for the doctor.
+/// The file with the member's history of statistics, for the doctor.
 pub const HISTORY: &str = "history";
 /// The first bytes of the history.
 pub const HISTORY_MAGIC: &[u8; 4] = b"LHm1";
-/// When each token was last used.
+/// The file that records when each token was last used.
 pub const TOKENS: &str = "tokens";
-/// Holds space for the day on which the disk is full.
+/// The file that reserves disk space, and is deleted when the disk is full.
 pub const RESERVE: &str = "reserve";
-/// The readable entries behind a gap in the log.
+/// The file with the readable entries behind a gap in the log.
 pub const FRAGMENTS: &str = "salvage";
 /// The copy of a deleted file has this name until it is complete.
 pub const COPIED_BACK: &str = "copy.new";
 
-/// See [`Flag::DroppedTornWrite`](crate::Flag::DroppedTornWrite).
+/// The file of [`Flag::DroppedTornWrite`](crate::Flag::DroppedTornWrite), which marks a dropped
+/// torn write.
 pub const DOUBT: &str = "doubt";
-/// See [`Flag::Outdated`](crate::Flag::Outdated).
+/// The file of [`Flag::Outdated`](crate::Flag::Outdated), which marks an old copy.
 pub const OUTDATED: &str = "outdated";
-/// See [`Flag::Forked`](crate::Flag::Forked).
+/// The file of [`Flag::Forked`](crate::Flag::Forked), which marks a history that may differ.
 pub const FORKED: &str = "forked";
 
-/// The copy of a damaged file has this before its name.
+/// The prefix of the name of a quarantined damaged file.
 pub const DAMAGED: &str = "damaged-";
 /// A subdirectory with files that were set aside has this name, and a number.
 pub const ASIDE: &str = "aside";
-/// A file has this after its name until it is complete.
+/// The suffix of a file's name until the file is complete.
 pub const UNFINISHED: &str = ".new";

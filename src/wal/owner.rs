@@ -8,7 +8,7 @@ use laconic_records::{Address, Membership};
 /// The replica and cluster that a store belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
-    /// The replica, and then the others in order.
+    /// The ID of the replica, followed by the other members' IDs in order.
     ids: Vec<Address>,
 }
 

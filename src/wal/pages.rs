@@ -1,4 +1,4 @@
-//! A file as a failing disk gives it: page by page, and some pages not at all.
+//! Reads a file page by page from a failing disk, where some pages may be unreadable.
 
 use std::ops::Range;
 
@@ -6,17 +6,18 @@ use std::ops::Range;
 /// needs more.
 pub const PAGE_BYTES: usize = 4_096;
 
-/// What can be read of a file.
+/// The readable content of a file.
 #[derive(Clone, Debug, Default)]
 pub struct Pages {
-    /// Its content, with zeros in place of the unreadable pages.
+    /// The file's content, with zeros in place of the unreadable pages.
     pub content: Vec<u8>,
-    /// The offsets of those pages, in order.
+    /// The offsets of the unreadable pages, in order.
     pub unreadable: Vec<usize>,
 }
 
 impl Pages {
-    /// The pages of `page` bytes within `part` that must be written for the file to be `wanted`.
+    /// The offsets of the pages within `part` that must be rewritten so that the file equals
+    /// `wanted`. A page has `page` bytes.
     pub(crate) fn pages_to_rewrite(
         &self,
         wanted: &[u8],

@@ -11,7 +11,8 @@
 
 use std::ops::Range;
 
-/// The parity of nothing. It is not zero, so that the parity of a short log is no copy of it.
+/// The initial byte of a parity page. It is not zero, so that the parity of a short log is not a
+/// copy of that log.
 const INITIAL_BYTE: u8 = 0x5A;
 
 /// Where both parity pages are, for pages of `page` bytes. The first batch follows them.
@@ -25,7 +26,7 @@ pub const fn page_of(number: u64, page: usize) -> Range<usize> {
     begin..begin + page
 }
 
-/// Adds `bytes` to the front of `sum`, or takes them out again.
+/// XORs `bytes` into the front of `sum`. Doing so again removes them.
 pub fn xor(sum: &mut [u8], bytes: &[u8]) {
     // Whole words keep an unoptimised build usable.
     let (sum_words, sum_rest) = sum[..bytes.len()].as_chunks_mut();
@@ -50,7 +51,7 @@ impl Parity {
         parity
     }
 
-    /// Adds the `bytes` at the offset `at`, or takes them out again.
+    /// XORs in the `bytes` at the offset `at`. Doing so again removes them.
     pub fn add(&mut self, at: usize, bytes: &[u8]) {
         let page = self.0.len();
         let column = at % page;
@@ -78,7 +79,7 @@ impl Parity {
         xor(rest, &self.0[..rest.len()]);
     }
 
-    /// The content of its page.
+    /// The content of the parity page.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }

@@ -1,4 +1,5 @@
-//! Reads a store's snapshot and segments at a start, and tells damage from a torn last batch.
+//! Reads a store's snapshot and segments at a start, and distinguishes damage from a torn last
+//! batch.
 
 use laconic_raft::Stored;
 
@@ -36,7 +37,8 @@ impl<F: Files> Store<F> {
         Ok((segment, Stored::of_cleaned(log)))
     }
 
-    /// Reads what is stored. Returns it, and where a batch is torn.
+    /// Reads the stored state. Also returns the file and the offset of a torn last batch, if there
+    /// is one.
     pub(super) fn read(
         &mut self,
         mut on_batch: OnBatch<'_>,
@@ -61,7 +63,7 @@ impl<F: Files> Store<F> {
             let is_last = segments.last() == Some(segment);
             let may_be_new = is_last && !is_closed && (expected > first || first == 1);
             if may_be_new && !self.has_batches(&name)? {
-                // A crash interrupted its creation. It is created again when needed.
+                // A crash interrupted this segment's creation. It is created again when needed.
                 break;
             }
             if let Some((file, at)) = torn {
@@ -124,7 +126,7 @@ impl<F: Files> Store<F> {
         self.parity.as_ref().is_none_or(|parity| parity.is_stored_for(number, content))
     }
 
-    /// Moves behind `batch`, which is `encoded` at the current position.
+    /// Advances the position past `batch`, whose bytes are `encoded`.
     fn advance_past(&mut self, batch: Batch, encoded: &[u8]) {
         self.track_last_index(&batch.unstored);
         if !batch.incarnations.is_empty() {
@@ -144,7 +146,7 @@ impl<F: Files> Store<F> {
         encoded.clone_into(&mut self.last_batch_bytes);
     }
 
-    /// Makes the segment with this `content` the current one, if it is whole.
+    /// Makes the segment with this `content` the current one, if its header is intact.
     fn begin_reading(
         &mut self,
         segment: u64,
@@ -180,8 +182,8 @@ impl<F: Files> Store<F> {
     /// Whether only a power loss explains the bytes at the current position.
     fn is_torn(&self, content: &mut [u8]) -> bool {
         if self.parity.is_some() {
-            // The repair from parity has dropped a torn write, so only a check beside the running
-            // log meets one.
+            // The repair from parity has already dropped any torn write, so only a check that runs
+            // concurrently with the log can meet one.
             return !self.keeps_segments && !self.has_later_batch(content);
         }
         let id = self.header.id;

@@ -1,4 +1,4 @@
-//! How much this process can still write to a disk.
+//! Measures how much this process can still write to a disk.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -8,7 +8,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use rustix::fs::{Dev, fstat, fstatfs, fstatvfs, major, minor};
 use rustix::process::geteuid;
 
-/// How ext2, ext3 and ext4 name themselves.
+/// The file system type of ext2, ext3 and ext4.
 const EXT_MAGIC: i128 = 0xEF53;
 /// ext4 keeps a fiftieth of its blocks even from root, but at most this many.
 const MAX_INTERNAL_BLOCKS: u64 = 4_096;
@@ -26,7 +26,8 @@ fn is_reserved_for_another(mounts: &str, device: &str) -> bool {
     options.any(|option| option.strip_prefix("resuid=").is_some_and(|user| user != "0"))
 }
 
-/// A node of Kubernetes has hundreds of mounts, so each device is looked up only once.
+/// Whether root may use the reserved blocks of `device`. A Kubernetes node has hundreds of mounts,
+/// so each device is looked up only once.
 fn is_reserved_for_root(device: Dev) -> bool {
     static KNOWN: Mutex<BTreeMap<Dev, bool>> = Mutex::new(BTreeMap::new());
     *KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry(device).or_insert_with(|| {
@@ -35,7 +36,7 @@ fn is_reserved_for_root(device: Dev) -> bool {
     })
 }
 
-/// How much room a disk has, in bytes.
+/// The size and the free space of a disk, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
     /// Free space.
@@ -45,7 +46,7 @@ pub struct Room {
 }
 
 impl Room {
-    /// The room on the disk of `file`.
+    /// The size and the free space of the disk that holds `file`.
     pub(crate) fn of(file: &File) -> io::Result<Room> {
         let disk = fstatvfs(file)?;
         if disk.f_blocks == 0 {

@@ -12,22 +12,22 @@ use super::parity::{self, Parity};
 pub const HEADER_BYTES: usize = 128;
 const MAGIC: &[u8; 8] = b"laconic\n";
 
-/// What a segment's header says.
+/// The content of a segment's header.
 #[derive(Clone, Debug)]
 pub struct Header {
     /// The store's owner.
     pub owner: Owner,
     /// The store's own random number.
     pub id: u64,
-    /// The segment's number, from 1; 0: there is none yet.
+    /// The segment's number, from 1. 0 means that there is none yet.
     pub segment: u64,
-    /// The number of its first batch, and the checksum of the batch before that.
+    /// The number of the segment's first batch, and the checksum of the batch before that.
     pub first: (u64, u64),
-    /// As in [`laconic_raft::Stored`].
+    /// The incarnation in which the member joined with this disk, as in [`laconic_raft::Stored`].
     pub joined_in: u32,
-    /// The segment's original size in bytes. 0: an earlier version did not record it.
+    /// The segment's original size in bytes. 0 means that an earlier version did not record it.
     pub size: u32,
-    /// The size of the pages that its parity protects. 0: it has no parity.
+    /// The size of the pages that its parity protects. 0 means that it has no parity.
     pub parity_page_bytes: usize,
 }
 
@@ -47,7 +47,7 @@ impl Header {
         self.has_parity().then(|| Parity::of_header(&self.encode(), self.parity_page_bytes))
     }
 
-    /// All that a new segment has before its first batch.
+    /// The bytes of a new segment before its first batch: the header and the parity pages.
     pub fn encode_front(&self) -> Vec<u8> {
         let mut front = self.encode().to_vec();
         front.resize(self.first_batch(), 0);
@@ -81,7 +81,7 @@ impl Header {
         bytes
     }
 
-    /// The header of the segment `name`; `None`: it is not whole.
+    /// Decodes the header of the segment `name`. Returns `None` if the header is not intact.
     ///
     /// # Errors
     /// If another program or another replica wrote it.

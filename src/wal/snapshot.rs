@@ -1,5 +1,5 @@
-//! A snapshot: the cleaned front of the log (rule R37), which replaces all segments before a given
-//! one. It starts with that segment's header. The rest is little-endian:
+//! A snapshot: the compacted front of the log (rule R37), which replaces all segments before a
+//! given one. It starts with that segment's header. The rest is little-endian:
 //!
 //! | bytes | what |
 //! | --- | --- |
@@ -24,12 +24,12 @@ pub const UNFINISHED: &str = "snapshot.new";
 /// Length of a row without a command.
 const MIN_ROW_BYTES: usize = 20;
 
-/// The front of a log, to be written beside the running replica.
+/// The compacted front of a log, which can be written while the replica runs.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     /// Names the first segment that is still needed.
     pub(super) header: Header,
-    /// The rows, each with its last index.
+    /// The compacted entries, each with the last index of its run.
     pub(super) rows: Vec<(Index, Entry)>,
 }
 
@@ -53,7 +53,7 @@ impl Snapshot {
         })
     }
 
-    /// The length of its file.
+    /// The length of the snapshot's file.
     pub fn bytes(&self) -> usize {
         let rows = self.rows.iter().map(|(_, entry)| 20 + entry.command.len());
         HEADER_BYTES + 16 + rows.sum::<usize>()
@@ -76,7 +76,7 @@ impl Snapshot {
     }
 }
 
-/// The log that the snapshot `content` has, behind its header; `None`: it is not whole.
+/// Decodes the log from the `content` of a snapshot file. Returns `None` if the file is not intact.
 pub fn decode(content: &[u8], id: u64) -> Option<Log> {
     let (checksum, rest) = content.get(HEADER_BYTES..)?.split_first_chunk()?;
     if u64::from_le_bytes(*checksum) != xxh3_64_with_seed(rest, id) {

@@ -1,7 +1,8 @@
-//! The file `term`: what a member must still know if the end of its log is lost (rule R67).
+//! The file `term`: the state that a member must still know if the end of its log is lost
+//! (rule R67).
 //!
-//! It is written at a start, at a clean stop, and before the first batch of a new term or a longer
-//! promise. The log has the same facts, so either file can replace the other.
+//! The file is written at a start, at a clean stop, and before the first batch of a new term or of
+//! a longer promise not to vote. The log has the same facts, so either file can replace the other.
 
 use std::io::ErrorKind;
 
@@ -25,7 +26,7 @@ pub struct TermFile {
     pub incarnation: u32,
     pub term: Term,
     pub longest_promise: Micros,
-    /// Whether the member has ever heard of another.
+    /// Whether the member has ever heard of another member.
     pub has_peers: bool,
     /// The log's term and last index at a clean stop, unless it had a loss. Otherwise the end of
     /// the term.

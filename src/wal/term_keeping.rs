@@ -30,8 +30,8 @@ impl<F: Files> Store<F> {
         Ok(())
     }
 
-    /// A write that was dropped in doubt may have had a new term, a promise and a vote. So the
-    /// member gives no other a vote in the term of its `file` (rule R79).
+    /// Assumes that a dropped torn write had a new term, a promise and a vote. So the member gives
+    /// no other member a vote in the term of its term `file` (rule R79).
     fn assume_lost_vote(&self, stored: &mut Stored, file: Option<TermFile>) {
         if let Some(file) = file {
             stored.term = stored.term.max(file.term);
@@ -53,7 +53,7 @@ impl<F: Files> Store<F> {
         self.files.sync_folder().map_err(|source| self.failed("", source))
     }
 
-    /// Makes the file cover `next`, before that is written.
+    /// Updates the term file to cover the write `next`, before that is written to the log.
     pub(super) fn update_term_file(&mut self, next: &Unstored) -> Result<(), StoreError> {
         let wanted = self.term_file_for(next);
         if self.term_file.is_some_and(|written| written != wanted) {

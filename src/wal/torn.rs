@@ -1,5 +1,5 @@
-//! Tells a write that a power loss has torn from one that was damaged later (rule R55). A
-//! log with parity has better evidence: see `parity_repair`.
+//! Distinguishes a write that a power loss has torn from a write that was damaged later (rule R55).
+//! A log with parity has better evidence: see `parity_repair`.
 //!
 //! A batch overwrites zeros. A power loss can leave any of its sectors unwritten, or written only
 //! up to some byte. So it can only add zeros at the ends of sectors. Each batch records how many
@@ -20,7 +20,8 @@ const fn rest_of_sector(at: usize) -> usize {
     SECTOR_BYTES - at % SECTOR_BYTES
 }
 
-/// The zeros at the ends of the sectors of `batch`, which begins at offset `at`. It has 24 bits.
+/// Counts the zeros at the ends of the sectors of `batch`, which begins at offset `at`. The count
+/// has 24 bits.
 fn count_zeros(batch: &[u8], at: usize) -> u32 {
     let counted = &batch[CHECKSUM_BYTES..];
     let (first, rest) = counted.split_at(rest_of_sector(at + CHECKSUM_BYTES).min(counted.len()));
@@ -68,8 +69,8 @@ pub fn is_torn(segment: &[u8], at: usize, id: u64) -> bool {
     })
 }
 
-/// Whether the checksum ends a sector, and has lost only its last bytes. A whole one can end with a
-/// zero too, so the bytes before that must be right.
+/// Whether the checksum ends a sector, and has lost only its last bytes. A complete checksum can
+/// end with a zero too, so the bytes before the zeros must be right.
 fn has_cut_checksum(batch: &[u8], at: usize, id: u64) -> bool {
     let (found, rest) = batch.split_at(CHECKSUM_BYTES);
     let kept = found.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);

@@ -27,7 +27,7 @@ pub struct Trailer {
 }
 
 impl Trailer {
-    /// For an empty body, on a disk with pages of `page` bytes.
+    /// Creates the trailer of an empty body, on a disk with pages of `page` bytes.
     pub const fn new(page: usize) -> Trailer {
         Trailer { page, rest: Vec::new(), parity: Vec::new(), checksums: Vec::new() }
     }

@@ -13,7 +13,8 @@ use super::blocks::DirectReader;
 use super::files::{Directory, Files};
 use super::room::Room;
 
-/// Tells a file from another that has taken its name, and shows whether it has become shorter.
+/// A file's inode and length. They distinguish the file from another that has taken its name, and
+/// show whether it has become shorter.
 #[derive(Clone, Copy, Debug)]
 pub struct FileStamp {
     /// No other file gets this number while this file is open.
@@ -39,7 +40,7 @@ pub trait ReadAt: Send + Sync {
     /// Like `read_at`, but never waits for the disk. Returns whether it has filled `buffer`.
     fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool;
 
-    /// The stamp of this file, if it has one.
+    /// The inode and the length of this file, if they are available.
     fn stamp(&self) -> Option<FileStamp> {
         None
     }
@@ -63,26 +64,26 @@ pub trait Volume: Send + Sync {
     /// The length of a file.
     fn size(&self, name: &str) -> io::Result<u64>;
 
-    /// The stamp of the file with this name, if it has one.
+    /// The inode and the length of the file with this name, if they are available.
     fn stamp(&self, _name: &str) -> Option<FileStamp> {
         None
     }
 
-    /// How much room the disk has.
+    /// The size and the free space of the disk.
     fn room(&self) -> io::Result<Room>;
 
     /// A file's path, for messages.
     fn path_of(&self, name: &str) -> String;
 }
 
-/// Some reads that could have waited for the disk.
+/// Statistics of the reads that could have waited for the disk.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadStats {
-    /// How many.
+    /// The number of reads.
     pub count: u64,
-    /// Their time together.
+    /// The total time of the reads.
     pub time_us: u64,
-    /// The time of the longest.
+    /// The time of the longest read.
     pub longest_us: u64,
 }
 

@@ -79,7 +79,7 @@ impl<F: Files> Store<F> {
         self.files.write_page(name, at, parity.bytes()).map_err(|source| self.failed(name, source))
     }
 
-    /// What the header of a new segment states as its page.
+    /// The page size for the parity of a new segment, or 0 if it gets no parity.
     pub(super) fn page_for_parity(&self) -> usize {
         if self.keeps_segments { self.files.page_bytes() } else { 0 }
     }
@@ -165,7 +165,7 @@ impl<F: Files> Store<F> {
         Ok(names.iter().any(|other| other == name))
     }
 
-    /// The least size of a segment that has room for a batch of `bytes`.
+    /// The minimum size of a segment that has room for a batch of `bytes`.
     fn size_for(&self, bytes: usize) -> usize {
         let front = segment::first_batch(self.page_for_parity());
         front + batch::incarnations_bytes(&self.incarnations) + bytes + batch::CLOSING_BYTES

@@ -1,7 +1,7 @@
 //! Corrects one flipped bit, which needs no other copy (rule R68).
 //!
 //! A checksum only shows that something is wrong. In a few bytes, each bit can be tried. A long
-//! text has a [`ErrorLocator`], which points at one damaged byte. The checksum then decides.
+//! buffer has a [`ErrorLocator`], which points at one damaged byte. The checksum then decides.
 
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ pub fn bit_flips(range: Range<usize>) -> impl Iterator<Item = Correction> {
     range.flat_map(|at| (0..u8::BITS).map(move |bit| Correction::of_bit(at, bit)))
 }
 
-/// The first of `candidates` that makes `bytes` whole. It leaves them as they are.
+/// The first of `candidates` that makes `bytes` valid. `bytes` are left unchanged.
 pub fn first_that_works(
     bytes: &mut [u8],
     candidates: impl IntoIterator<Item = Correction>,
@@ -30,8 +30,8 @@ pub fn first_that_works(
     })
 }
 
-/// The change of one byte that makes `bytes` begin with a whole batch, if one is found. It leaves
-/// them as they are.
+/// The correction of one byte that makes `bytes` begin with a valid batch, if one is found. `bytes`
+/// are left unchanged.
 pub(crate) fn correct_batch(bytes: &mut [u8], id: u64) -> Option<Correction> {
     let length = stated_length(bytes).min(bytes.len());
     let located = bytes.get(MIN_BYTES..length).and_then(ErrorLocator::correction);

@@ -20,7 +20,7 @@ use crate::{Files, Owner, StoreError, aside, is_damage, parity, snapshot, torn};
 /// Stands for each byte of an unreadable page.
 const UNREADABLE: u8 = 0xFF;
 
-/// What follows the last readable batch of a segment.
+/// The kind of content that follows the last readable batch of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SegmentTail {
     /// Zeros, or a torn batch. Nothing was acknowledged there, as the bytes in this range show.
@@ -33,32 +33,33 @@ enum SegmentTail {
 struct ScannedSegment {
     number: u64,
     batches: Vec<Batch>,
-    /// Where each of them is.
+    /// The byte range of each batch.
     batch_ranges: Vec<Range<usize>>,
     tail: SegmentTail,
-    /// Whether its first batch is among them.
+    /// Whether the segment's first batch is readable.
     has_first_batch: bool,
-    /// Whether it has bytes that are neither zeros nor part of a batch.
+    /// Whether the segment has bytes that are neither zeros nor part of a batch.
     has_skipped_bytes: bool,
 }
 
-/// What is left of a damaged log.
+/// The readable remains of a damaged log.
 #[derive(Debug)]
 pub struct Salvage {
     pub(crate) owner: Owner,
     pub(crate) id: u64,
     /// The readable batches, oldest first.
     pub(crate) batches: Vec<Batch>,
-    /// Whether the first of them is the first after the log's snapshot.
+    /// Whether the first readable batch is the first batch after the log's snapshot.
     pub(crate) has_beginning: bool,
-    /// Whether the last of them is the last that was synced.
+    /// Whether the last readable batch is the last batch that was synced.
     pub(crate) has_end: bool,
     pub(crate) term_file: Option<TermFile>,
     /// The highest number of a segment or a snapshot.
     pub(crate) last_number: u64,
     /// The readable entries that an earlier repair has left.
     pub(crate) earlier_fragments: Vec<Fragment>,
-    /// The segments in which the log could seem to end, and the bytes that say so.
+    /// The segments in which the log could seem to end, each with the bytes that look like the
+    /// log's end.
     pub(crate) open_ends: Vec<(u64, Range<usize>)>,
     /// The segments that have lost batches.
     pub damaged_segments: Vec<u64>,
@@ -137,7 +138,7 @@ impl Salvage {
         Ok(TermFile::read(files).is_some() || Salvage::read(files, owner, Index::MAX)?.is_some())
     }
 
-    /// Whether the member has ever heard of another.
+    /// Whether the member has ever heard of another member.
     pub fn has_peers(&self) -> bool {
         let is_in_log = self.batches.iter().any(|batch| !batch.incarnations.is_empty());
         is_in_log || self.term_file.is_some_and(|file| file.has_peers)
@@ -170,7 +171,8 @@ pub(crate) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreE
     StoreError::System { file: files.path(name), source }
 }
 
-/// The fragments in the file that a repair has written. Damage there only loses a shortcut.
+/// The fragments that an earlier repair has saved. If that file is damaged, the member only has to
+/// fetch more entries.
 pub(crate) fn read_fragments(files: &mut dyn Files, id: u64) -> Vec<Fragment> {
     let content = files.read(FRAGMENTS).unwrap_or_default();
     let mut rest = &content[..];
@@ -213,7 +215,7 @@ struct Scanner<'a> {
 }
 
 impl Scanner<'_> {
-    /// What the disk can read of a file, if anything.
+    /// The readable content of a file, if there is any.
     fn read(&mut self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
         match self.files.read_pages(name) {
             Ok(mut pages) => {
@@ -224,7 +226,7 @@ impl Scanner<'_> {
                 }
                 Ok(Some(pages.content))
             }
-            // It could not be removed like a file.
+            // A directory in place of the file could not be removed like a file, so quarantine it.
             Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
                 let kept = aside::quarantine(self.files, name);
                 kept.map(|()| None).map_err(|source| failed(self.files, name, source))
@@ -234,7 +236,7 @@ impl Scanner<'_> {
         }
     }
 
-    /// The header of the file `name`, if it is whole.
+    /// The header of the file `name`, if it is intact.
     fn header(&mut self, name: &str, content: &[u8]) -> Result<Option<Header>, StoreError> {
         let header = Header::decode(&self.files.path(name), content, self.owner)?;
         self.id = self.id.or(header.as_ref().map(|header| header.id));

@@ -30,11 +30,12 @@ pub struct RebuiltLog {
     loss: Option<Loss>,
     /// The highest number of a segment or a snapshot.
     last_number: u64,
-    /// The segments in which the damaged log could seem to end, and the bytes that say so.
+    /// The segments in which the damaged log could seem to end, each with the bytes that look like
+    /// the log's end.
     open_ends: Vec<(u64, Range<usize>)>,
 }
 
-/// The log that each unbroken run of `batches` had written at its end.
+/// For each unbroken run of `batches`, the log entries as they were at the end of that run.
 fn fragments_of(batches: &[Batch]) -> Vec<Fragment> {
     let mut fragments: Vec<Fragment> = Vec::new();
     let mut before = None;
@@ -55,10 +56,10 @@ fn fragments_of(batches: &[Batch]) -> Vec<Fragment> {
     fragments
 }
 
-/// Lets each fragment learn from the later ones how much of it is committed.
+/// Raises each fragment's commit index with the help of the later fragments.
 ///
 /// A leader never replaces its own entries. So if a later fragment begins in the term of an earlier
-/// one's entry, no lost batch has replaced that entry, and the later commit index covers it.
+/// fragment's entry, no lost batch has replaced that entry, and the later commit index covers it.
 fn propagate_commit_indexes(fragments: &mut [Fragment]) {
     for split in (1..fragments.len()).rev() {
         let (earlier, rest) = fragments.split_at_mut(split);
@@ -88,8 +89,9 @@ fn append(stored: &mut Stored, fragment: &Fragment) -> bool {
 }
 
 impl Salvage {
-    /// The log that continues `base`, the rows of the member's state. `None` if both the end of the
-    /// log and the term file are lost, so that the member cannot know what it has promised.
+    /// Rebuilds the log that continues `base`, the compacted log of the member's state file. `None`
+    /// if both the end of the log and the term file are lost, so that the member cannot know its
+    /// term, its vote and its promises.
     pub fn rebuild(mut self, base: Log, joined_in: u32) -> Option<RebuiltLog> {
         let mut stored = Stored { joined_in, ..Stored::of_cleaned(base) };
         let (incarnation, mut lost_through) = self.restore_term(&mut stored)?;
@@ -102,7 +104,8 @@ impl Salvage {
             fragments.push(newest);
         }
 
-        // An earlier repair may have been interrupted. Its entries stay valid as long as its loss.
+        // An earlier repair may have been interrupted. The entries that it saved stay valid as long
+        // as the loss that it recorded.
         for mut fragment in std::mem::take(&mut self.earlier_fragments) {
             if !has_earlier_loss {
                 fragment.keep_committed();
@@ -117,7 +120,8 @@ impl Salvage {
         let mut incarnations = self.known_incarnations();
         let own = Arc::make_mut(&mut incarnations).get_mut(self.owner.member().rank());
         if let Some(own) = own.filter(|_| !self.has_end || !self.knows_incarnations()) {
-            // A lost batch may have had a later announcement of this member (rule R80).
+            // A lost batch may have recorded a later incarnation that this member announced
+            // (rule R80).
             *own = Incarnation::default();
         }
         Some(RebuiltLog {
@@ -145,7 +149,8 @@ impl Salvage {
     fn extend(&self, stored: &mut Stored) -> (Vec<Fragment>, Option<Fragment>) {
         let mut fragments = fragments_of(&self.batches);
         if let Some(first) = fragments.first_mut().filter(|_| self.has_beginning) {
-            // The log's snapshot has all before it, even if no batch has recorded that commit.
+            // The log's snapshot covers all earlier entries, so they are committed even if no batch
+            // has recorded that.
             first.commit = first.commit.max(first.after);
         }
         propagate_commit_indexes(&mut fragments);
@@ -193,7 +198,8 @@ impl Salvage {
         let in_batches = last.map_or(0, |last| last.unstored.term);
         stored.term = file.term.max(in_batches).max(stored.log.last().term);
         let end = if stored.term > file.term { Loss::end_of_term(stored.term) } else { file.end };
-        // It may have voted, so it gives no other member a vote in this term.
+        // The member may have voted, so record a vote for itself, which denies all others a vote in
+        // this term.
         stored.voted_for = Some(self.owner.member());
         stored.longest_promise = file.longest_promise;
         // A member in term 0 has had no leader, and so no entries.
@@ -207,7 +213,7 @@ impl RebuiltLog {
         &self.stored.log
     }
 
-    /// What the log lacks of the entries that the damaged one may have had.
+    /// The entries that the new log lacks, and that the damaged log may have had.
     pub const fn loss(&self) -> Option<&Loss> {
         self.loss.as_ref()
     }
@@ -247,8 +253,8 @@ impl RebuiltLog {
         aside::replace(files, &name, &content).map_err(|source| failed(files, &name, source))?;
         let rows = self.stored.log.cleaned().map(|(through, entry)| (through, entry.clone()));
         Snapshot { header, rows: rows.collect() }.write(files)?;
-        // Old segments stay for their values. If all newer files are lost, they must not pass for
-        // a whole log, whose term and vote would be outdated.
+        // Old segments stay for their values. If all newer files are lost, the old ones must not be
+        // mistaken for a complete log, whose term and vote would be outdated.
         for (number, evidence) in &self.open_ends {
             let name = SEGMENT.name(*number);
             let spoilt = files.write(&name, evidence.start, &vec![0xFF; evidence.len()]);
@@ -319,13 +325,13 @@ impl<F: Files> Store<F> {
         self.extension?.lost_through
     }
 
-    /// Sets that position, which the next write stores.
+    /// Sets the position that the log must reach to recover. The next write stores it.
     #[doc(hidden)]
     pub const fn set_lost_through(&mut self, lost_through: Option<Position>) {
         self.extension = Some(Extension { lost_through });
     }
 
-    /// What the log lacks, with the entries that its repair has kept.
+    /// The entries that the log has lost, with the fragments that its repair has saved.
     #[doc(hidden)]
     pub fn read_loss(&mut self) -> Option<Loss> {
         let through = self.lost_through()?;

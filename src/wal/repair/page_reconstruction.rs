@@ -20,16 +20,16 @@ pub struct BatchChain {
     /// The number and the checksum of its last batch, which may be in the previous segment.
     pub number: u64,
     checksum: u64,
-    /// Where that batch is. It is empty if this segment has none.
+    /// The byte range of the last batch. It is empty if this segment has no batch.
     pub last: Range<usize>,
-    /// Where the batch before that begins, or else the last one.
+    /// The offset of the batch before the last one, or else of the last one.
     previous_start: usize,
-    /// The parity up to its end.
+    /// The parity of the segment up to the end of the last batch.
     pub parity: Parity,
 }
 
 impl BatchChain {
-    /// Follows the batches of `segment` as far as they are whole.
+    /// Follows the batches of `segment` as long as they are intact.
     pub fn of(header: &Header, segment: &[u8]) -> BatchChain {
         let (first, checksum) = header.first;
         let mut chain = BatchChain {
@@ -65,8 +65,8 @@ impl BatchChain {
         self.parity.with(segment, self.last.clone())
     }
 
-    /// Whether the parity page of the last batch still has what it had before that batch. A kill
-    /// between the two writes leaves it so.
+    /// Whether the parity page of the last batch still has its content from before that batch. A
+    /// kill between the two writes leaves it so.
     pub fn lacks_last_parity(&self, segment: &[u8]) -> bool {
         let before_two = self.parity.with(segment, self.previous_start..self.last.end);
         !self.last.is_empty() && before_two.is_stored_for(self.number, segment)
@@ -84,7 +84,7 @@ impl BatchChain {
         last.is_some_and(|(batch, _)| batch.closes_segment)
     }
 
-    /// The last whole batch behind this chain, if there is one.
+    /// The last intact batch after the gap that ends this chain, if there is one.
     pub fn last_batch_after_gap(&self, segment: &[u8]) -> Option<Range<usize>> {
         let places = (self.last.end..used_bytes(segment, self.page)).step_by(ALIGNED_BYTES);
         let at = places
@@ -138,7 +138,7 @@ impl BatchChain {
         ends
     }
 
-    /// The parts of the next batch that may have this `error`.
+    /// The parts of the next batch that may contain the `error` that the parity shows.
     fn suspect_ranges(
         &self,
         segment: &[u8],
@@ -163,7 +163,8 @@ impl BatchChain {
         suspects
     }
 
-    /// Takes `error` out of `part` if that makes the next batch whole. It changes no other bytes.
+    /// XORs `error` into `part` if that makes the next batch valid, and returns whether it did. No
+    /// other bytes are changed.
     fn corrects(&self, segment: &mut [u8], part: Range<usize>, error: &Parity) -> bool {
         error.apply(segment, part.clone());
         let length = self.next_length(segment);

@@ -12,7 +12,7 @@ use crate::pages::{Pages, is_zero};
 use crate::segment::{self, Header};
 use crate::{Files, Owner, StoreError, aside, is_damage, parity};
 
-/// What [`repair_from_parity`] has done.
+/// The repairs that [`repair_from_parity`] has made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ParityRepairs {
     /// The files that had a bad page, each with the offset of its first damage.
@@ -21,7 +21,7 @@ pub struct ParityRepairs {
     pub torn: Option<(String, usize)>,
 }
 
-/// What the parity says about the bytes behind a segment's last readable batch.
+/// How the log ends after a segment's last readable batch, according to the parity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SegmentEnd {
     /// The log goes on in the next segment.
@@ -87,7 +87,7 @@ pub fn repair_from_parity(
     Ok(repairs)
 }
 
-/// One segment, as it was found and as it will be.
+/// One segment, with its content as it was found and as it will be after the repair.
 struct Segment<'a> {
     name: &'a str,
     header: Header,
@@ -116,7 +116,8 @@ impl Segment<'_> {
             aside::quarantine_copy(files, self.name, &self.found.content)?;
         }
         if end == SegmentEnd::Doubtful {
-            // The next step erases the reason for the doubt.
+            // Persist the flag first, because the next step erases the evidence of the possibly
+            // lost write.
             Flag::DroppedTornWrite.set(files)?;
         }
         self.store_ending_at(files, &chain)?;
@@ -140,7 +141,8 @@ impl Segment<'_> {
         write_back(files, self.name, &self.content, &self.steps_before_last_page(chain))
     }
 
-    /// Parity makes up for one page, so a power loss must not meet two of these being written.
+    /// The restored pages before the last page, grouped into steps that are synced separately.
+    /// Parity can restore only one page, so a power loss must not interrupt the writing of two.
     fn steps_before_last_page(&self, chain: &BatchChain) -> Vec<Vec<usize>> {
         let page = self.header.parity_page_bytes;
         let mut restored =
@@ -149,7 +151,7 @@ impl Segment<'_> {
         restored.into_iter().map(|at| vec![at]).collect()
     }
 
-    /// Makes the file what it was after the sync of the last batch of `chain`.
+    /// Restores the file to its content after the fsync of the last batch of `chain`.
     fn store_ending_at(&mut self, files: &mut dyn Files, chain: &BatchChain) -> io::Result<()> {
         let lacks_last_parity = chain.lacks_last_parity(&self.content);
         self.content[chain.last.end..].fill(0);
