@@ -1,4 +1,5 @@
-//! What a leader says about its budget, in words for the log and for reports.
+//! Formats a leader's budget decisions and its compliance with the budget as sentences, for the log
+//! and for reports.
 
 use laconic_mvcc::control::{
     BudgetDecision, BudgetEvent, BudgetSetting, LimitCompliance, Obstacle, Resource, Shortfall,
@@ -70,7 +71,7 @@ fn decision_words(decision: &BudgetDecision) -> String {
     )
 }
 
-/// Whether the budget can be met, and why not.
+/// A sentence that says whether the budget can be met, and if not, why.
 pub fn compliance_words(
     &LimitCompliance { resource, allowed, shortfall, .. }: &LimitCompliance,
 ) -> String {

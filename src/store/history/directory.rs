@@ -11,9 +11,10 @@ use crate::counts::Observation;
 use crate::evidence::Evidence;
 
 const INNER: &str = "observations";
-/// The members' histories of the same time. Earlier versions read only the JSON files beside it.
+/// The file with the members' histories for the same time. Earlier versions read only the JSON
+/// files beside it.
 const EVIDENCE: &str = "evidence.gz";
-/// How many starts of a member are kept.
+/// For how many starts of a member the observations are kept.
 const MAX_STARTS_KEPT: u32 = 100;
 
 /// Stores `observation` in `directory`, and replaces the earlier one of its incarnation.
@@ -28,7 +29,7 @@ pub fn save(directory: &Path, observation: &Observation) -> io::Result<()> {
     let new = directory.join(format!("{rank}.new"));
     write_private(&new, &serde_json::to_vec(observation)?)?;
     if let Some(old) = incarnation.checked_sub(MAX_STARTS_KEPT) {
-        // That start may have stored nothing.
+        // The file may be missing, because that start of the member may have stored nothing.
         let _ = fs::remove_file(path(old));
     }
     fs::rename(new, path(*incarnation))
@@ -60,7 +61,8 @@ pub fn restrict(directory: &Path) {
     private::restrict(&directory.join(INNER), "json");
 }
 
-/// Where the observations are, if `directory` is that of `laconic cluster`, or has them itself.
+/// Finds the subdirectory with the observations, if `directory` belongs to `laconic cluster` or
+/// contains observations itself.
 pub fn find(directory: &Path) -> Option<PathBuf> {
     [directory.join(INNER), directory.join("boxes").join(INNER)]
         .into_iter()

@@ -1,14 +1,16 @@
-//! Tells what an error's text means.
+//! Classifies an error by its text.
 //!
 //! These texts come from the kernel, from a TLS library, or from members of any version, so they
-//! have no type. This is the only place that searches them. Hidden evidence keeps these phrases.
+//! have no type. This is the only place that searches them. Anonymized evidence keeps the phrases
+//! that are searched for.
 
 /// A cause that the text of an error shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ErrorCause {
     /// The two ends of a call are in different clusters.
     Split,
-    /// Several members have lost their terms. The text says what ends their wait.
+    /// Several members have lost their stored terms and wait for each other. The text says how to
+    /// end the wait.
     Stalemate,
     /// A member is too old for a feature that its cluster has used.
     OldVersion,
@@ -44,8 +46,9 @@ pub enum ErrorCause {
     Misdirected,
 }
 
-/// The first phrase that a text contains decides. Members of all versions refuse each other with
-/// the phrases of a split, so those must not change.
+/// The phrases that identify each cause. The first one that a text contains decides. Members of all
+/// versions use the phrases for [`ErrorCause::Split`] when they refuse each other, so those must
+/// not change.
 const PHRASES: [(&str, ErrorCause); 35] = [
     ("called one of cluster", ErrorCause::Split),
     ("has separated these", ErrorCause::Split),
@@ -89,12 +92,12 @@ fn find(text: &str) -> Option<(&'static str, ErrorCause)> {
 }
 
 impl ErrorCause {
-    /// What `text` shows, if anything.
+    /// The cause that `text` shows, if any.
     pub fn of(text: &str) -> Option<ErrorCause> {
         find(text).map(|(_, sign)| sign)
     }
 
-    /// The part of `text` that has its sign.
+    /// The phrase in `text` that identifies its cause.
     pub(crate) fn phrase_in(text: &str) -> Option<&'static str> {
         find(text).map(|(phrase, _)| phrase)
     }

@@ -16,11 +16,11 @@ pub enum ErrorKind {
     Unavailable,
     /// Too many requests were waiting.
     Overloaded,
-    /// The client's deadline passed before the request was slow.
+    /// The client's deadline passed before the request had taken long enough to count as slow.
     ShortDeadline,
     /// The alarm NOSPACE was active.
     NoSpace,
-    /// A limit of its prefix has refused the request.
+    /// A limit on the key's prefix has refused the request.
     Limited,
     /// The alarm CORRUPT was active.
     Corrupt,
@@ -44,17 +44,17 @@ pub enum ErrorKind {
     TooManyWatchers,
     /// The member has all the connections that it may have.
     TooManyConnections,
-    /// The requests without a user have all the memory that they may have (rule R70).
+    /// Unauthenticated requests already use all the memory that they may have (rule R70).
     TooManyGuests,
     /// A connection failed in its TLS handshake, or had the wrong scheme.
     Tls,
-    /// A caller at the peer port is not of this cluster.
+    /// A caller at the peer port does not belong to this cluster.
     Stranger,
     /// A learner got a request that only a voter serves.
     Learner,
     /// The method, or that version of the API, is not served.
     Unserved,
-    /// The request makes no sense, or asks for what is already so.
+    /// The request is invalid, or asks for a state that already holds.
     Mistake,
     /// Any other error, also one that only a later version knows.
     #[default]
@@ -88,13 +88,14 @@ impl ErrorKind {
         }
     }
 
-    /// Whether the error only says that the cluster was slow or away. Its cause is then elsewhere.
+    /// Whether the error only says that the cluster was slow or unavailable. The root cause is then
+    /// elsewhere.
     pub const fn is_delay(self) -> bool {
         matches!(self, ErrorKind::TimedOut | ErrorKind::Unavailable | ErrorKind::Overloaded)
     }
 }
 
-/// Whether two texts are of the same error. Its sizes and times may differ.
+/// Whether two texts describe the same error. Numbers in them, such as sizes and times, may differ.
 pub fn is_same_error(one: &str, other: &str) -> bool {
     let is_kept = |byte: &u8| !byte.is_ascii_digit();
     one.bytes().filter(is_kept).eq(other.bytes().filter(is_kept))
@@ -110,7 +111,7 @@ pub fn error_without_times(text: &str) -> &str {
 pub struct RequestError {
     /// The error's class.
     pub kind: ErrorKind,
-    /// What the client was told.
+    /// The error message that the client received.
     pub text: Cow<'static, str>,
 }
 
@@ -135,24 +136,26 @@ pub struct Failures {
     pub kind: ErrorKind,
     /// The text of the first request's error.
     pub text: String,
-    /// The client or controller. It is empty in the row that takes the overflow of others.
+    /// The client or the Kubernetes controller. It is empty in the row that collects the requests
+    /// for which the table had no room.
     pub who: String,
     /// The requests' operation.
     pub operation: Operation,
-    /// The prefix of the first one's key.
+    /// The prefix of the first request's key.
     pub what: String,
     /// The number of failed requests.
     pub count: u64,
 }
 
 impl Failures {
-    /// Beyond this many rows, new ones have no client. Beyond twice as many, they have no text of
-    /// their own either.
+    /// Beyond this many rows, new rows do not name a client. Beyond twice as many, they have no
+    /// error text of their own either.
     const MAX_ROWS: usize = 12;
-    /// The text of a row that takes different errors.
+    /// The error text of a row that collects different errors.
     const VARIOUS: &str = "various errors";
 
-    /// Adds these to the row that is like them. No error is left uncounted, or counted as another.
+    /// Adds these failures to the matching row of `rows`, or as a new row. No error is left
+    /// uncounted, or counted as another.
     pub fn add_to(mut self, rows: &mut Vec<Failures>) {
         if rows.len() >= Failures::MAX_ROWS && self.place_in(rows).is_none() {
             self.who.clear();

@@ -1,6 +1,6 @@
-//! What evidence about etcd has besides its slices. etcd keeps no history, so the slices are made
-//! from its metrics, a snapshot or its logs. A figure that a source lacks stays 0 in the slices,
-//! and this part says which sources there were.
+//! The part of the evidence about an etcd cluster that does not fit into time slices. etcd keeps no
+//! history of its measurements, so the slices are made from its metrics, a snapshot or its logs. A
+//! figure that a source lacks stays 0 in the slices, and this part says which sources there were.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +21,12 @@ pub struct Etcd {
     pub measured: Vec<u8>,
     /// The ranks of the members whose logs were read.
     pub logged: Vec<u8>,
-    /// The rank in `logged` that is no member. It has the lines whose writer is not known.
+    /// A rank in `logged` that belongs to no member. It collects the log lines whose writer is not
+    /// known.
     pub unknown_writer: Option<u8>,
     /// Whether some log lacks the kind of line that would show the end of an outage.
     pub hides_recovery: bool,
-    /// What a snapshot holds.
+    /// The contents of the snapshot, if one was read.
     pub contents: Option<SnapshotContents>,
     /// When a member last compacted the history, if one has done so since its start.
     pub last_compaction: Option<Micros>,
@@ -37,52 +38,54 @@ pub struct Etcd {
     pub diverged: Vec<Divergence>,
     /// The rank of the member that the alarm CORRUPT names.
     pub corrupt_member: Option<u8>,
-    /// The members that have answered, if they are of several clusters.
+    /// The members that have answered, if they belong to different clusters (a split brain).
     pub sides: Vec<SplitSide>,
     /// The warnings and errors in the logs, except for the harmless ones.
     pub remarks: Vec<LoggedMessage>,
-    /// Where the time of slow requests went.
+    /// The time that slow requests spent in each step.
     pub steps: Vec<StepTime>,
-    /// What the log of each rank says of that member's setup.
+    /// Each member's configuration according to its log, by rank.
     pub setups: BTreeMap<u8, MemberSetup>,
-    /// What the metrics of each rank had counted when they were first read.
+    /// Each member's counters when its metrics were first read, by rank.
     pub totals: BTreeMap<u8, MetricTotals>,
     /// Whether the logs list all members.
     pub are_members_known: bool,
-    /// What the latest metrics of each rank say about its timers.
+    /// The figures in each member's latest metrics that matter for its timers, by rank.
     pub lifetimes: BTreeMap<u8, LifetimeMetrics>,
     /// Whether the logs show that the cluster has only one member.
     pub is_single: bool,
     /// Whether the files show too little to call the cluster healthy.
     pub is_inconclusive: bool,
-    /// Whether some log has lines of no importance, so that nobody has picked its warnings out.
+    /// Whether some log has unimportant lines, which shows that nobody has filtered it down to the
+    /// warnings.
     pub has_plain_lines: bool,
-    /// Whether some input lacks its time or its year, so that the present stands in for it.
+    /// Whether some input lacks its time or its year, so that the current time or year is assumed.
     pub has_assumed_times: bool,
     /// Whether the database is in a data directory, whose WAL was not read.
     pub has_unread_wal: bool,
 }
 
-/// What a member's metrics have counted since its start.
+/// The counters in an etcd member's metrics, since the member's start.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MetricTotals {
     /// When the metrics were read.
     pub at: Micros,
-    /// The syncs of its WAL.
+    /// The syncs of the member's WAL.
     pub syncs: Work,
-    /// Those that took longer than [`MetricTotals::LONG_SYNC_US`]. Their time is a lower bound.
+    /// The syncs that took longer than [`MetricTotals::LONG_SYNC_US`]. Their time is a lower bound.
     pub long_syncs: Work,
-    /// The commits of its database.
+    /// The commits of the member's backend database.
     pub commits: Work,
 }
 
 impl MetricTotals {
-    /// The first bound of etcd's histogram above the time of a slow request.
+    /// The first bucket bound of etcd's histogram that is above the threshold for a slow request.
     pub const LONG_SYNC_US: u64 = 128_000;
 }
 
-/// What a member has met since its start, as far as that decides which timers suit it.
+/// The metrics of an etcd member since its start, as far as they decide which timers suit the
+/// member.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LifetimeMetrics {
@@ -90,25 +93,26 @@ pub struct LifetimeMetrics {
     pub length: Micros,
     /// Whether the member is a learner now.
     pub is_learner: bool,
-    /// The syncs of its WAL.
+    /// The syncs of the member's WAL.
     pub syncs: Work,
-    /// How many of them took longer than each bound in microseconds, and up to the next.
+    /// The histogram of those syncs: how many took longer than each bound in microseconds, and up
+    /// to the next bound.
     pub syncs_above: BTreeMap<u64, u64>,
-    /// The commits of its database.
+    /// The commits of the member's backend database.
     pub commits: Work,
-    /// How many of them took longer than each bound, in the same way.
+    /// The histogram of those commits, in the same form as `syncs_above`.
     pub commits_above: BTreeMap<u64, u64>,
-    /// The samples of its round trip to each other member, by that member's ID.
+    /// The samples of the round trip to each other member, by that member's ID.
     pub round_trips: BTreeMap<u64, Work>,
-    /// The heartbeats that it sent more than one interval late, as the leader.
+    /// The heartbeats that the member sent more than one interval late, as the leader.
     pub late_heartbeats: u64,
-    /// The changes of leader that it has seen, without its first leader.
+    /// The changes of leader that the member has seen, not counting its first leader.
     pub leader_changes: u64,
-    /// How often a client has made it hand over leadership.
+    /// How often a client has made the member transfer its leadership.
     pub transfers: u64,
     /// Whether the member's version has pre-vote on by default. Only 3.4 has not.
     pub has_pre_vote_by_default: bool,
-    /// The timers on its command line; `None` if that was not read.
+    /// The timer flags on the member's command line, or `None` if that was not read.
     pub flags: Option<TimerFlags>,
 }
 
@@ -124,10 +128,10 @@ pub struct TimerFlags {
     pub has_pre_vote: Option<bool>,
 }
 
-/// The side that one member of a split cluster is on.
+/// The cluster to which one member belongs, if the members are split into several clusters.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SplitSide {
-    /// The ID of its cluster.
+    /// The ID of the member's cluster.
     pub cluster: u64,
     /// The member's name.
     pub name: String,
@@ -136,10 +140,10 @@ pub struct SplitSide {
 }
 
 impl Etcd {
-    /// The rank under which the writes in a snapshot are kept. No member has it.
+    /// The pseudo-rank under which the writes found in a snapshot are recorded. No member has it.
     pub const SNAPSHOT_RANK: u8 = u8::MAX;
 
-    /// Whether the input is a few lines that someone has picked, so that each stands for many.
+    /// Whether the input is a few hand-picked log lines, so that each may stand for many.
     pub const fn is_excerpt(&self) -> bool {
         self.is_inconclusive && !self.has_plain_lines && self.sampled.is_none()
     }
@@ -148,27 +152,28 @@ impl Etcd {
 /// A member that has applied at least the entries of another, and still has a lower revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Divergence {
-    /// That member's rank.
+    /// The rank of the member with the lower revision.
     pub rank: u8,
     /// The other member's rank.
     pub other: u8,
-    /// The revisions of the two, in the last sample.
+    /// The revisions of the two members, in the last sample.
     pub revisions: (i64, i64),
-    /// How many samples show it.
+    /// How many samples show the divergence.
     pub samples: u64,
 }
 
-/// What is stored under one name. Its bytes are those of the keys and the values.
+/// The storage that a prefix, a key or a Kubernetes controller uses. The bytes are those of the
+/// keys and the values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StorageUsage {
     /// The prefix or the key that was measured; empty for the whole store.
     pub what: String,
-    /// The controller of Kubernetes. For a key, it is the last one that has written it.
+    /// The Kubernetes controller. For a key, this is the last controller that has written the key.
     pub who: String,
     /// The current keys.
     pub keys: u64,
-    /// The bytes of their current versions.
+    /// The bytes of the keys' current versions.
     pub live_bytes: u64,
     /// The bytes of old versions and deletions, which a compaction would free.
     pub old_bytes: u64,
@@ -185,7 +190,7 @@ impl StorageUsage {
     }
 }
 
-/// What a snapshot of etcd holds. Each list has its largest rows, the largest first.
+/// The contents of an etcd snapshot. Each list has only its largest rows, the largest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SnapshotContents {
@@ -201,7 +206,7 @@ pub struct SnapshotContents {
     pub leases: u64,
     /// Whether the snapshot's values show when they were written, as those of Kubernetes do.
     pub has_times: bool,
-    /// All versions.
+    /// The storage of all versions of all keys.
     pub total: StorageUsage,
     /// The prefixes. A row leaves out the longer prefixes that have rows of their own.
     pub prefixes: Vec<StorageUsage>,

@@ -1,27 +1,27 @@
-//! What happened to a member at one moment.
+//! The events in a member's history, each of which happened at one moment.
 
 use laconic_mvcc::control::BudgetEvent;
 use laconic_mvcc::measure::LeaderChange;
 use serde::{Deserialize, Serialize};
 
-/// How a member's process has ended, as the next one knows it.
+/// How a member's previous process has ended, as far as the next process can tell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExitKind {
-    /// There was none: the member is new.
+    /// There was no previous process: the member is new.
     Never,
     /// The process was asked to stop.
     Stop,
     /// The process has stopped with this failure.
     Failure(String),
-    /// The process's history just ends.
+    /// The process's history ends without a record of a stop.
     Crash,
     /// The process has left no history.
     Unknown,
 }
 
 impl ExitKind {
-    /// The ending of a process that has stopped with this `failure`, which can be empty.
+    /// The kind of exit of a process that has stopped with this `failure`, which can be empty.
     pub fn of_stop(failure: &str) -> ExitKind {
         if failure.is_empty() { ExitKind::Stop } else { ExitKind::Failure(failure.to_owned()) }
     }
@@ -32,7 +32,7 @@ impl ExitKind {
 pub struct MemoryKills {
     /// The number of kills.
     pub count: u64,
-    /// The member's limit in bytes.
+    /// The member's memory limit in bytes.
     pub limit: u64,
     /// Whether the kills were anywhere on its machine, and not known to be in its cgroup.
     #[serde(default)]
@@ -48,7 +48,7 @@ pub struct MachineKills {
     pub count: u64,
 }
 
-/// A rare request that changes what other clients can do.
+/// A rare administrative request that changes what other clients can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AdminAction {
@@ -68,46 +68,48 @@ pub enum AdminAction {
     Revocation,
     /// The request has turned authentication on.
     Lockdown,
-    /// One that only a later version knows.
+    /// An action that only a later version knows.
     #[serde(other)]
     Unknown,
 }
 
-/// Something that happened to a member.
+/// An event in a member's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Event {
     /// The member's process has started.
     Started {
-        /// How the one before it had ended.
+        /// How the previous process had ended.
         after: ExitKind,
         /// The number of this start.
         number: u32,
-        /// Set if the one before has ended abruptly, and memory has run out.
+        /// Set if the previous process has ended abruptly, and the kernel has killed processes for
+        /// a lack of memory.
         memory_kills: Option<MemoryKills>,
     },
     /// The member has caught up, and serves clients.
     Ready,
     /// The member's process ends in an orderly way.
     Stopped {
-        /// The failure that ends it; empty if it was asked to stop.
+        /// The failure that ends the process, or empty if it was asked to stop.
         failure: String,
     },
-    /// The member's process has ended before it could join the others. Only they remember that.
+    /// The member's process has ended before it could join the cluster. Only the other members
+    /// record this event.
     FailedToStart {
         /// Why the start failed.
         failure: String,
     },
     /// Another member has reported its own start or stop.
     Heard {
-        /// That member's rank.
+        /// The rank of the member that reported.
         from: u8,
         /// The other member's event.
         event: Box<Event>,
     },
     /// The member has found a new leader.
     LeaderChanged {
-        /// What the member saw.
+        /// The member's record of the change.
         change: LeaderChange,
     },
     /// The member has found or repaired damage to its files.
@@ -119,20 +121,20 @@ pub enum Event {
     SnapshotSent {
         /// The receiver's rank.
         to: u8,
-        /// Why that failed; empty if it did not.
+        /// Why the transfer failed, or empty if it succeeded.
         failure: String,
     },
-    /// The member has served a read that returned very much.
+    /// The member has served a read that returned very much data.
     HugeRead {
-        /// That request in words.
+        /// A description of the read.
         words: String,
     },
     /// The member has served a very large write or deletion.
     HugeWrite {
-        /// That request in words.
+        /// A description of the write.
         words: String,
     },
-    /// The member has served a rare request.
+    /// The member has served a rare administrative request.
     Acted {
         /// The client.
         who: String,
@@ -143,23 +145,23 @@ pub enum Event {
     Deleted {
         /// The client.
         who: String,
-        /// The prefix of its first key.
+        /// The prefix of the first deleted key.
         what: String,
-        /// How many keys.
+        /// The number of deleted keys.
         keys: u64,
-        /// How many the store had left.
+        /// The number of keys that remained in the store.
         left: u64,
         /// The revision of the deletion.
         revision: i64,
     },
     /// The member has applied the removal of a member, which may be itself.
     Removed {
-        /// That member's rank.
+        /// The removed member's rank.
         rank: u8,
         /// The removed member's name.
         name: String,
     },
-    /// The other end has closed a silent connection, although streams were open on it.
+    /// The client's end has closed an idle connection, although streams were open on it.
     StreamsCut {
         /// The client's address.
         who: String,
@@ -168,14 +170,14 @@ pub enum Event {
     },
     /// The member has found that the clock of another member differs from its own.
     ClockDrift {
-        /// That member's rank.
+        /// The other member's rank.
         other: u8,
         /// The difference between the clocks.
         drift_us: u64,
     },
     /// A request was slow.
     Slow {
-        /// That request and its longest stage, in words.
+        /// A description of the request and of its longest stage.
         words: String,
     },
     /// As the leader, the member has reported on the budget.
@@ -189,7 +191,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// Whether a healthy cluster has it too, so that it need not be saved at once.
+    /// Whether the event also occurs in a healthy cluster, so that it need not be saved at once.
     pub(super) const fn is_routine(&self) -> bool {
         matches!(
             self,
@@ -200,7 +202,7 @@ impl Event {
         )
     }
 
-    /// How many events of this kind a slice keeps. They are the latest.
+    /// How many events of this kind a time slice keeps. The latest ones are kept.
     pub(super) const fn max_per_slice(&self) -> usize {
         match self {
             Event::Started { .. } | Event::Ready | Event::Stopped { .. } => 16,

@@ -22,7 +22,7 @@ const VERSION: u32 = 2;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 const MAX_JSON_BYTES: u64 = 256 << 20;
 
-/// What one member remembers.
+/// One member's history of measurements and events.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemberHistory {
@@ -38,28 +38,30 @@ pub struct MemberHistory {
     pub is_only_local: bool,
     /// The limit on open files, if that allows fewer connections than `--max-connections`.
     pub open_files: Option<u64>,
-    /// The values of the flags that limit clients, by the flag's name. 0.5.0 does not report them.
+    /// The values of the flags that limit clients, by the flag's name. Version 0.5.0 does not
+    /// report them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub flags: BTreeMap<String, u64>,
-    /// The time on the clock of the slices when the member handed them out.
+    /// The time at which the member returned the slices, on the same clock as the slices.
     pub now: Micros,
     /// How far the member's time of day is ahead of the reader's, in microseconds.
     pub clock_ahead_us: i64,
-    /// When a client last suffered before these slices.
+    /// When a client last had a slow or failed request before these slices.
     pub suffered_before: Option<Micros>,
     /// When the member last sent a whole backup.
     pub last_backup: Option<Micros>,
     /// The limits by prefix.
     pub prefix_limits: Vec<PrefixLimit>,
-    /// The machine's count of kills. The next process compares it, to learn whether this process
-    /// was killed.
+    /// The machine's count of out-of-memory kills. The next process compares it with the new count,
+    /// to learn whether this process was killed.
     pub machine_kills: Option<MachineKills>,
-    /// The slices, in order. In a gap the member did not run, or a crash has lost that part.
+    /// The time slices, in order. During a gap the member did not run, or a crash has lost that
+    /// part.
     pub slices: Vec<Slice>,
 }
 
 impl MemberHistory {
-    /// The goal of a member that states none.
+    /// The latency goal of a member that states none.
     pub const DEFAULT_LATENCY_GOAL: Micros = Goals::LATENCY;
 
     /// The slices that overlap `period`.
@@ -104,23 +106,25 @@ impl MemberHistory {
 pub struct AbsentMember {
     /// The member's rank.
     pub rank: u8,
-    /// What the attempt ended with.
+    /// The error of the attempt to reach the member.
     pub reason: String,
 }
 
-/// All that a diagnosis is made of.
+/// The input of a diagnosis: the members' histories, and what is known about their collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
     /// The history of each member that answered, or whose directory was read.
     pub members: Vec<MemberHistory>,
-    /// The members that did not answer. A directory says nothing about the others.
+    /// The members that did not answer. Evidence from a data directory says nothing about the other
+    /// members.
     pub absent: Vec<AbsentMember>,
     /// The given endpoints that belong to another cluster.
     pub foreign: Vec<String>,
     /// The given endpoints that did not answer, and are no member's: each with its error.
     pub dead_endpoints: Vec<String>,
-    /// Whether the members were running, so that their states are those at the end.
+    /// Whether the members were running when the evidence was fetched, so that their states are
+    /// those at the end of the period.
     pub is_live: bool,
     /// The period that the evidence was fetched for. The slices begin earlier, for comparison.
     pub asked: Option<Period>,
@@ -150,11 +154,13 @@ impl Evidence {
         self.members.iter().find(|member| member.state.rank == rank)
     }
 
-    /// The member whose list of members and settings count: the leader, or else the latest.
+    /// The member whose list of members and settings are trusted: the leader, or else the member
+    /// with the latest history.
     pub fn authoritative_member(&self) -> Option<&MemberHistory> {
         self.members.iter().max_by_key(|member| {
             let is_member = member.state.rank != Etcd::SNAPSHOT_RANK;
-            // A member that was forced to go on alone leads too, so the larger cluster wins.
+            // A member that was forced to form a cluster of its own is a leader too, so the larger
+            // cluster wins.
             let leads = self.is_live && member.state.is_leader;
             let led_members = leads.then_some(member.state.members.len());
             (is_member, led_members, member.now)

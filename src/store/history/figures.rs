@@ -1,10 +1,11 @@
-//! How each resource of a member fared in a slice. Each is measured by itself, and work that has
-//! not finished counts. A figure that the system does not offer stays 0.
+//! The measurements of each resource of a member during a time slice. Each resource is measured
+//! separately, and work that has not finished counts too. A figure that the system does not offer
+//! stays 0.
 
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
-/// Lets serde leave out what a reader would assume anyway.
+/// Whether `value` is the default, which serde can leave out because a reader assumes it anyway.
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -17,7 +18,7 @@ fn max(own: &mut u64, later: &u64) {
     *own = (*own).max(*later);
 }
 
-/// The smaller one, where 0 means that nothing was measured.
+/// Merges two figures by keeping the smaller one. 0 means that nothing was measured.
 const fn least(own: &mut u64, later: &u64) {
     if *own == 0 || (*later > 0 && *later < *own) {
         *own = *later;
@@ -30,7 +31,8 @@ fn latest<T: Clone + Default + PartialEq>(own: &mut T, later: &T) {
     }
 }
 
-/// Declares figures, each after the function that merges two of them.
+/// Declares a struct of figures. Each field is preceded by the function that merges two of its
+/// values.
 macro_rules! figures {
     ($(#[$doc:meta])* $name:ident {
         $($(#[$field_doc:meta])* $merge:ident $field:ident: $type:ty,)*
@@ -52,13 +54,13 @@ macro_rules! figures {
 }
 
 figures! {
-    /// Jobs that one thread does after each other.
+    /// The count and the durations of jobs that one thread runs in sequence, such as syncs.
     Work {
-        /// How many have ended.
+        /// The number of jobs that have ended.
         sum count: u64,
         /// The total time of the jobs.
         sum time_us: u64,
-        /// The longest one, or the age of the one in progress.
+        /// The duration of the longest job, or the age of the job in progress if that is longer.
         max longest_us: u64,
     }
 }
@@ -71,11 +73,11 @@ impl Work {
 }
 
 figures! {
-    /// Whether the process got to run.
+    /// The figures that show whether the process got enough CPU time.
     Processor {
-        /// How late a thread woke that only sleeps.
+        /// The total time by which a thread that only sleeps woke up late.
         sum paused_us: u64,
-        /// The longest of those delays.
+        /// The longest single delay of that sleeping thread.
         max longest_pause_us: u64,
         /// The longest time for which the core's thread took no event.
         max longest_turn_us: u64,
@@ -83,11 +85,11 @@ figures! {
         sum used_us: u64,
         /// How long the threads were ready to run, and waited for a CPU.
         sum run_queue_us: u64,
-        /// How long the CPU limit of its cgroup held it back.
+        /// How long the process was throttled by the CPU limit of its cgroup.
         sum throttled_us: u64,
         /// How long the hypervisor gave the machine's CPUs to others, per CPU.
         sum stolen_us: u64,
-        /// The pages of its memory that had to be read from a disk.
+        /// The pages of the process's memory that had to be read from a disk.
         sum major_faults: u64,
         /// How much of the process's memory is in swap.
         max swapped_bytes: u64,
@@ -95,15 +97,15 @@ figures! {
 }
 
 figures! {
-    /// What the disk did besides the syncs of the log.
+    /// The disk's activity other than the syncs of the log.
     Disk {
         /// The reads of values that were not in memory.
         sum reads: u64,
         /// The total time of the reads.
         sum read_us: u64,
-        /// The longest of them.
+        /// The duration of the longest read.
         max longest_read_us: u64,
-        /// The snapshots from other members that did not fit.
+        /// The snapshots from other members for which the disk had no room.
         max lacks_room: u64,
         /// 1 if the data directory was gone.
         max lacks_directory: u64,
@@ -111,7 +113,7 @@ figures! {
 }
 
 figures! {
-    /// The connection on which a member sends to another.
+    /// The figures of the connection on which a member sends to another member.
     Link {
         /// How long the connection was not open.
         sum down_us: u64,
@@ -119,7 +121,7 @@ figures! {
         sum closes: u64,
         /// How often the connection opened.
         sum opens: u64,
-        /// Why the last attempt to open it failed.
+        /// Why the last attempt to open the connection failed.
         latest error: String,
         /// The attempts that found no process at the port.
         sum refusals: u64,
@@ -129,23 +131,23 @@ figures! {
         sum unanswered: u64,
         /// The attempts that failed in another way, such as in the TLS handshake.
         sum rejections: u64,
-        /// The probes that the other member has answered. It needs no disk for that.
+        /// The probes that the other member has answered. An answer needs no disk access.
         sum probes: u64,
-        /// The time of the fastest one.
+        /// The round trip of the fastest probe.
         least fastest_probe_us: u64,
-        /// The time of the slowest one, or the age of the unanswered one.
+        /// The round trip of the slowest probe, or the age of the unanswered probe.
         max longest_probe_us: u64,
         /// The bytes sent.
         sum sent_bytes: u64,
-        /// The bytes that came the other way.
+        /// The bytes received from the other member.
         sum received_bytes: u64,
         /// The bytes that waited to be sent.
         max backlog_bytes: u64,
-        /// The kernel's round trip.
+        /// The round-trip time that the kernel's TCP has measured.
         max tcp_round_trip_us: u64,
         /// The segments that the kernel has sent.
         sum tcp_segments: u64,
-        /// Those that it had to send again.
+        /// The segments that the kernel had to send again.
         sum tcp_retransmissions: u64,
         /// The bytes that the other machine has acknowledged.
         sum tcp_delivered_bytes: u64,
@@ -155,10 +157,10 @@ figures! {
 }
 
 impl Link {
-    /// More than this waits only for a link that is too slow.
+    /// A backlog above this size builds up only on a link that is too slow.
     pub const LONG_BACKLOG_BYTES: u64 = 32 << 10;
 
-    /// Whether the connection delivers as much as it can, and more waits.
+    /// Whether the connection is saturated: it delivers as much as it can, and more data waits.
     pub const fn is_saturated(&self) -> bool {
         let backlog = Link::LONG_BACKLOG_BYTES;
         self.backlog_bytes >= backlog && self.tcp_delivered_bytes >= backlog / 2
@@ -174,25 +176,25 @@ impl Link {
 figures! {
     /// A member's leader, alarms, waiting requests and leases.
     ClusterStatus {
-        /// The rank of the last leader that it knew.
+        /// The rank of the last leader that the member knew.
         latest leader: Option<u8>,
         /// How long the member knew no leader.
         sum leaderless_us: u64,
         /// The requests that waited for the cluster at the end of a second.
         max waiting: u64,
-        /// The age of the oldest.
+        /// The age of the oldest waiting request.
         max longest_wait_us: u64,
         /// How long the alarm NOSPACE was active.
         sum no_space_us: u64,
-        /// How long the alarm CORRUPT was active, except for a move.
+        /// How long the alarm CORRUPT was active, unless a migration had raised it.
         sum corrupt_us: u64,
-        /// How long a move had closed the store.
+        /// How long a migration had closed the store to clients.
         sum closed_us: u64,
-        /// The leases that it let expire as the leader.
+        /// The leases that the member let expire as the leader.
         sum expired_leases: u64,
-        /// Those of them that their clients had renewed before.
+        /// The expired leases that their clients had renewed at least once.
         sum lapsed_leases: u64,
-        /// Those of the latter that had no key.
+        /// The `lapsed_leases` that had no key.
         sum lapsed_without_keys: u64,
         /// The median time to live of the store's leases.
         latest lease_ttl_us: u64,

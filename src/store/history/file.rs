@@ -1,8 +1,8 @@
 //! The file `history` in a member's directory.
 //!
-//! It is a series of records: a magic word, the length and the XXH3 of the content, both little
-//! endian, and the content, which is deflated JSON. Each save writes the member's state, and then
-//! its new slices. A reader skips what is damaged. Appends are not synced, and no member needs
+//! The file is a series of records: a magic word, the length and the XXH3 of the content, both
+//! little endian, and the content, which is deflated JSON. Each save writes the member's state, and
+//! then its new slices. A reader skips what is damaged. Appends are not synced, and no member needs
 //! the file.
 
 use std::fs::{self, File, Permissions};
@@ -22,10 +22,10 @@ use crate::slice::Slice;
 pub const NAME: &str = names::HISTORY;
 const STATE: &[u8; 4] = names::HISTORY_MAGIC;
 const SLICE: &[u8; 4] = b"LHs1";
-/// No member writes a file of this size.
+/// The most bytes that are read. No member writes a file of this size.
 const MAX_BYTES: u64 = 20 << 20;
 
-/// What a file holds.
+/// The decoded contents of a history file.
 #[derive(Debug, Default)]
 pub struct StoredHistory {
     /// The member's last state, without slices.
@@ -69,7 +69,7 @@ fn split_record(bytes: &[u8]) -> Option<(&[u8; 4], &[u8], &[u8])> {
     (xxh3_64(content) == u64::from_le_bytes(*checksum)).then_some((magic, content, rest))
 }
 
-/// All that can be read of a file with these bytes.
+/// Decodes all intact records of a file with these bytes.
 pub fn decode(mut bytes: &[u8]) -> StoredHistory {
     let mut stored =
         StoredHistory { intact_bytes: Some(bytes.len() as u64), ..StoredHistory::default() };
@@ -86,7 +86,8 @@ pub fn decode(mut bytes: &[u8]) -> StoredHistory {
         if magic == STATE {
             last_state = Some(content);
         } else if let Some(slice) = inflate::<Slice>(content).filter(|it| it.period.from >= end) {
-            // The first real slice of a process repeats the start, and so replaces its marker.
+            // The first real slice of a process repeats the start event, and so replaces the start
+            // marker.
             if follows_marker && slice.period.from == end && !slice.is_start_marker() {
                 stored.slices.pop();
             }
@@ -130,7 +131,7 @@ pub fn replace(directory: &Path, records: &[u8]) -> io::Result<u64> {
     let new = directory.join(format!("{NAME}{}", names::UNFINISHED));
     let replaced = File::create(&new).and_then(|mut file| {
         file.write_all(records)?;
-        // Otherwise a power loss could take the whole week.
+        // Without this sync, a power loss could destroy the whole week of history.
         file.sync_data()?;
         fs::rename(&new, directory.join(NAME))
     });

@@ -1,4 +1,4 @@
-//! Replaces the names in evidence by numbers, for a bug report.
+//! Anonymizes evidence for a bug report, by replacing its names with numbers.
 
 use std::collections::HashMap;
 
@@ -12,15 +12,16 @@ use crate::remarks::MemberSetup;
 use crate::slice::Slice;
 
 const HIDDEN: &str = "(hidden)";
-/// Kubernetes has chosen these parts of keys, and the diagnosis knows some of them.
+/// The parts of keys that are not hidden. Kubernetes has chosen them, and the diagnosis recognizes
+/// some of them.
 const PUBLIC_PARTS: [&str; 4] = ["registry", "leases", "events", "health"];
 
 /// The number that stands for each name.
 #[derive(Default)]
 pub struct Aliases {
-    /// Of members and clients.
+    /// The aliases of members and clients.
     names: HashMap<String, String>,
-    /// Of the parts of keys, and of URLs.
+    /// The aliases of the parts of keys, and of URLs.
     places: HashMap<String, String>,
 }
 
@@ -33,7 +34,7 @@ fn replace(aliases: &mut HashMap<String, String>, stem: &str, name: &mut String)
 }
 
 impl Aliases {
-    /// What the member or client with this `name` is called now.
+    /// The alias of the member or client with this `name`.
     pub fn of(&self, name: &str) -> Option<&str> {
         self.names.get(name).map(String::as_str)
     }

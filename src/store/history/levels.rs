@@ -1,4 +1,4 @@
-//! Everything that can pile up or run out in a member.
+//! The fill levels of all resources that can pile up or run out in a member.
 
 use laconic_mvcc::api::LimitUse;
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ pub enum ResourceKind {
     Keys,
     /// The watchers.
     Watchers,
-    /// The revisions by which the latest watch stream is behind.
+    /// The revisions by which the slowest watch stream is behind.
     UnsentEvents,
     /// The leases.
     Leases,
@@ -32,7 +32,7 @@ pub enum ResourceKind {
     Connections,
     /// The open streams on the connection that has the most.
     Streams,
-    /// The seconds that have passed of the life of the certificate that ends first.
+    /// The seconds that have passed of the validity period of the certificate that expires first.
     Certificate,
     /// The values of which no good copy is left.
     LostValues,
@@ -40,7 +40,7 @@ pub enum ResourceKind {
     FreePages,
     /// The entries by which a member of etcd is behind the others.
     Backlog,
-    /// One that only a later version knows.
+    /// A resource that only a later version knows.
     #[serde(other)]
     Unknown,
 }
@@ -59,7 +59,7 @@ pub struct Holder {
     pub amount: u64,
 }
 
-/// How much there is of a [`ResourceKind`].
+/// The fill level of a [`ResourceKind`] during a time slice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Level {
@@ -67,7 +67,7 @@ pub struct Level {
     pub value: u64,
     /// The largest amount within the slice.
     pub peak: u64,
-    /// The most that there can be; 0 if there is no limit.
+    /// The limit of the resource, or 0 if there is none.
     #[serde(skip_serializing_if = "is_default")]
     pub limit: u64,
     /// The largest holders at the peak, the largest first.
@@ -92,19 +92,19 @@ impl Level {
     }
 }
 
-/// The limit of a prefix, and its use. A limit of 0 is none.
+/// The limits of a key prefix, and their use. A limit of 0 means no limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PrefixLimit {
     /// The prefix.
     pub prefix: String,
-    /// What the prefix holds, with its history.
+    /// The bytes that the prefix holds, including old versions.
     pub bytes: u64,
-    /// What the prefix may hold.
+    /// The most bytes that the prefix may hold.
     pub max_bytes: u64,
     /// The prefix's writes since the limit was set.
     pub writes: u64,
-    /// How many the prefix may have in a second.
+    /// The most writes that the prefix may have in a second.
     pub max_writes_per_second: u64,
 }
 
@@ -126,17 +126,18 @@ impl From<&LimitUse> for PrefixLimit {
 pub struct LateStream {
     /// The client.
     pub who: String,
-    /// The prefix that most of its watchers have.
+    /// The prefix that most of the client's watchers have.
     pub what: String,
     /// How many watchers are late.
     pub watchers: u64,
-    /// By how many revisions.
+    /// By how many revisions the watchers are behind.
     pub revisions: u64,
     /// For how long the watchers have not been up to date.
     pub late_us: u64,
     /// Whether the member has mostly waited for the client to read.
     pub is_blocked: bool,
-    /// Whether the stream is not behind, but waits for a revision that is this many ahead.
+    /// Whether the stream is not behind, but waits for a future revision. `revisions` then says how
+    /// far ahead that is.
     #[serde(skip_serializing_if = "is_default")]
     pub is_ahead: bool,
 }
@@ -144,7 +145,7 @@ pub struct LateStream {
 impl LateStream {
     const MAX_ROWS: usize = 4;
 
-    /// Adds this to `rows`, which keep the worst of each client and prefix.
+    /// Adds this stream to `rows`, which keep the worst delay for each client and prefix.
     pub fn add_to(self, rows: &mut Vec<LateStream>) {
         match rows.iter_mut().find(|row| (&row.who, &row.what) == (&self.who, &self.what)) {
             Some(row) if row.late_us <= self.late_us => *row = self,
@@ -160,7 +161,8 @@ impl LateStream {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HeldLock {
-    /// The client that holds it; empty if it asked before this member started.
+    /// The client that holds the lock, or empty if it asked for the lock before this member
+    /// started.
     pub who: String,
     /// The lock's name, with a slash.
     pub what: String,
@@ -171,14 +173,14 @@ pub struct HeldLock {
     pub stray_key: String,
     /// How many clients wait.
     pub waiters: u64,
-    /// For how long some have waited for this holder.
+    /// For how long clients have waited for this holder.
     pub waited_us: u64,
 }
 
 impl HeldLock {
     const MAX_ROWS: usize = 4;
 
-    /// Adds this to `rows`, which keep the longest wait for each lock.
+    /// Adds this lock to `rows`, which keep the longest wait for each lock.
     pub fn add_to(self, rows: &mut Vec<HeldLock>) {
         match rows.iter_mut().find(|row| row.what == self.what) {
             Some(row) if row.waited_us <= self.waited_us => *row = self,

@@ -1,13 +1,13 @@
-//! What a member counts, and remembers of its past.
+//! A member's statistics, and its history of measurements and events.
 //!
 //! Each [`ServedRequest`] goes into the member's [`Usage`], which keeps its [`counts`]. A
 //! [`directory`] stores them.
 //!
-//! Each second becomes a [`Slice`]: what the clients did and suffered (`uses`, `errors`), how each
-//! resource fared (`figures`), how full everything is (`levels`), and the `events`. `meters` and
-//! `node` measure for it. The [`History`] merges slices as they age, and `file` stores them. The
-//! histories of all members are the [`Evidence`] for a diagnosis. Evidence about [`Etcd`] has the
-//! same form.
+//! The measurements of each second become a time [`Slice`]: the clients' requests, delays and
+//! errors (`uses`, `errors`), the figures of each resource (`figures`), the fill levels (`levels`),
+//! and the `events`. `meters` and `node` take the measurements. The [`History`] merges slices as
+//! they age, and `file` stores them. The histories of all members are the [`Evidence`] for a
+//! diagnosis. Evidence about [`Etcd`] has the same form.
 
 pub mod budget_words;
 pub mod counts;

@@ -1,4 +1,4 @@
-//! A member's slices of the last week, in a fixed amount of memory.
+//! A member's time slices of the last week, in a fixed amount of memory.
 
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -15,12 +15,13 @@ use crate::slice::Slice;
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const WEEK: Micros = Micros::from_seconds(7 * 24 * HOUR);
-/// From each age on, slices are merged into windows of this many seconds.
+/// The resolution by age, as pairs of seconds: from the first age on, slices are merged into
+/// windows of the second length.
 const TIERS: [(u64, u64); 4] =
     [(5 * MINUTE, 10), (30 * MINUTE, MINUTE), (3 * HOUR, 10 * MINUTE), (24 * HOUR, HOUR)];
-/// Keeps two runs apart whose real distance is unknown.
+/// The gap that is put between two runs of the process whose real distance is unknown.
 const GAP_BETWEEN_RUNS: Micros = Micros::from_millis(1);
-/// No slice or header unpacks to more.
+/// The most bytes that a slice or a header may have after decompression.
 const MAX_UNPACKED_BYTES: u64 = 4 << 20;
 
 /// `value` as compressed JSON.
@@ -42,7 +43,7 @@ pub(super) fn inflate<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T>
 pub struct CompressedSlice {
     period: Period,
     shows_client_impact: bool,
-    /// How many of the [`TIERS`] it has passed.
+    /// How many of the [`TIERS`] the slice has passed.
     tier: usize,
     pub(super) bytes: Arc<[u8]>,
 }
@@ -58,7 +59,7 @@ impl CompressedSlice {
         CompressedSlice { period: slice.period, shows_client_impact, tier: 0, bytes: bytes.into() }
     }
 
-    /// The slice again.
+    /// Decompresses the slice.
     pub fn unpack(&self) -> Slice {
         inflate(&self.bytes).expect("it was packed or checked by this process")
     }
@@ -81,10 +82,11 @@ fn length_of(slices: &[CompressedSlice]) -> Micros {
     Micros(slices.iter().map(|slice| slice.period.length().0).sum())
 }
 
-/// A member's slices: by the second for the last minutes, and coarser back to a week.
+/// A member's time slices: one for each second of the last minutes, and coarser ones back to a
+/// week.
 #[derive(Debug, Default)]
 pub struct History {
-    /// The oldest first. They do not overlap.
+    /// The slices, the oldest first. They do not overlap.
     slices: Vec<CompressedSlice>,
 }
 
@@ -102,7 +104,7 @@ impl History {
         self.slices.last().map(|last| last.period.until)
     }
 
-    /// How the process has ended that made the last slice.
+    /// How the process that made the last slice has ended.
     pub fn last_exit(&self) -> ExitKind {
         let Some(last) = self.slices.last() else { return ExitKind::Unknown };
         let ending = last.unpack().events.into_iter().rev().find_map(|(_, event)| match event {
@@ -118,7 +120,8 @@ impl History {
         self.slices.iter().map(|slice| slice.bytes.len()).sum()
     }
 
-    /// Adds the newest slice, and merges or drops the old ones that are due.
+    /// Adds the newest slice, and merges or drops the old slices that have reached the age for
+    /// that.
     pub fn push(&mut self, slice: CompressedSlice) {
         assert!(self.end() <= Some(slice.period.from), "slices overlap");
         self.slices.push(slice);
@@ -168,8 +171,8 @@ impl History {
         true
     }
 
-    /// Condenses the oldest window that has become too old for this `tier`. One in each call is
-    /// enough, and keeps the call short after a start.
+    /// Merges the slices in the oldest window that has become too old for this `tier`. One window
+    /// in each call is enough, and keeps the call short after a start.
     fn coarsen(&mut self, tier: usize) {
         let (age, width) = TIERS[tier];
         let width = Micros::from_seconds(width).0;
@@ -182,7 +185,7 @@ impl History {
             |slice: &&CompressedSlice| slice.tier == tier && slice.period.from < window_end;
         let end = first + self.slices[first..].iter().take_while(is_within).count();
         let slices = Vec::from_iter(self.slices[first..end].iter().map(CompressedSlice::unpack));
-        // A member did not run in a gap, and a slice across it would hide that.
+        // The member did not run during a gap, and a slice that spans the gap would hide that.
         let runs = slices.chunk_by(|one, next| one.period.until == next.period.from);
         let condensed = runs.flat_map(Slice::condense);
         let packed = condensed
@@ -190,7 +193,7 @@ impl History {
         self.slices.splice(first..end, Vec::from_iter(packed));
     }
 
-    /// Merges the two neighbours that are shortest for their age.
+    /// Merges the two adjacent slices that are shortest relative to their age.
     fn merge_shortest_pair(&mut self) {
         let now = self.end().unwrap_or_default();
         let relative_length = |first: &usize| {
@@ -210,7 +213,7 @@ impl History {
         &self.slices[self.slices.partition_point(|slice| slice.period.until <= from)..]
     }
 
-    /// When a client last suffered before `time`.
+    /// When a client last had a slow or failed request before `time`.
     pub fn last_impact_before(&self, time: Micros) -> Option<Micros> {
         let earlier = self.slices.iter().filter(|slice| slice.period.until <= time);
         earlier.rev().find(|slice| slice.shows_client_impact).map(|slice| slice.period.until)

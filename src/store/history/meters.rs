@@ -1,11 +1,11 @@
-//! Time work while it is in progress, so that work which never ends shows too.
+//! Meters that time work while it is in progress, so that work which never ends shows too.
 
 use laconic_raft::Micros;
 
 use crate::counts::Histogram;
 use crate::figures::{Link, Work};
 
-/// Times the jobs that one thread does after each other.
+/// Times the jobs that one thread runs in sequence.
 #[derive(Debug, Default)]
 pub struct WorkMeter {
     began: Option<Micros>,
@@ -14,12 +14,12 @@ pub struct WorkMeter {
 }
 
 impl WorkMeter {
-    /// A job begins.
+    /// Records that a job begins.
     pub const fn begin(&mut self, now: Micros) {
         self.began = Some(now);
     }
 
-    /// The job ends.
+    /// Records that the current job ends.
     pub fn end(&mut self, now: Micros) {
         let Some(began) = self.began.take() else { return };
         let took = now.since(began).0;
@@ -32,7 +32,7 @@ impl WorkMeter {
         &self.times
     }
 
-    /// The work since the last call.
+    /// Returns the figures of the work since the last call.
     pub fn take(&mut self, now: Micros) -> Work {
         let mut work = std::mem::take(&mut self.ended);
         let age = self.began.map_or(0, |began| now.since(began).0);
@@ -41,13 +41,13 @@ impl WorkMeter {
     }
 }
 
-/// Follows the connection to one member, and times its probes.
+/// Tracks the state of the connection to one member, and times its probes.
 ///
-/// A probe asks the other member for a receipt, which needs no disk there. Members probe only
-/// while something is slow or they are profiled, so a healthy link usually carries none.
+/// A probe asks the other member for a receipt, which needs no disk there. Members probe only while
+/// something is slow or they are profiled, so a healthy link usually carries none.
 #[derive(Debug, Default)]
 pub struct ProbeMeter {
-    /// Since when the connection is not open, or since the last slice if that is later.
+    /// Since when the connection is not open, but no earlier than the end of the last time slice.
     down_since: Option<Micros>,
     /// When the unanswered probe was sent.
     probe_sent_at: Option<Micros>,
@@ -60,18 +60,18 @@ impl ProbeMeter {
     /// The shortest time between two probes.
     const MIN_PROBE_INTERVAL: Micros = Micros::from_millis(200);
 
-    /// The connection is wanted, but not open.
+    /// Records that the connection is wanted, but not open.
     pub fn on_down(&mut self, now: Micros) {
         self.down_since.get_or_insert(now);
     }
 
-    /// The connection has opened.
+    /// Records that the connection has opened.
     pub fn on_open(&mut self, now: Micros) {
         self.link.down_us += self.down_since.take().map_or(0, |since| now.since(since).0);
         self.link.opens += 1;
     }
 
-    /// The connection has closed.
+    /// Records that the connection has closed.
     pub fn on_closed(&mut self, now: Micros) {
         let unanswered = self.probe_sent_at.take().map_or(0, |asked_at| now.since(asked_at).0);
         self.link.merge(&Link { closes: 1, longest_probe_us: unanswered, ..Link::default() });
@@ -83,7 +83,7 @@ impl ProbeMeter {
         self.link.merge(figures);
     }
 
-    /// Whether to send a probe now. If so, its time runs.
+    /// Returns whether to send a probe now. If so, starts timing the probe.
     pub fn begin_probe(&mut self, now: Micros) -> bool {
         let is_free = self.down_since.is_none() && self.probe_sent_at.is_none();
         let is_due = is_free && now >= self.next_probe_at;
@@ -94,7 +94,7 @@ impl ProbeMeter {
         is_due
     }
 
-    /// A receipt has arrived.
+    /// Records the receipt that answers the probe.
     pub fn on_receipt(&mut self, now: Micros) {
         let Some(asked_at) = self.probe_sent_at.take() else { return };
         let took = now.since(asked_at).0.max(1);

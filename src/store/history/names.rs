@@ -1,14 +1,15 @@
-//! All that a diagnosis reads from a name. A hidden name gives the same answers.
+//! Everything that a diagnosis infers from the name of a client, a key or a URL. An anonymized name
+//! gives the same answers.
 
 use std::net::IpAddr;
 
 use crate::counts::controller::ENCRYPTED;
 
-/// Joins the controllers of which any may have made a write.
+/// Separates the names of several Kubernetes controllers, any of which may have made a write.
 pub(crate) const OR: &str = " or ";
 /// How the names of Kubernetes' own programs begin.
 pub(crate) const KUBERNETES: &str = "kube";
-/// How the hidden name of a loopback address begins.
+/// How the anonymized name of a loopback address begins.
 pub(crate) const LOOPBACK: &str = "localhost";
 
 /// The clients or controllers that `who` stands for.
@@ -31,7 +32,7 @@ pub fn is_local_client(who: &str) -> bool {
     who.starts_with(LOOPBACK) || who.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// Whether `url` leads each client to its own machine.
+/// Whether `url` has a loopback or wildcard host, which leads each client to its own machine.
 pub fn is_local_url(url: &str) -> bool {
     ["//localhost:", "//127.0.0.1:", "//[::1]:", "//0.0.0.0:"].iter().any(|host| url.contains(host))
 }

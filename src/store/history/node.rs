@@ -11,7 +11,7 @@ use crate::counts::{Observation, Peer, Sent, Spent};
 use crate::levels::{Level, ResourceKind};
 use crate::slice::Slice;
 
-/// The length that precedes each frame on a connection.
+/// The size of the length prefix of each frame on a connection.
 const FRAMING_BYTES: u64 = 4;
 
 /// A node's figures at one moment.
@@ -101,7 +101,7 @@ fn observe(node: &Node, now: Micros) -> Observation {
 }
 
 impl NodeReading {
-    /// Reads `node`. The time does not grow with its store.
+    /// Reads the figures of `node`. The time for this does not grow with the size of the store.
     pub fn of(node: &Node, now: Micros) -> NodeReading {
         let state = node.state();
         let keys = &state.keys;
@@ -128,7 +128,8 @@ impl NodeReading {
         }
     }
 
-    /// Leaves the waiting requests out. Until a member serves, they are all its own.
+    /// Leaves the waiting requests out. Until a member serves clients, all requests are its own
+    /// internal ones.
     pub const fn forget_requests(&mut self) {
         self.waiting = 0;
         self.oldest_request_at = None;

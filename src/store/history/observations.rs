@@ -1,5 +1,6 @@
-//! Converts between histories and observations. A budget is made of observations, and a diagnosis
-//! of histories. An earlier version, or the directory of `--out`, offers only observations.
+//! Converts between histories and observations. A budget report is made from observations, and a
+//! diagnosis from histories. An earlier version, or the directory of `--out`, offers only
+//! observations.
 
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
@@ -26,7 +27,8 @@ fn start_of(slice: &Slice) -> Option<Micros> {
     slice.events.iter().find(is_start).map(|(at, _)| *at)
 }
 
-/// One observation for `slices`, which are of one start of a member in this `state`.
+/// Sums `slices` into one observation. They all belong to one run of a member, which has this
+/// `state`.
 fn observation_of(state: &Observation, slices: &[Slice]) -> Observation {
     let sum = Slice::sum(slices);
     // If the start is not among the slices, the times count from 1970.
@@ -58,7 +60,8 @@ fn observation_of(state: &Observation, slices: &[Slice]) -> Observation {
     }
 }
 
-/// One slice for the whole of `one`. It has means where a history would have the longest times.
+/// Converts the observation `one` into a single time slice. The slice has means where a history
+/// would have the longest times.
 fn slice_of(one: &Observation, all: &[Observation]) -> Slice {
     let unix = |time: Micros| Micros(one.started_us.saturating_add(time.0));
     let mean = mean_sync([one]).unwrap_or_default().0;
@@ -90,10 +93,11 @@ fn slice_of(one: &Observation, all: &[Observation]) -> Slice {
     };
     slice.standing.leader = all.iter().rfind(|other| other.is_leader).map(|leader| leader.rank);
     for (rank, peer) in &one.members {
-        // Without the follower's own observation, its disk cannot be told from its distance.
+        // Without the follower's own observation, its sync time cannot be separated from its
+        // network delay.
         let own = Vec::from_iter(all.iter().filter(|other| other.rank == *rank));
         let Some(measured) = peer.round_trip.filter(|_| !own.is_empty()) else { continue };
-        // An answer to entries follows a sync, and may have waited for the one before.
+        // An `AppendReply` follows a sync, and may also have waited for the previous sync.
         let sync = mean_sync(own).unwrap_or_default();
         let trip = Some(measured.since(sync)).filter(|trip| *trip >= sync).unwrap_or_default().0;
         let link =
@@ -119,7 +123,7 @@ fn slice_of(one: &Observation, all: &[Observation]) -> Slice {
 }
 
 impl Evidence {
-    /// What the members have counted in `period`: one observation for each of their starts.
+    /// The members' statistics for `period`: one observation for each run of each member.
     pub fn observations(&self, period: Period) -> Vec<Observation> {
         let mut all = Vec::new();
         for member in &self.members {

@@ -10,7 +10,7 @@ pub fn unix_now() -> Micros {
     Micros(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64)
 }
 
-/// A stretch of time.
+/// A period of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Period {
     /// The start of the period.
@@ -40,7 +40,7 @@ impl Period {
         self.length().max(Micros(1)).as_seconds()
     }
 
-    /// Whether the two have some time in common.
+    /// Whether the two periods have some time in common.
     pub fn overlaps(self, other: Period) -> bool {
         self.from < other.until && other.from < self.until
     }

@@ -1,5 +1,6 @@
-//! What a member tells everyone about its quorum. Without a leader it cannot check a login, so this
-//! is all that the doctor gets from a cluster that has authentication and has lost its majority.
+//! The status of its quorum that a member reports without a login. Without a leader a member cannot
+//! check a login, so this is all that the doctor gets from a cluster that has authentication and
+//! has lost its majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +10,11 @@ use serde::{Deserialize, Serialize};
 use crate::counts::{Observation, Peer};
 use crate::evidence::{AbsentMember, Evidence};
 
-/// The answers describe one moment, but evidence covers a period.
+/// The length of the period that is assumed for the answers. They describe one moment, but evidence
+/// covers a period.
 const MOMENT: Micros = Micros::from_seconds(1);
 
-/// Which members one member reaches. It has no key, no client and no URL.
+/// The members that one member can reach. The report names no key, no client and no URL.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Quorum {
     /// The cluster's ID, in hexadecimal digits.
@@ -21,9 +23,9 @@ pub struct Quorum {
     pub rank: u8,
     /// The current members, by rank.
     pub members: BTreeMap<u8, Peer>,
-    /// The ranks to which it has a connection, and its own.
+    /// The ranks of the members to which this member has a connection, and its own rank.
     pub connected: BTreeSet<u8>,
-    /// Whether a leader answers it.
+    /// Whether a leader answers the member.
     pub has_leader: bool,
     /// Whether the member's data directory was deleted or moved. Versions up to 0.4.0 do not say
     /// that.
@@ -33,8 +35,8 @@ pub struct Quorum {
 }
 
 impl Evidence {
-    /// The evidence in these `answers`, which came at the Unix time `now`. `None` unless they show
-    /// an outage, because they are too little to call a cluster healthy.
+    /// Makes evidence from these `answers`, which came at the Unix time `now`. Returns `None`
+    /// unless they show an outage, because they say too little to call a cluster healthy.
     pub fn of_outage(answers: &[Quorum], now: Micros) -> Option<Evidence> {
         let first = answers.first()?;
         if answers.iter().any(|answer| answer.has_leader || answer.cluster != first.cluster) {

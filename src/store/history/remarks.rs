@@ -1,10 +1,10 @@
-//! What etcd's logs say beyond the figures in the slices.
+//! The information in etcd's logs that does not fit into the figures of the time slices.
 
 use serde::{Deserialize, Serialize};
 
 use crate::period::Period;
 
-/// How serious etcd calls a line.
+/// The severity of a line in etcd's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LogLevel {
@@ -25,21 +25,21 @@ pub enum LogLevel {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LoggedMessage {
-    /// That member's rank.
+    /// The rank of the member that logged the message.
     pub rank: u8,
-    /// The name of its row in the doctor's table of messages, if it has a row.
+    /// The name of the message's row in the doctor's table of known messages, if it has a row.
     pub row: Option<String>,
-    /// The highest level of its lines.
+    /// The highest level of the message's lines.
     pub level: LogLevel,
-    /// The message and the error of one such line. It has no value of a key.
+    /// The message and the error of one of the lines. The quote never contains the value of a key.
     pub quote: String,
-    /// The rank of the other member that it is about.
+    /// The rank of the other member that the message is about.
     pub peer: Option<u8>,
-    /// From its first line to its last.
+    /// The time from the message's first line to its last.
     pub period: Period,
-    /// The number of its lines.
+    /// The number of the message's lines.
     pub count: u64,
-    /// Whether the message still held at the end of the member's log.
+    /// Whether the reported condition still held at the end of the member's log.
     pub is_open: bool,
 }
 
@@ -49,7 +49,7 @@ pub struct LoggedMessage {
 pub enum Step {
     /// A write waits for its commit.
     Commit,
-    /// A read waits for the leader and for earlier writes.
+    /// A linearizable read waits for the leader and for earlier writes.
     Agreement,
     /// The lookup in etcd's in-memory key index, including the wait for its lock.
     Index,
@@ -60,13 +60,13 @@ pub enum Step {
 /// The time that the slow requests of one member have spent in one step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StepTime {
-    /// That member's rank.
+    /// The member's rank.
     pub rank: u8,
-    /// That step.
+    /// The step in which the time was spent.
     pub step: Step,
     /// When the requests ended.
     pub period: Period,
-    /// The sum of their times.
+    /// The sum of the requests' times in the step.
     pub time_us: u64,
 }
 

@@ -1,8 +1,9 @@
 //! Decides when a history is written, so that it adds at most 1 % to the member's writes.
 //!
-//! Each byte that the member writes earns an allowance. A time without trouble is saved when that
-//! suffices, and as one slice if it does not suffice for all seconds. Trouble is often followed by
-//! a crash, so it is saved at once and on credit. An idle member saves nothing.
+//! The bytes that the member writes for other purposes earn an allowance, as in a token bucket. A
+//! period without trouble is saved when the allowance suffices, and merged into one slice if the
+//! allowance does not suffice for all its seconds. Trouble is often followed by a crash, so it is
+//! saved at once, even if the allowance becomes negative. An idle member saves nothing.
 
 use laconic_raft::Micros;
 
@@ -11,18 +12,18 @@ use crate::slice::Slice;
 
 /// The member writes this many bytes for each byte of allowance. That leaves a margin below 1 %.
 const BYTES_PER_ALLOWANCE: u64 = 125;
-/// The kernel writes whole pages, and an append changes the last old one too.
+/// The size of a page. The kernel writes whole pages, and an append rewrites the last old page too.
 const PAGE_BYTES: u64 = 4_096;
 const MAX_ALLOWANCE: i64 = 1 << 20;
 const MAX_DEBT: i64 = 1 << 20;
-/// For each such part of the debt, the next save of trouble waits a second longer.
+/// For each this many bytes of negative allowance, the next save of trouble waits a second longer.
 const DEBT_PER_SECOND: u64 = 16 << 10;
 const IDLE_SAVE_INTERVAL: Micros = Micros::from_seconds(5);
 const MAX_UNSAVED: usize = 30;
 /// The file is rewritten from the merged slices before it grows beyond this.
 const MAX_FILE_BYTES: u64 = 2 * History::MAX_BYTES as u64;
 
-/// What to write.
+/// The write that the history file needs.
 #[derive(Debug)]
 pub enum Save {
     /// These slices follow those in the file.
@@ -35,7 +36,7 @@ pub enum Save {
 #[derive(Debug)]
 pub struct SaveSchedule {
     unsaved: Vec<Slice>,
-    /// The bytes that may be written. It is negative after trouble.
+    /// The bytes that may be written. The allowance can be negative after trouble was saved.
     allowance: i64,
     saved_at: Micros,
     /// Whether the member's state has a change that a crash must not lose.
@@ -53,7 +54,7 @@ const fn cost(bytes: u64) -> i64 {
 }
 
 impl SaveSchedule {
-    /// The schedule for a file of this size; `None` if there is no good one.
+    /// The schedule for a file of this size. `file_bytes` is `None` if there is no intact file.
     pub const fn new(file_bytes: Option<u64>) -> SaveSchedule {
         SaveSchedule {
             unsaved: Vec::new(),
@@ -64,12 +65,13 @@ impl SaveSchedule {
         }
     }
 
-    /// The member has sent a backup. Its time is saved as soon as trouble would be.
+    /// Records that the member has sent a backup. The backup's time is saved as soon as trouble
+    /// would be.
     pub const fn on_backup(&mut self) {
         self.has_urgent_change = true;
     }
 
-    /// Takes the newest slice.
+    /// Adds the newest slice to the unsaved ones.
     pub fn add(&mut self, slice: Slice) {
         let earned = (slice.spent.bytes_written / BYTES_PER_ALLOWANCE) as i64;
         self.allowance = (self.allowance + earned).min(MAX_ALLOWANCE);
@@ -79,7 +81,8 @@ impl SaveSchedule {
         self.unsaved.push(slice);
     }
 
-    /// What to write now, if anything. The caller must then call [`SaveSchedule::on_saved`].
+    /// Returns the write that the history file needs now, if any. The caller must then call
+    /// [`SaveSchedule::on_saved`].
     pub fn take_due_save(&mut self) -> Option<Save> {
         let newest = self.unsaved.last()?;
         let waited = newest.period.until.since(self.saved_at);
@@ -101,12 +104,13 @@ impl SaveSchedule {
         (cost(size(&slices)) <= self.allowance + credit).then(|| self.begin(slices))
     }
 
-    /// What to write because the member starts. `marker` is from [`Slice::start_marker`].
+    /// Returns the write that saves the history when the member starts. `marker` is from
+    /// [`Slice::start_marker`].
     pub fn save_at_start(&mut self, marker: CompressedSlice) -> Save {
         self.begin(vec![marker])
     }
 
-    /// What to write because the member stops.
+    /// Returns the write that saves the history when the member stops.
     pub fn save_at_stop(&mut self) -> Save {
         self.begin(self.unsaved.iter().map(CompressedSlice::of).collect())
     }
@@ -120,7 +124,8 @@ impl SaveSchedule {
         if self.file_bytes.is_some_and(fits) { Save::Append(slices) } else { Save::Rewrite }
     }
 
-    /// A save has tried to write this many bytes. The file then has `file_bytes`, unless it failed.
+    /// Records that a save has tried to write this many bytes. `file_bytes` is the file's new size,
+    /// or `None` if the save failed.
     pub fn on_saved(&mut self, bytes: u64, file_bytes: Option<u64>) {
         self.allowance -= cost(bytes);
         self.file_bytes = file_bytes;

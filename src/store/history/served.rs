@@ -1,4 +1,4 @@
-//! One request that a member has served, and why it took so long.
+//! The record of one request that a member has served, and of where its time went.
 
 use std::sync::Arc;
 
@@ -13,18 +13,18 @@ use crate::errors::RequestError;
 use crate::events::AdminAction;
 use crate::slice::Wait;
 
-/// Where a request spends time.
+/// A stage of processing in which a request spends time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Waiting for its turn.
+    /// The request waits in a queue.
     Queue,
-    /// Waiting for the cluster to agree.
+    /// The request waits for consensus: for its commit, or for the confirmation of a read.
     Agreement(Bottleneck),
     /// Waiting for entries to be applied.
     Apply,
     /// Reading keys.
     Read,
-    /// Waiting for its password to be hashed, behind those of others.
+    /// The request waits for its password to be hashed, behind the passwords of other requests.
     Password,
     /// Waiting for the client to take the response.
     Send,
@@ -60,7 +60,7 @@ pub enum Timing {
 /// Identifies a read and its result, so that polling can be found without keeping either.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadHashes {
-    /// A hash of the client and of what it asked.
+    /// A hash of the client and of its request.
     pub request_hash: u64,
     /// A hash that changes when the result does.
     pub result_hash: u64,
@@ -69,13 +69,14 @@ pub struct ReadHashes {
 /// One request that a member has served.
 #[derive(Clone, Debug, Default)]
 pub struct ServedRequest {
-    /// The name of its client.
+    /// The name of the request's client.
     pub client: Arc<str>,
     /// A number that differs between connections.
     pub connection: u64,
-    /// The controller of Kubernetes that has asked for it, if its value names one.
+    /// The Kubernetes controller that has asked for the write, if the written value names one.
     pub controller: Option<Arc<str>>,
-    /// What the request does, if that can explain trouble that follows.
+    /// The administrative action that the request performs, if that can explain trouble that
+    /// follows.
     pub admin_action: Option<AdminAction>,
     /// Whether the request's client is etcd's Go client, which takes responses of any size.
     pub is_go_client: bool,
@@ -87,9 +88,9 @@ pub struct ServedRequest {
     pub key: Bytes,
     /// When the request arrived.
     pub began: Micros,
-    /// What the request has done.
+    /// The counters for this one request.
     pub tally: Tally,
-    /// The keys in its response.
+    /// The number of keys in the response.
     pub keys: u64,
     /// Whether the request's duration counts.
     pub timing: Timing,
@@ -97,15 +98,15 @@ pub struct ServedRequest {
     pub read_hashes: Option<ReadHashes>,
     /// The time of each stage, in order.
     pub stages: Vec<(Stage, Micros)>,
-    /// Whether there was no leader at some time.
+    /// Whether the member knew no leader at some time during the request.
     pub saw_election: bool,
-    /// A heavy write that it waited for.
+    /// An expensive write that the request waited for.
     pub behind_write: Option<Arc<ExpensiveWrite>>,
-    /// A read that it waited for, in words.
+    /// A description of a read that the request waited for.
     pub behind_read: Option<Arc<str>>,
 }
 
-/// One request's part of the messages that it shared with others.
+/// One request's share of the batch that it shared with other requests, in millionths.
 fn millionths_of_batch(timeline: &RequestTimeline) -> u64 {
     1_000_000_u64.checked_div(timeline.shared_by.into()).unwrap_or(0)
 }
@@ -115,7 +116,8 @@ fn under(key: &[u8]) -> String {
 }
 
 impl ServedRequest {
-    /// Adds the time of a stage. A lock can wait many times, but keeps few stages.
+    /// Adds `time` to the total of a stage. A lock request can wait many times, so equal stages are
+    /// merged.
     pub fn add_stage_time(&mut self, stage: Stage, time: Micros) {
         match self.stages.iter_mut().find(|(known, _)| *known == stage) {
             Some((_, sum)) => *sum += time,
@@ -123,7 +125,7 @@ impl ServedRequest {
         }
     }
 
-    /// Adds a write that the member has made for it.
+    /// Adds the timeline of a write that the member has proposed for the request.
     pub fn add_write(&mut self, timeline: RequestTimeline) {
         if timeline.is_agreed {
             self.tally.commits += 1;
@@ -132,7 +134,7 @@ impl ServedRequest {
         self.add_stages(timeline);
     }
 
-    /// Adds a read that the leader has confirmed for it.
+    /// Adds the timeline of a linearizable read that the leader has confirmed for the request.
     pub fn add_read(&mut self, timeline: RequestTimeline) {
         if timeline.is_agreed {
             self.tally.reads += 1;
@@ -153,7 +155,7 @@ impl ServedRequest {
         }
     }
 
-    /// Adds its stages to `times`.
+    /// Adds the time of each of the request's stages to `times`.
     pub(crate) fn count_stages(&self, times: &mut StageTimes) {
         let mut staged_us = 0;
         for (stage, spent) in &self.stages {
@@ -176,13 +178,13 @@ impl ServedRequest {
         times.requests += 1;
     }
 
-    /// The controller behind it, or else its client.
+    /// The Kubernetes controller that caused the request, or else the request's client.
     pub fn sender(&self) -> &Arc<str> {
         self.controller.as_ref().unwrap_or(&self.client)
     }
 
-    /// How long the request may take under this latency `goal`. Its own size and kind need their
-    /// time.
+    /// How long the request may take under this latency `goal` before it counts as slow. A large
+    /// request, or one of a slow kind, gets extra time.
     pub fn slow_threshold(&self, goal: Micros) -> Micros {
         const BYTES_PER_US: u64 = 20;
         const US_PER_KEY: u64 = 10;
@@ -196,7 +198,7 @@ impl ServedRequest {
         Micros(goals * goal.0 + bytes / BYTES_PER_US + self.keys * US_PER_KEY)
     }
 
-    /// What the request has spent most of its time on.
+    /// The stage in which the request has spent most of its time.
     pub fn longest_wait(&self) -> Wait {
         let staged: u64 = self.stages.iter().map(|(_, spent)| spent.0).sum();
         let longest = self.stages.iter().max_by_key(|(_, spent)| *spent);
@@ -214,7 +216,7 @@ impl ServedRequest {
         }
     }
 
-    /// The request in a few words. They name a prefix, never a value.
+    /// Describes the request in a few words. They name a key prefix, never a value.
     pub fn words(&self) -> String {
         let size = match (self.keys, self.tally.bytes_written) {
             (2.., _) => format!(" of {}", counted(self.keys, "key", "keys")),
@@ -225,7 +227,7 @@ impl ServedRequest {
         format!("a {}{size}{} from {client}", self.operation, under(&self.key))
     }
 
-    /// One sentence on why it was slow.
+    /// Explains in one sentence why the request was slow.
     pub fn explain(&self, name: impl Fn(Member) -> String) -> String {
         let took = time(self.tally.busy_us as f64);
         let mut line = format!("{} took {took}", self.words());

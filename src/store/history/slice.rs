@@ -1,5 +1,5 @@
-//! All that one member has measured in one period. Members send it as JSON, and directories store
-//! it, so a field must keep its name and its meaning.
+//! A time slice: all that one member has measured in one period. Members send it as JSON, and
+//! directories store it, so a field must keep its name and its meaning.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -18,13 +18,13 @@ use crate::levels::{HeldLock, LateStream, Level, ResourceKind};
 use crate::period::Period;
 use crate::uses::UsageRow;
 
-/// A delay of this length is worth keeping apart from the calm time around it.
+/// A slice with a delay of this length is not merged with the calm time around it.
 const NOTABLE_US: u64 = 100_000;
 
-/// How many rows each list of a sum keeps at least.
+/// How many rows each list keeps at least when slices are summed.
 const SUMMED_ROWS: usize = 128;
 
-/// What a slow request has spent most of its time on.
+/// The stage in which a slow request has spent most of its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Wait {
@@ -36,7 +36,7 @@ pub enum Wait {
     Disk,
     /// The answer of the follower with this rank.
     Follower(u8),
-    /// Any quorum.
+    /// The answers of a quorum, without one particular follower.
     Quorum,
     /// The entries that must be applied before the request.
     Apply,
@@ -44,7 +44,8 @@ pub enum Wait {
     Read,
     /// The client, which did not take the response.
     Send,
-    /// None of the stages: its own upload, its password, or a thread to run on.
+    /// None of the other stages: receiving the request, checking its password, or waiting for a
+    /// thread.
     Other,
 }
 
@@ -72,14 +73,15 @@ impl SlowRequests {
     }
 }
 
-/// What a member's flags and profile allow its cluster to spend. Only a restart changes that.
+/// The resources that a member's flags and profile allow its cluster to use. Only a restart changes
+/// them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StatedBudget {
-    /// The limits that the member keeps while it leads.
+    /// The limits that the member enforces while it is the leader.
     #[serde(skip_serializing_if = "is_default")]
     pub kept: Budget,
-    /// The limits that are only reported.
+    /// The limits that are only reported, and not enforced.
     #[serde(skip_serializing_if = "is_default")]
     pub reported: Limits,
 }
@@ -91,7 +93,8 @@ impl StatedBudget {
     }
 }
 
-/// All that one member has measured in one period. Two adjacent slices merge into one.
+/// A time slice: all that one member has measured in one period. Two adjacent slices can be merged
+/// into one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Slice {
@@ -134,7 +137,7 @@ pub struct Slice {
     /// The busiest single keys, by client or controller.
     #[serde(skip_serializing_if = "is_default")]
     pub keys: Vec<UsageRow>,
-    /// What the member has spent.
+    /// The resources that the member has used, such as syncs and written bytes.
     #[serde(serialize_with = "Spent::without_zeros")]
     pub spent: Spent,
     /// The messages that the member has sent.
@@ -150,9 +153,9 @@ pub struct Slice {
     pub disk: Disk,
     /// The jobs that apply entries.
     pub applying: Work,
-    /// The connection to each other rank.
+    /// The connection to each other member, by rank.
     pub links: BTreeMap<u8, Link>,
-    /// What can pile up or run out.
+    /// The fill level of each resource that can pile up or run out.
     pub levels: BTreeMap<ResourceKind, Level>,
     /// The member's budget in the period. Versions up to 0.4.0 did not record it.
     #[serde(skip_serializing_if = "is_default")]
@@ -221,7 +224,8 @@ impl Slice {
             }
         }
 
-        // Each addition searches its list, so endless names must not make that long.
+        // Each addition searches its list linearly, so an unbounded number of names must not make
+        // the list long.
         if self.sources.len() > 2 * SUMMED_ROWS {
             UsageRow::fold_smallest(&mut self.sources, SUMMED_ROWS);
         }
@@ -263,7 +267,7 @@ impl Slice {
         [operations, clients, prefixes, sources, keys]
     }
 
-    /// Adds the `link` to the client at `address`, if it shows more than a healthy one does.
+    /// Adds the `link` to the client at `address`, if the link is lossy, slow or saturated.
     pub fn add_client_link(&mut self, address: String, link: Link, latency_goal: Micros) {
         if link.tcp_retransmissions > 0
             || link.is_far_for_a_client(latency_goal)
@@ -325,7 +329,7 @@ impl Slice {
         self.links.iter().filter(move |(_, link)| is_suspicious(link)).map(|(rank, _)| *rank)
     }
 
-    /// At most three sums of `slices`: the notable time, and the calm before and after it.
+    /// Merges `slices` into at most three: the notable time, and the calm time before and after it.
     pub fn condense(slices: &[Slice]) -> Vec<Slice> {
         let first = slices.iter().position(Slice::is_notable).unwrap_or(slices.len());
         let end = slices.iter().rposition(Slice::is_notable).map_or(first, |last| last + 1);

@@ -1,4 +1,4 @@
-//! What a member's clients have done, in a fixed amount of memory.
+//! Statistics of the requests of a member's clients, in a fixed amount of memory.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -33,24 +33,25 @@ pub enum Detail {
     Full,
 }
 
-/// What a member's clients have done.
+/// Statistics of the requests of a member's clients.
 #[derive(Default)]
 pub struct Usage {
-    /// `None`: the default.
+    /// The latency goal, or `None` for the default.
     latency_goal: Option<Micros>,
-    /// The part of the next slice that is counted request by request.
+    /// The part of the next time slice that is updated for each request.
     recent: Recent,
-    /// The tables and `recent.sources` lack these requests.
+    /// The latest requests, which are not yet counted in the tables and in `recent.sources`.
     pending: Option<PendingRow>,
-    /// This and `latencies` lack what is in `recent`.
+    /// The counters for all requests. Like `latencies`, they lack the requests that are still in
+    /// `recent`.
     total: Tally,
     clients: Table,
     prefixes: Table,
     operations: Table,
     latencies: BTreeMap<u64, u64>,
-    /// The stages of the requests, each at the [`stage_bucket`] of its time.
+    /// The stage times of the requests, indexed by the [`stage_bucket`] of a request's latency.
     stage_times: Vec<StageTimes>,
-    /// The latest reads, each in the slot that its question's hash selects.
+    /// The hashes of the latest reads, each in the slot that the hash of its request selects.
     reads: Vec<ReadHashes>,
     // Each kind of event has its own ring, so that frequent ones do not push out rare ones.
     leader_events: VecDeque<(Micros, NotableEvent)>,
@@ -67,8 +68,8 @@ struct Recent {
     keys: UseTable,
 }
 
-/// The latest requests, which all count in the same rows. Under load there are many such in a row,
-/// and their rows are looked up once.
+/// The sum of the latest requests, which all count in the same rows. Under load many such requests
+/// follow each other, and their rows are looked up only once.
 struct PendingRow {
     client: Arc<str>,
     controller: Option<Arc<str>>,
@@ -96,13 +97,14 @@ impl PendingRow {
     }
 }
 
-/// The place of a request that took `time_us`. Each doubling of the time has four places.
+/// The index of the latency bucket for a request that took `time_us`. Each doubling of the time has
+/// four buckets.
 fn stage_bucket(time_us: u64) -> usize {
     let shift = time_us.max(4).ilog2() - 2;
     (4 * u64::from(shift) + (time_us >> shift)) as usize
 }
 
-/// The shortest time that has this `place`.
+/// The shortest time in the latency bucket with the index `place`.
 const fn shortest_time_at(place: u64) -> u64 {
     if place < 4 { place } else { (4 + place % 4) << (place / 4 - 1) }
 }
@@ -115,7 +117,7 @@ fn keep<T>(ring: &mut VecDeque<T>, max: usize, item: T) {
 }
 
 impl Usage {
-    /// No requests yet. One that takes longer than `latency_goal` is slow.
+    /// Empty statistics. A request that takes longer than `latency_goal` counts as slow.
     pub fn new(latency_goal: Micros) -> Usage {
         Usage { latency_goal: Some(latency_goal), ..Usage::default() }
     }
@@ -176,7 +178,8 @@ impl Usage {
 
         let goal = self.latency_goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
         if took > goal.0 && took > served.slow_threshold(goal).0 {
-            // A request that has failed counts as that, but still shows where the time went.
+            // A failed request counts as failed and not as slow, but it still shows where the time
+            // went.
             tally.slow = served.error.is_none().into();
             let slow =
                 SlowRequests { wait: served.longest_wait(), count: tally.slow, longest_us: took };
@@ -184,8 +187,8 @@ impl Usage {
         }
     }
 
-    /// Counts errors of `who`. Call it only for those that end no request, such as rejected
-    /// connections and refused watchers.
+    /// Counts errors of the client `who`. Call this only for errors that end no request, such as
+    /// rejected connections and refused watchers.
     pub fn add_error(
         &mut self,
         who: &str,
@@ -205,7 +208,8 @@ impl Usage {
         failures.add_to(&mut self.recent.slice.errors);
     }
 
-    /// Counts something of `client` that is no request, such as a new connection or watcher.
+    /// Counts an action of `client` that is not a request, such as opening a connection or a
+    /// watcher.
     pub fn add_action(&mut self, client: &Arc<str>, action: Operation, key: &[u8]) {
         let one = Tally { requests: 1, ..Tally::default() };
         self.recent.sources.add_source(Sender::client(client), action, longest_prefix(key), &one);
@@ -219,7 +223,7 @@ impl Usage {
     ) {
         let mut events = events.peekable();
         while let Some((key, mut bytes_returned)) = events.next() {
-            // Neighbours mostly count in the same rows, which are then looked up once.
+            // Consecutive events mostly count in the same rows, which are then looked up only once.
             let prefix = longest_prefix(key);
             let is_alike =
                 |(next, _): &(&[u8], u64)| *next == key || longest_prefix(next) == prefix;
@@ -249,7 +253,7 @@ impl Usage {
         self.recent.sources.add_source(sender, operation, prefix, tally);
     }
 
-    /// Keeps an event for the history. `at` is on the member's own clock.
+    /// Records an event for the history. `at` is on the member's own clock.
     pub fn record(&mut self, at: Micros, event: Event) {
         self.recent.slice.events.push((at, event));
         if self.recent.slice.events.len() > 2 * MAX_EVENTS {
@@ -257,8 +261,8 @@ impl Usage {
         }
     }
 
-    /// The clients' part of the slice for `period`: all since the last call. `started` is the Unix
-    /// time at which the member's own clock showed 0.
+    /// Returns the clients' part of the time slice for `period`, with all that was counted since
+    /// the last call. `started` is the Unix time at which the member's own clock showed 0.
     pub fn take_slice(&mut self, period: Period, started: Micros) -> Slice {
         self.end_streak();
         let Recent { mut slice, sources, keys } = std::mem::take(&mut self.recent);
@@ -289,14 +293,14 @@ impl Usage {
         slice
     }
 
-    /// Keeps a notable event.
+    /// Records a notable event.
     pub fn record_notable_event(&mut self, at: Micros, event: NotableEvent) {
         match event.clone() {
             NotableEvent::LeaderChanged(change) => self.record(at, Event::LeaderChanged { change }),
             NotableEvent::Slow(words) => self.record(at, Event::Slow { words }),
             NotableEvent::HugeRead(words) => self.record(at, Event::HugeRead { words }),
             NotableEvent::HugeWrite(words) => self.record(at, Event::HugeWrite { words }),
-            // The history has figures for these.
+            // The history has figures for these events, so it need not list them.
             NotableEvent::Paused(_) | NotableEvent::Adjusted(_) => {}
         }
         let ring = match event {
@@ -314,7 +318,7 @@ impl Usage {
         keep(&mut self.spans, MAX_SPANS, span);
     }
 
-    /// How many requests and events there have been.
+    /// The number of requests and watch events so far.
     pub const fn activity(&self) -> u64 {
         let recent = &self.recent.slice.total;
         self.total.requests + self.total.events + recent.requests + recent.events

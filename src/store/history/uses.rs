@@ -1,4 +1,4 @@
-//! Who did what to which keys.
+//! Counts requests by client, operation and key.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -10,14 +10,15 @@ use serde::{Deserialize, Serialize};
 use crate::counts::{MAX_NAME_BYTES, Tally, common_prefix, printable};
 use crate::figures::is_default;
 
-/// Some requests that have a client, an operation or a key in common. The other names are empty.
+/// The counters for the requests that have a client, an operation or a key in common. The fields
+/// that they do not have in common are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct UsageRow {
     /// The requests' client or controller.
     #[serde(skip_serializing_if = "is_default")]
     pub who: String,
-    /// Whether that is a controller of Kubernetes.
+    /// Whether `who` is a Kubernetes controller.
     #[serde(skip_serializing_if = "is_default")]
     pub is_controller: bool,
     /// The requests' operation.
@@ -29,12 +30,12 @@ pub struct UsageRow {
     /// Whether the member has found that `what` is no key, or that another key begins with it.
     #[serde(skip_serializing_if = "is_default")]
     pub covers_other_keys: bool,
-    /// What the requests have done.
+    /// The counters for the requests.
     #[serde(serialize_with = "Tally::without_zeros")]
     pub tally: Tally,
 }
 
-/// Rows are kept for their part in any of these.
+/// The measures by which rows are ranked. A row is kept if it has a large share of any of them.
 const MEASURES: [fn(&Tally) -> u64; 8] = [
     |it| it.requests,
     |it| it.commits,
@@ -61,13 +62,13 @@ impl UsageRow {
         }
     }
 
-    /// Keeps the `count` rows that have the largest part in any measure, the largest first. A
-    /// prefix has at least the part of the longer ones in it, so it outlives them.
+    /// Keeps the `count` rows that have the largest share of any measure, the largest first. A
+    /// prefix has at least the share of the longer prefixes inside it, so it outlives them.
     pub fn keep_largest(rows: &mut Vec<UsageRow>, count: usize) {
         let sums = MEASURES.map(|of| rows.iter().map(|row| of(&row.tally) as f64).sum::<f64>());
         let importance = |row: &UsageRow| {
             let parts = MEASURES.iter().zip(sums).map(|(of, sum)| of(&row.tally) as f64 / sum);
-            // A measure that no row has gives no number, which `max` ignores.
+            // A measure whose sum is 0 gives NaN, which `max` ignores.
             (parts.fold(0.0, f64::max) * 1e9) as u64
         };
         rows.sort_by_cached_key(|row| {
@@ -77,8 +78,8 @@ impl UsageRow {
         rows.truncate(count);
     }
 
-    /// Does the same, but keeps the sum of the other rows of each client and operation, under the
-    /// prefix that they share. A client with many small rows may be the busiest.
+    /// Like [`UsageRow::keep_largest`], but also keeps the sum of the dropped rows of each client
+    /// and operation, under their common prefix. A client with many small rows may be the busiest.
     pub fn fold_smallest(rows: &mut Vec<UsageRow>, count: usize) {
         UsageRow::keep_largest(rows, usize::MAX);
         let mut sums = Vec::<UsageRow>::new();
@@ -113,7 +114,7 @@ impl Row {
     }
 }
 
-/// A client or a controller.
+/// The sender of a request: a client or a Kubernetes controller.
 #[derive(Clone, Copy)]
 pub struct Sender<'a> {
     /// The sender's name.
@@ -128,7 +129,7 @@ impl Sender<'_> {
         Sender { name, is_controller: false }
     }
 
-    /// The `controller` behind `client`, or else that client.
+    /// The Kubernetes `controller` that acts through `client`, or else that client.
     pub fn behind<'a>(client: &'a Arc<str>, controller: Option<&'a Arc<str>>) -> Sender<'a> {
         Sender { name: controller.unwrap_or(client), is_controller: controller.is_some() }
     }
@@ -137,18 +138,20 @@ impl Sender<'_> {
 /// Counts the [`UsageRow`]s of one slice, in a fixed amount of memory.
 #[derive(Default)]
 pub struct UseTable {
-    /// By the hash of their names, so that a request with known names copies nothing.
+    /// The rows, by the hash of their names, so that a request with known names copies nothing.
     rows: FxHashMap<u64, Row>,
-    /// The requests that have found the table full since it last made room.
+    /// The requests that have found the table full since it last dropped rows.
     missed: usize,
 }
 
 impl UseTable {
     const MAX_ROWS: usize = 128;
-    /// Endless new names must cost little, so a full table makes room only after this many.
+    /// A full table drops rows only after this many misses, so that a stream of new names costs
+    /// little.
     const MISSES_BEFORE_EVICTION: usize = 8 * UseTable::MAX_ROWS;
 
-    /// Counts what `who` has done to the key or prefix `what`. Returns whether it found room.
+    /// Counts the requests of `who` for the key or prefix `what`. Returns whether the table had
+    /// room for them.
     pub fn add(&mut self, who: Sender, operation: Operation, what: &[u8], tally: &Tally) -> bool {
         let what = &what[..what.len().min(MAX_NAME_BYTES)];
         let hash = FxBuildHasher.hash_one((&**who.name, operation, what));
@@ -163,7 +166,8 @@ impl UseTable {
         true
     }
 
-    /// Counts a use of `key`. A full table makes room now and then, for a key that has become busy.
+    /// Counts a use of `key`. A full table drops rows now and then, to make room for a key that has
+    /// become busy.
     pub fn add_key(&mut self, who: Sender, key: &[u8], tally: &Tally) {
         if !self.add(who, Operation::Any, key, tally) {
             self.missed += tally.weight().max(1) as usize;
@@ -174,7 +178,8 @@ impl UseTable {
         }
     }
 
-    /// Counts a use of `prefix`. In a full table, it joins the client's other such uses.
+    /// Counts a use of `prefix`. If the table is full, the use is added to the client's overflow
+    /// row.
     pub fn add_source(&mut self, who: Sender, operation: Operation, prefix: &[u8], tally: &Tally) {
         if self.add(who, operation, prefix, tally) {
             return;
@@ -193,7 +198,7 @@ impl UseTable {
         }
     }
 
-    /// Drops the less busy half.
+    /// Drops the less busy half of the rows.
     fn make_room(&mut self) {
         self.missed = 0;
         let mut weights = Vec::from_iter(self.rows.values().map(|row| row.tally.weight()));

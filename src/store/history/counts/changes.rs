@@ -1,4 +1,5 @@
-//! One sentence for each change of leader, from the evidence of one member or of all.
+//! Explains each change of leader in one sentence, from the records of one member or of all
+//! members.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,7 @@ pub enum ChangeCause {
     Partition,
     /// The leader's process ended.
     Crash,
-    /// The leader fell silent, and has not said why.
+    /// The leader stopped answering, and the cause is unknown.
     Unknown,
 }
 
@@ -32,7 +33,7 @@ pub enum ChangeCause {
 pub struct ExplainedChange {
     /// The new leader's term.
     pub term: Term,
-    /// The Unix time at which the first member learned of it, in microseconds.
+    /// The Unix time at which the first member learned of the change, in microseconds.
     pub at_us: u64,
     /// The former leader.
     pub from: String,
@@ -44,7 +45,7 @@ pub struct ExplainedChange {
     pub leaderless_us: u64,
     /// The longest time that a client waited.
     pub waited_us: u64,
-    /// All of this in a sentence.
+    /// A sentence that sums up the other fields.
     pub words: String,
 }
 
@@ -53,9 +54,9 @@ pub fn explain(change: LeaderChange, name: impl Fn(u8) -> String) -> ExplainedCh
     ChangeRecords { views: vec![change], has_restarted: false }.explain(name)
 }
 
-/// What is known of one change of leader.
+/// The members' records of one change of leader.
 struct ChangeRecords {
-    /// How each member saw it.
+    /// The record of each member that saw the change.
     views: Vec<LeaderChange>,
     /// Whether the former leader is known to have started again since it led.
     has_restarted: bool,
@@ -63,8 +64,8 @@ struct ChangeRecords {
 
 impl ChangeRecords {
     fn explain(mut self, name: impl Fn(u8) -> String) -> ExplainedChange {
-        // A member that was away may have missed a leader in between, so the view with the shortest
-        // silence names the former leader.
+        // A member that was down may have missed a leader in between, so the former leader is taken
+        // from the record with the shortest time without a leader.
         let closest = self.views.iter().min_by_key(|view| view.silence);
         let LeaderChange { term, from, to, .. } = *closest.expect("a member saw the change");
         let waited = self.views.iter().map(|view| view.longest_wait).max().unwrap_or_default();
@@ -72,8 +73,8 @@ impl ChangeRecords {
         let clients = self.client_impact_words(waited, &name(from));
         let (cause, why) = self.cause();
 
-        // The former leader may have been away for much longer than the others lacked a leader.
-        // Its silence counts only if no other member saw the change.
+        // The former leader may have been down for much longer than the others lacked a leader. Its
+        // own time without a leader counts only if no other member saw the change.
         if self.views.iter().any(|view| view.own_cause.is_none()) {
             self.views.retain(|view| view.own_cause.is_none());
         }
@@ -97,8 +98,8 @@ impl ChangeRecords {
         }
     }
 
-    /// What happened to the clients. A former leader that was paused or has left no view cannot say
-    /// for how long its own have waited.
+    /// Says in words how long the clients waited. If the former leader was paused or has left no
+    /// record, the wait of its own clients is unknown.
     fn client_impact_words(&self, waited: Micros, former: &str) -> String {
         let own_cause = self.views.iter().find_map(|view| view.own_cause);
         let knows_all = own_cause.is_some_and(|cause| !matches!(cause, StepDownCause::Paused(_)));
@@ -112,8 +113,9 @@ impl ChangeRecords {
         }
     }
 
-    /// The name of the cause, and what the former leader did. That leader knows best. Without its
-    /// view, the cause is inferred from what the others noticed.
+    /// Returns the cause, and a phrase for what the former leader did. The former leader's own
+    /// record is preferred. Without that record, the cause is inferred from what the other members
+    /// noticed.
     fn cause(&self) -> (ChangeCause, String) {
         let (cause, why) = match self.views.iter().find_map(|view| view.own_cause) {
             Some(StepDownCause::Paused(pause)) => {

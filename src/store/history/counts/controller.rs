@@ -1,8 +1,8 @@
-//! Finds the controller behind a write of Kubernetes.
+//! Finds the Kubernetes controller that caused a write.
 //!
-//! The API server makes every write itself, but it notes who asked for it in the object's
-//! `managedFields`. The entry with the latest time is that of this write. A value is untrusted
-//! input, and only that name and that time ever leave it.
+//! The API server makes every write itself, but it records which controller asked for the write in
+//! the object's `managedFields`. The entry with the latest time is that of this write. A value is
+//! untrusted input, and only the controller's name and the time are taken from it.
 
 use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
@@ -14,12 +14,13 @@ use serde::Deserialize;
 
 use super::prefix::printable;
 
-/// What stands for the controller if values are encrypted.
+/// The name that is reported in place of the controller if values are encrypted.
 pub const ENCRYPTED: &str = "(encrypted values)";
 const PROTOBUF_MAGIC: &[u8] = b"k8s\0";
 const ENCRYPTED_MAGIC: &[u8] = b"k8s:enc:";
 const MAX_NAME_BYTES: usize = 44;
-/// An object with more entries is not Kubernetes' own work, and would take much memory.
+/// The most `managedFields` entries that are parsed. An object with more was not written by
+/// Kubernetes itself, and would take much memory.
 const MAX_ENTRIES: usize = 64;
 
 /// The field `tag` of a protobuf message, each time that it occurs as bytes.
@@ -92,7 +93,8 @@ fn in_json(value: &[u8]) -> Option<(String, Option<Micros>)> {
     Some((name, since_1970.map(|length| Micros::from_seconds(length.as_secs()))))
 }
 
-/// The name with the latest time, and that time. Times have whole seconds, so it can be one of two.
+/// Returns the name with the latest time, and that time. Times have a resolution of one second, so
+/// the result can be two alternative names.
 fn latest<T: Ord + Copy>(entries: Vec<(T, impl AsRef<[u8]>)>) -> Option<(String, T)> {
     let last = entries.iter().map(|(time, _)| *time).max()?;
     let names = entries.iter().filter(|(time, _)| *time == last).map(|(_, name)| name.as_ref());
@@ -116,7 +118,7 @@ pub fn controller_of(value: &Bytes) -> Option<String> {
     last_change(value).map(|(name, _)| name)
 }
 
-/// That controller, and the Unix time of its change if the object has one.
+/// The controller that last wrote `value`, and the Unix time of that change if the object has one.
 pub fn last_change(value: &Bytes) -> Option<(String, Option<Micros>)> {
     if value.starts_with(PROTOBUF_MAGIC) {
         in_protobuf(value.slice(PROTOBUF_MAGIC.len()..))

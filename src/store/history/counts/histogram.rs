@@ -1,4 +1,4 @@
-//! How often each duration has occurred.
+//! A histogram of durations.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl Histogram {
         }
     }
 
-    /// Removes what this histogram had counted `before`.
+    /// Subtracts the counts of `before`, an earlier copy of this histogram.
     pub fn subtract(&mut self, before: &Histogram) {
         self.0.retain(|end, count| {
             *count = count.saturating_sub(before.0.get(end).copied().unwrap_or(0));
@@ -54,7 +54,7 @@ impl Histogram {
         self.count() == 0
     }
 
-    /// The middle of the bucket that has the duration at this `share` of all, from 0 to 1.
+    /// The quantile `share`, from 0 to 1, as the middle of the bucket that contains it.
     pub fn quantile(&self, share: f64) -> Option<Micros> {
         let wanted = (self.count() as f64 * share).max(1.0);
 

@@ -1,9 +1,9 @@
-//! What a member has counted since its start.
+//! The statistics that a member has collected since its start.
 //!
-//! It hands that out as an [`Observation`], with a [`table`] of `tally` rows for the clients, and
-//! one for the key prefixes that `prefix` finds. [`controller`] finds who is behind a write of
-//! Kubernetes. `changes` explains each change of leader, and `words` names times and members.
-//! A [`Histogram`] has the times of syncs or of round trips.
+//! The member returns them as an [`Observation`]. That has a [`table`] of `tally` rows for the
+//! clients, and another for the key prefixes that `prefix` finds. [`controller`] finds the
+//! Kubernetes controller that caused a write. `changes` explains each change of leader, and `words`
+//! formats times and members. A [`Histogram`] has the durations of syncs or of round trips.
 
 mod changes;
 pub mod controller;

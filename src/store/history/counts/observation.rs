@@ -1,5 +1,5 @@
-//! All that one member has counted. Members send it as JSON, and directories store it, so a field
-//! must keep its name and its meaning.
+//! A snapshot of one member's statistics. Members send it as JSON, and directories store it, so a
+//! field must keep its name and its meaning.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,20 +20,21 @@ use super::tally::{Spent, StageTimes, Tally};
 use super::words::{member_name, shown};
 use crate::figures::is_default;
 
-/// How many arrivals an observation has at most.
+/// The most request arrivals that an observation lists.
 pub const MAX_ARRIVALS: usize = 8_192;
 
-/// All that one member has counted in a period of one incarnation. Times are on its own clock.
+/// One member's statistics for a period within one incarnation (one run of its process). Times are
+/// on the member's own clock.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Observation {
     /// The cluster's ID, in hexadecimal digits.
     pub cluster: String,
-    /// The member's rank.
+    /// The member's rank: its small index in the cluster.
     pub rank: u8,
-    /// The number of its start.
+    /// The number of the member's start, which grows with each restart.
     pub incarnation: u32,
-    /// The Unix time of that start, in microseconds.
+    /// The Unix time at which the member started, in microseconds.
     pub started_us: u64,
     /// The start of the period.
     pub from: Micros,
@@ -45,9 +46,9 @@ pub struct Observation {
     pub is_leader: bool,
     /// Whether the member knows no leader.
     pub is_leaderless: bool,
-    /// The member's controller's goals.
+    /// The goals for which the member's controller tunes the timers.
     pub goals: Goals,
-    /// The failover goal in its profile, which `--election-timeout` may override.
+    /// The failover goal in the member's profile, which `--election-timeout` may override.
     #[serde(skip_serializing_if = "is_default")]
     pub profile_failover: Option<Micros>,
     /// Whether the member answers reads under a lease.
@@ -57,20 +58,21 @@ pub struct Observation {
     pub timeout: Micros,
     /// The member's heartbeat interval.
     pub heartbeat: Micros,
-    /// What a leader's controller has measured, and aims at.
+    /// The delays that a leader's controller has measured, and the timers that it aims at.
     pub plan: Option<(Delays, TimerPlan)>,
-    /// The limits in its profile.
+    /// The resource limits in the member's profile.
     pub limits: Limits,
-    /// How a leader's cluster stands with its budget.
+    /// On a leader: whether the cluster keeps to each limit of its budget.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub balances: Vec<LimitCompliance>,
-    /// The sampled times of its messages. A history has only those since the member's start.
+    /// The sampled times of the member's messages. A history has only those since the member's
+    /// start.
     pub message_times: TimeSamples,
-    /// What the member has spent.
+    /// The resources that the member has used, such as syncs and written bytes.
     pub spent: Spent,
-    /// The messages that it has sent.
+    /// The messages that the member has sent.
     pub sent: Vec<Sent>,
-    /// All requests of its clients.
+    /// The counters for all requests of the member's clients.
     pub total: Tally,
     /// The requests of each client.
     pub clients: Rows,
@@ -78,30 +80,33 @@ pub struct Observation {
     pub prefixes: Rows,
     /// The requests of each operation.
     pub operations: Rows,
-    /// How many requests took up to each time, and longer than the time before.
+    /// The histogram of request latencies: the number of requests in each bucket, by the bucket's
+    /// upper end.
     pub latencies: BTreeMap<u64, u64>,
-    /// The stages of the requests that took at least each time, and at most a quarter longer.
-    /// Versions up to 0.5.0 lack this and the next two.
+    /// The time in each processing stage, by latency bucket. A bucket has the requests that took at
+    /// least its key, and at most a quarter longer. Versions up to 0.5.0 lack this field and the
+    /// next two.
     #[serde(skip_serializing_if = "is_default")]
     pub stage_times: BTreeMap<u64, StageTimes>,
-    /// The writes of its log, each with its sync.
+    /// The durations of the member's log writes, each including its sync.
     #[serde(skip_serializing_if = "Histogram::is_empty")]
     pub sync_times: Histogram,
-    /// The round trips to each rank, without any sync. It measures them only while it is profiled.
+    /// The round trips to each other member, by rank, without any sync. The member measures them
+    /// only while it is profiled.
     #[serde(skip_serializing_if = "is_default")]
     pub round_trips: BTreeMap<u8, Histogram>,
     /// The latest notable events.
     #[serde(rename = "happenings")]
     pub events: Vec<(Micros, NotableEvent)>,
-    /// The latest writes and confirmed reads: their time, and the size of a write.
+    /// The latest writes and linearizable reads: their arrival time, and the size of a write.
     pub arrivals: Vec<(Micros, Option<u32>)>,
     /// The latest sampled requests.
     pub spans: Vec<Span>,
-    /// What fills the quota.
+    /// The breakdown of the storage that counts toward the quota.
     pub storage: Option<Storage>,
 }
 
-/// A member as another sees it.
+/// A member as another member sees it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Peer {
@@ -113,11 +118,11 @@ pub struct Peer {
     pub name: String,
     /// Where the member serves clients.
     pub client_urls: Vec<String>,
-    /// The round trip to it, if the observer leads.
+    /// The round trip to this member, if the observer is the leader.
     pub round_trip: Option<Micros>,
 }
 
-/// The messages of one type and cause.
+/// The number and the size of the sent messages of one type and cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
     /// What the messages are for.
@@ -155,15 +160,15 @@ impl Sent {
 pub enum NotableEvent {
     /// The member's process did not run for this long.
     Paused(Micros),
-    /// The member's controller has decided.
+    /// The member's controller has changed a timer or another setting.
     Adjusted(TuningChange),
     /// The member has found a new leader.
     LeaderChanged(LeaderChange),
     /// A request was slow, for this reason.
     Slow(String),
-    /// This read returned very much.
+    /// A read returned very much data. The text describes the read.
     HugeRead(String),
-    /// This write was very large, or deleted very many keys.
+    /// A write was very large, or deleted very many keys. The text describes the write.
     HugeWrite(String),
 }
 
@@ -178,12 +183,12 @@ pub struct Span {
     pub took: Micros,
     /// The request's stages, with their times.
     pub stages: Vec<(String, Micros)>,
-    /// When a thread entered and left its `tracing` span.
+    /// When a thread entered and left the request's `tracing` span.
     #[serde(default)]
     pub runs: Vec<(Micros, Micros)>,
 }
 
-/// What fills the quota.
+/// The breakdown of the storage that counts toward the quota.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
     /// The quota.
@@ -194,17 +199,18 @@ pub struct Storage {
     pub old: u64,
     /// Whether the history was ever compacted.
     pub was_compacted: bool,
-    /// Whether the member compacts it by itself.
+    /// Whether the member compacts the history automatically.
     #[serde(default)]
     pub compacts_itself: bool,
-    /// The prefixes with at least a hundredth of all, largest first: name, live and old bytes.
+    /// The prefixes with at least 1 % of all bytes, largest first: name, live bytes and old bytes.
     pub prefixes: Vec<(String, u64, u64)>,
 }
 
 impl Storage {
-    /// Counts what `keys` store. It looks at every version, so it can take long.
+    /// Measures the storage of `keys`. This visits every version, so it can take long.
     pub fn of(keys: &Keys, quota: u64) -> Storage {
-        // A table counts tallies, so two of their counters stand for live and old bytes.
+        // A table stores tallies, so two of their counters are reused for the live and the old
+        // bytes.
         let mut rows = Table::default();
         let mut total = Tally::default();
         for (version, size, is_live) in keys.stored_versions() {
@@ -251,7 +257,7 @@ impl Observation {
         self.until.since(self.from)
     }
 
-    /// Only who the member is, and its role and settings.
+    /// A copy with only the member's identity, role and settings, and without the statistics.
     #[must_use]
     pub fn without_counts(&self) -> Observation {
         Observation {
@@ -275,7 +281,7 @@ impl Observation {
         }
     }
 
-    /// The part after `before`, an earlier observation of the same incarnation.
+    /// The statistics since `before`, which is an earlier observation of the same incarnation.
     pub fn since(mut self, before: &Observation) -> Observation {
         self.from = before.until;
         self.spent = self.spent.without(&before.spent);

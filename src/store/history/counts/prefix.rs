@@ -8,8 +8,9 @@ const fn is_separator(byte: u8) -> bool {
     matches!(byte, b'/' | b':')
 }
 
-/// The prefixes of `key`, shortest first. They end with `/` or `:`. A key without these has one: up
-/// to its first digit or punctuation, so that `job-17` and `job-18` share a row.
+/// The prefixes of `key`, shortest first. They end with `/` or `:`. A key without these separators
+/// has one prefix, which reaches up to its first digit or punctuation, so that `job-17` and
+/// `job-18` share a row.
 pub fn prefixes(key: &[u8]) -> impl Iterator<Item = &[u8]> {
     let key = &key[..key.len().min(MAX_NAME_BYTES)];
     let ends = (1..key.len()).filter(|place| is_separator(key[*place]));
@@ -53,7 +54,7 @@ pub fn printable(name: &[u8]) -> String {
     printable_in_full(&name[..name.len().min(MAX_NAME_BYTES)])
 }
 
-/// All of `name` as such a text. Different names stay different.
+/// All of `name` as text that no terminal interprets. Different names stay different.
 pub fn printable_in_full(name: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_graphic() && *byte != b'\\';
     if name.iter().all(is_plain) {
@@ -86,7 +87,8 @@ pub fn bytes_of(mut text: &str) -> Vec<u8> {
     bytes
 }
 
-/// What the `text` behind a backslash stands for, and the rest of that text.
+/// Decodes the escape sequence at the start of `text`, which follows a backslash. Returns its bytes
+/// and the rest of the text.
 fn unescape(text: &str) -> Option<(Vec<u8>, &str)> {
     let (first, rest) = text.split_at_checked(1)?;
     let byte = match first {

@@ -1,4 +1,4 @@
-//! Counts by name, in a fixed amount of memory.
+//! A table of counters by name, in a fixed amount of memory.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,12 +24,12 @@ pub struct Row {
 /// Rows by their names.
 pub type Rows = BTreeMap<String, Row>;
 
-/// Counts by name. A full table drops the half of its rows that was least busy recently. Their
-/// counts stay in the total, and in the rows of shorter prefixes.
+/// A table of counters by name. A full table drops the half of its rows that was least busy
+/// recently. The dropped rows' counts stay in the total, and in the rows of shorter prefixes.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     rows: FxHashMap<Box<[u8]>, WeightedRow>,
-    /// The serial of the newest row.
+    /// The serial number of the newest row.
     last_serial: u64,
 }
 
@@ -43,8 +43,8 @@ struct WeightedRow {
 }
 
 impl WeightedRow {
-    /// Rows with a higher priority stay. A prefix is older and at least as busy as the longer ones
-    /// in it, so it outlives them.
+    /// The row's priority for eviction: rows with a higher priority stay. A prefix is older and at
+    /// least as busy as the longer prefixes inside it, so it outlives them.
     const fn priority(&self) -> (u64, Reverse<u64>) {
         (self.weight, Reverse(self.row.serial))
     }
@@ -78,7 +78,7 @@ impl Table {
         }
     }
 
-    /// What each name has added since the last call.
+    /// Returns the increase of each row's counters since the last call.
     pub fn take_recent(&mut self) -> impl Iterator<Item = (String, Tally)> {
         let changed = self.rows.iter_mut().filter(|(_, it)| it.last_reported != it.row.tally);
         changed.map(|(name, it)| {
@@ -103,7 +103,8 @@ pub fn since(rows: &mut Rows, before: &Rows) {
     rows.retain(|_, row| row.tally != Tally::default());
 }
 
-/// The longest prefixes that matter, each without the listed ones inside it.
+/// The longest prefixes whose counters satisfy `matters`. Each result excludes the counts of the
+/// listed prefixes inside it.
 pub fn longest(
     rows: BTreeMap<String, Tally>,
     matters: impl Fn(&Tally) -> bool,

@@ -17,13 +17,13 @@ macro_rules! counters {
                 $(self.$field = self.$field.saturating_add(other.$field);)*
             }
 
-            /// Adds what this process has measured, which cannot overflow. Without a check for
-            /// that, the compiler adds several counters at once.
+            /// Adds `other`, which this process has measured itself, so that the sum cannot
+            /// overflow. Without an overflow check, the compiler adds several counters at once.
             pub const fn add_measured(&mut self, other: &$name) {
                 $(self.$field = self.$field.wrapping_add(other.$field);)*
             }
 
-            /// What remains without `other`.
+            /// The counters after subtracting `other`.
             pub const fn without(&self, other: &$name) -> $name {
                 $name { $($field: self.$field.saturating_sub(other.$field),)* }
             }
@@ -38,17 +38,19 @@ macro_rules! counters {
 }
 
 counters! {
-    /// What some requests have done.
+    /// The counters for a group of requests, such as those of one client.
     Tally {
         /// All requests, also keep-alives.
         requests,
         /// The requests that went into the log.
         commits,
-        /// The reads that the leader had to confirm.
+        /// The linearizable reads for which the leader had to confirm its leadership.
         reads,
-        /// The writes' parts of the batches that carried them, in millionths.
+        /// The sum of the writes' shares of the batches that carried them, in millionths of a
+        /// batch.
         batch_parts,
-        /// The reads' parts of confirmations, in millionths.
+        /// The sum of the reads' shares of leadership confirmations (`ReadIndex` rounds), in
+        /// millionths of a round.
         confirmation_parts,
         /// The size of the writes.
         bytes_written,
@@ -58,17 +60,17 @@ counters! {
         events,
         /// The time of all requests together.
         busy_us,
-        /// The writes that stored what was already there.
+        /// The writes that stored the value that the key already had.
         unchanged,
         /// The reads that got the same answer as the same client's last such read.
         polls,
-        /// The lists of many keys that had no limit.
+        /// The range requests that returned many keys and had no limit.
         unpaged,
-        /// The keys in those lists.
+        /// The keys that the `unpaged` requests returned.
         unpaged_keys,
         /// The requests that ended with an error.
         failed,
-        /// The others that took longer than the latency goal.
+        /// The successful requests that took longer than the latency goal.
         slow,
         /// The transactions with writes whose comparisons failed.
         conflicts,
@@ -80,8 +82,8 @@ counters! {
 }
 
 impl Tally {
-    /// How much the tally counts for keeping its row: a kilobyte or a millisecond of reading as
-    /// much as a request.
+    /// The tally's weight when the table decides which rows to keep. A kilobyte, or a millisecond
+    /// of reading, weighs as much as a request.
     pub(crate) const fn weight(&self) -> u64 {
         let bytes = self.bytes_written + self.bytes_returned;
         self.requests + self.events + (bytes + self.read_us) / 1_000
@@ -89,62 +91,67 @@ impl Tally {
 }
 
 counters! {
-    /// What a member has spent, and its part of the minimum.
+    /// The resources that a member has used, and its share of the theoretical minimum for the same
+    /// work.
     Spent {
-        /// The writes that it has committed as the leader.
+        /// The writes that the member has committed as the leader.
         commits,
         /// The committed writes that arrived while another was not committed yet.
         overlaps,
-        /// The messages for writes and reads that it has caused by asking spare followers.
+        /// The messages for writes and reads that the member has caused by asking more followers
+        /// than a quorum needs.
         spare_messages,
-        /// Those that it has caused by sending each batch to both followers on long links.
+        /// The messages that the member has caused by sending each batch to both followers on long
+        /// links.
         third_copy_messages,
-        /// The syncs of its log.
+        /// The syncs of the member's log.
         log_syncs,
-        /// The time of those syncs together.
+        /// The total time of the log's syncs.
         log_sync_us,
-        /// All its calls of `fsync` and `fdatasync`.
+        /// All of the member's calls of `fsync` and `fdatasync`.
         syncs,
-        /// The bytes that it has written to its disk: whole pages, and snapshots too.
+        /// The bytes that the member has written to its disk, in whole pages and including
+        /// snapshots.
         bytes_written,
-        /// The fewest messages that could have reached a quorum for its writes and reads.
+        /// The fewest messages that could have reached a quorum for the member's writes and reads.
         /// [`laconic_mvcc::measure::CostLowerBound`] defines this minimum and the following ones.
         min_quorum_messages,
         /// The fewest messages that could have served the requests that arrived at followers.
         min_follower_messages,
-        /// The fewest commit notices that could have served its watchers and its writing clients.
+        /// The fewest commit notices that could have served the member's watchers and writing
+        /// clients.
         min_notice_messages,
         /// The fewest heartbeats that could have met the failover goal in idle times.
         min_idle_messages,
-        /// The fewest syncs that could have stored its writes.
+        /// The fewest syncs that could have stored the member's writes.
         min_syncs,
-        /// The fewest bytes that could have replicated its writes.
+        /// The fewest bytes that could have replicated the member's writes.
         min_bytes_sent,
-        /// The fewest bytes that could have stored its writes.
+        /// The fewest bytes that could have stored the member's writes.
         min_bytes_written,
     }
 }
 
 counters! {
-    /// Where some requests have spent their time.
+    /// The time that a group of requests has spent in each stage of processing.
     StageTimes {
-        /// The number of those requests.
+        /// The number of requests in the group.
         requests,
-        /// Waiting for their turn, or for others to share a batch with.
+        /// The time in a queue, or waiting for other requests to share a batch with.
         queue_us,
-        /// Waiting at a follower for the leader's answer.
+        /// The time waiting at a follower for the leader's answer.
         leader_us,
-        /// Waiting for this member's disk.
+        /// The time waiting for this member's disk.
         disk_us,
-        /// Waiting for the answers of followers.
+        /// The time waiting for the answers of followers.
         followers_us,
-        /// Waiting for entries to be applied.
+        /// The time waiting for entries to be applied.
         apply_us,
-        /// Reading keys.
+        /// The time of reading keys.
         read_us,
-        /// Waiting for the client to take the response.
+        /// The time waiting for the client to take the response.
         send_us,
-        /// The rest: the upload, a password, or a thread to run on.
+        /// The remaining time: receiving the request, checking a password, or waiting for a thread.
         other_us,
     }
 }

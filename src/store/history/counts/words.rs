@@ -1,4 +1,4 @@
-//! Times and members as people read them.
+//! Formats times and members for people to read.
 
 use laconic_raft::{Member, Micros};
 use laconic_records::Address;
@@ -6,18 +6,19 @@ use laconic_util::words::time;
 
 use super::prefix::printable;
 
-/// A time in a fitting unit.
+/// Formats a duration in a suitable unit.
 pub fn shown(span: Micros) -> String {
     time(span.0 as f64)
 }
 
-/// A member's name. One that has not started yet has none, so it gets its ID as etcdctl shows it.
+/// A member's name for display. A member that has not started yet has no name, so the result is its
+/// ID as etcdctl shows it.
 pub fn member_name(name: &str, id: u64) -> String {
     if name.is_empty() { format!("{id:x}") } else { printable(name.as_bytes()) }
 }
 
-/// The `line` of a record, with the names that `name` knows in place of the members' IDs and of
-/// the addresses of their clients.
+/// Returns a `line` of a flight record, with the members' IDs and the addresses of their clients
+/// replaced by the names that `name` returns.
 pub fn with_names(line: &str, name: impl Fn(Member) -> Option<String>) -> String {
     let named = |word: &str| {
         let id = word.trim_end_matches([' ', ',', ':']);
