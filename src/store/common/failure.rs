@@ -1,4 +1,4 @@
-//! Why a member or a command fails.
+//! The error type for a member or a command that fails.
 
 use std::fmt::Display;
 use std::io::ErrorKind;
@@ -14,7 +14,7 @@ pub enum Failure {
     /// A port, the disk or another member failed.
     #[error("{0}")]
     Environment(String),
-    /// The member's directory says that it was removed from the cluster.
+    /// The member's data directory records that the member was removed from the cluster.
     #[error("{0}")]
     Removed(String),
 }
@@ -24,11 +24,12 @@ pub const REPLACE: &str = "replace this member with `etcdctl member remove`, \
      `member add` and an empty directory; without a quorum, use --force-new-cluster on an intact \
      member, or --restore a backup";
 
-/// Why an outdated directory cannot catch up (rule R80).
+/// The message for an outdated data directory that cannot catch up, because it has diverged from
+/// the cluster (rule R80).
 pub const FORKED: &str = "another member knows a later state of this directory, which has been \
      in use since, and may have other writes than the cluster";
 
-/// What an operator must know about a store that a move has closed.
+/// The message for an operator about a store that a migration has closed to clients.
 pub const CLOSED: &str =
     "the store is closed for a move, and refuses clients: finish the move, or undo it";
 

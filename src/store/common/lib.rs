@@ -11,6 +11,7 @@ pub mod url;
 pub use failure::Failure;
 pub use url::Url;
 
-/// `laconic doctor` sends this byte first if a member has closed its connection. It then gets in
-/// for a short visit although all connections are taken, because it must find out who holds them.
+/// `laconic doctor` sends this byte first if a member has closed its connection. The member then
+/// accepts a short connection even at its limit of connections, because the doctor must find out
+/// who holds them.
 pub const DIAGNOSTIC_CONNECTION: u8 = 5;

@@ -13,9 +13,9 @@ use zip::ZipArchive;
 
 use crate::failure::Failure;
 
-/// Enough of a file to tell its kind.
+/// The number of bytes at the start of a file that suffice to tell its format.
 const START_BYTES: u64 = 512;
-/// A backup job may pack a file that k3s has packed already.
+/// The most layers of compression. A backup job may pack a file that k3s has packed already.
 const MAX_LAYERS: usize = 3;
 const GZIP: &[u8] = b"\x1f\x8b\x08";
 const ZIP: &[u8] = b"PK\x03\x04";
@@ -28,7 +28,7 @@ const UNSUPPORTED_FORMATS: [(&str, usize, &[u8]); 5] = [
     ("tar", 257, b"ustar"),
 ];
 
-/// The first bytes of `file`. It is at its start afterwards.
+/// Reads the first bytes of `file`, and rewinds it.
 pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     file.rewind()?;
@@ -37,7 +37,7 @@ pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-/// Whether the entry `name` of an archive has only what macOS notes about another file or a
+/// Whether the entry `name` of an archive has only macOS's metadata about another file or a
 /// directory.
 pub fn is_added_by_macos(name: &[u8]) -> bool {
     let file = name.rsplit(|byte| *byte == b'/').next().unwrap_or(name);
@@ -54,7 +54,7 @@ pub fn unpack(path: &Path, scratch: &Path) -> Result<File, Failure> {
     unpack_leaving(path, scratch, 0)
 }
 
-/// Does the same, but fails before a copy leaves less than `reserve` bytes free in `scratch`.
+/// Like [`unpack`], but fails before a copy leaves less than `reserve` bytes free in `scratch`.
 pub fn unpack_leaving(path: &Path, scratch: &Path, reserve: u64) -> Result<File, Failure> {
     let source = Source { path, scratch, reserve };
     let mut file = File::open(path).map_err(|error| source.input_error(error))?;
@@ -97,7 +97,8 @@ impl Source<'_> {
         self.input_error(format!("cannot be unpacked, so it is truncated or damaged: {cause}"))
     }
 
-    /// A failure to read is the snapshot's, and a failure to write is the disk's.
+    /// Copies `content` into a scratch file. A read error is blamed on the snapshot, and a write
+    /// error on the disk.
     fn copy(&self, mut content: impl Read) -> Result<File, Failure> {
         let cannot_write = |error| {
             let cause = format!("cannot take a copy of {}: {error}", self.path.display());

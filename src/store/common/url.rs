@@ -61,7 +61,7 @@ impl fmt::Display for Url {
     }
 }
 
-/// URLs as the member list has them.
+/// Formats `urls` as the member list has them: as sorted strings.
 pub fn sorted<'a>(urls: impl IntoIterator<Item = &'a Url>) -> Vec<String> {
     let mut texts: Vec<String> = urls.into_iter().map(Url::to_string).collect();
     texts.sort();

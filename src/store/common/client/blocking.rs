@@ -1,4 +1,4 @@
-//! A small blocking client of etcd's API, for the steps of a move and for the demo's load.
+//! A small blocking client of etcd's API, for the steps of a migration and for the demo's load.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use crate::client::connection::{
     self, Access, Cause, Connection, Credentials, Error, Origin, code_of,
 };
 
-/// A member may read its whole store before it answers.
+/// The default for how long a member may not answer. It may read its whole store before it answers.
 const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -26,7 +26,7 @@ pub struct Client {
     connection: Option<Connection>,
     /// For how long a call is repeated while the member cannot serve it.
     retry_timeout: Duration,
-    /// How long the member may say nothing, before it counts as hanging.
+    /// How long the member may send nothing before it counts as hanging.
     response_timeout: Duration,
 }
 
@@ -63,7 +63,7 @@ impl Client {
         })
     }
 
-    /// Gives up on a member that says nothing for this long.
+    /// Sets how long the member may send nothing before the client gives up.
     pub const fn set_response_timeout(&mut self, silence: Duration) {
         self.response_timeout = silence;
     }
@@ -102,7 +102,8 @@ impl Client {
             match answer {
                 Ok(answer) => return Ok(answer),
                 Err(error) => {
-                    // A limit or a full quota says nothing against the connection.
+                    // An exceeded limit or a full quota does not mean that the connection is
+                    // broken.
                     if code_of(&error) != Some(Code::ResourceExhausted) {
                         self.connection = None;
                     }
@@ -116,8 +117,7 @@ impl Client {
     }
 
     /// Calls a `method` that answers with a stream, and passes each response to `take`. The member
-    /// gets the further time `preparation` for its first response. The inner error is that of
-    /// `take`.
+    /// gets `preparation` as extra time for its first response. The inner error is that of `take`.
     pub fn stream<R: Message + Default>(
         &mut self,
         method: &str,
@@ -178,7 +178,7 @@ impl Client {
     }
 }
 
-/// What the member of `client` says of itself.
+/// The status of the member that `client` is connected to.
 pub fn status(client: &mut Client) -> Result<StatusResponse, Failure> {
     client.call("Maintenance/Status", &())
 }

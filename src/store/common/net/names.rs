@@ -16,7 +16,7 @@ type Answer = Result<Vec<SocketAddr>, String>;
 #[derive(Default)]
 struct Name {
     last_good: Option<Vec<SocketAddr>>,
-    /// Gets the answer of the look-up that is running.
+    /// Receives the answer of the look-up that is running.
     running: Option<watch::Receiver<Option<Answer>>>,
 }
 

@@ -21,7 +21,7 @@ const RESOLVER_DELAY: Duration = Duration::from_millis(50);
 /// An open connection.
 #[derive(Debug)]
 pub struct Connected {
-    /// The position of its host among those of the race.
+    /// The index of the connection's host among the hosts of the race.
     pub host: usize,
     /// The address that has accepted.
     pub address: SocketAddr,
@@ -32,13 +32,14 @@ pub struct Connected {
 /// A look-up or an attempt that has failed.
 #[derive(Debug)]
 pub struct FailedAttempt {
-    /// The position of its host among those of the race.
+    /// The index of the host among the hosts of the race.
     pub host: usize,
-    /// Why it has failed.
+    /// The error of the look-up or the attempt.
     pub error: io::Error,
 }
 
-/// What a failure shows about the other machine. A race reports the last kind that it has met.
+/// What a failed attempt shows about the other machine. A race reports the failure whose kind comes
+/// last in this enum.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum FailureKind {
     /// The name has no address, or this machine cannot use the address.
@@ -64,14 +65,15 @@ impl FailureKind {
 /// The position of a host, and the result of its look-up.
 type LookupResult = (usize, io::Result<Vec<SocketAddr>>);
 
-/// The attempts to reach one service. Dropping the race ends them.
+/// The concurrent attempts to connect to one service. Dropping the race ends them.
 pub struct Race {
     ports: Vec<u16>,
     last_used: Option<SocketAddr>,
     attempt_timeout: Duration,
-    /// The first addresses of each name.
+    /// The tasks that yield the first addresses of each host name.
     lookups: JoinSet<LookupResult>,
-    /// The current addresses of the names that have last good ones. The race may end without them.
+    /// The tasks that look up the current addresses of the names whose last good addresses are
+    /// known. The race may end without them.
     updates: JoinSet<LookupResult>,
     known: BTreeSet<(usize, SocketAddr)>,
     untried: VecDeque<(usize, SocketAddr)>,
@@ -84,7 +86,8 @@ impl Race {
     /// Begins to look up these `hosts`, each of which has a port.
     ///
     /// The address `last_used`, where the service has last answered, is tried first if a host still
-    /// has it. A refusal there ends the race, because the caller wants to know of it at once.
+    /// has it. A refusal there ends the race, because the caller wants to know of a refusal at
+    /// once.
     pub fn new<'a>(
         hosts: impl IntoIterator<Item = (&'a str, u16)>,
         last_used: Option<SocketAddr>,
@@ -202,7 +205,8 @@ impl Race {
     }
 }
 
-/// Lets IPv6 and IPv4 take turns, so that a broken family delays the other by only one attempt.
+/// Interleaves IPv6 and IPv4 addresses, so that a broken family delays the other by only one
+/// attempt.
 fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let begins_with_ipv6 = addresses.first().is_some_and(SocketAddr::is_ipv6);
     let (first, second): (Vec<_>, Vec<_>) =

@@ -25,7 +25,8 @@ struct Ecdsa {
     hash: &'static digest::Algorithm,
 }
 
-/// Those with SHA-512 come first, because they make up [`P521_SCHEME`].
+/// The algorithms that are added to ring's. Those with SHA-512 come first, because they make up
+/// [`P521_SCHEME`].
 static ADDED: [Ecdsa; 5] = [
     Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },
     Ecdsa { curve: alg_id::ECDSA_P384, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },

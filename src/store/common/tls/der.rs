@@ -9,7 +9,7 @@ use yasna::{DERWriter, Tag, tags};
 
 const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
 const ECDSA_WITH_SHA256: [u64; 7] = [1, 2, 840, 10045, 4, 3, 2];
-/// Places in a certificate, after its version.
+/// The positions of fields in a certificate, counted after its version.
 const VALIDITY: usize = 3;
 const SUBJECT: usize = 4;
 const KEY_INFO: usize = 5;
@@ -51,7 +51,7 @@ pub struct Validity {
     pub until: u64,
 }
 
-/// A time of a certificate. One before 1970 counts as 1970.
+/// Parses a time in a certificate, as seconds since 1970. An earlier time counts as 1970.
 fn seconds(der: &[u8]) -> Option<u64> {
     let time = yasna::parse_der(der, |it| it.read_tagged_der()).ok()?;
     let digits = str::from_utf8(time.value()).ok().filter(|digits| digits.is_ascii())?;

@@ -20,10 +20,11 @@ use crate::failure::Failure;
 use algorithms::provider;
 use verify::{AllowedNames, TrustedAuthorities, Verifier};
 
-/// The files of a certificate and its key.
+/// The paths of a certificate and of its key.
 pub type Pair = (PathBuf, PathBuf);
 
-/// Fails if the certificate in the file `chain` has expired. A member would only hang up.
+/// Fails if the certificate in the file `chain` has expired. A member would only close the
+/// connection without a reason.
 pub fn check_not_expired(chain: &Path) -> Result<(), Failure> {
     let end =
         files::certificates(chain)?.first().and_then(der::validity).map(|validity| validity.until);

@@ -27,7 +27,7 @@ pub fn is_valid_for(certificate: &CertificateDer, host: &str) -> bool {
     ServerName::try_from(host).is_ok_and(|name| verify_server_name(&parsed, &name).is_ok())
 }
 
-/// What the other side's certificate must name. An empty list allows all.
+/// The names that the other side's certificate must have. An empty list allows all.
 #[derive(Clone, Debug, Default)]
 pub struct AllowedNames {
     /// The allowed common names.
@@ -37,7 +37,7 @@ pub struct AllowedNames {
 }
 
 impl AllowedNames {
-    /// Whether any name is allowed.
+    /// Whether both lists are empty, so that every name is allowed.
     pub fn allows_all(&self) -> bool {
         self.common_names.is_empty() && self.hosts.is_empty()
     }
@@ -55,7 +55,7 @@ impl AllowedNames {
     }
 }
 
-/// The certificates in a file of authorities.
+/// The trusted certificate authorities from one file, with the verifiers that use them.
 #[derive(Debug)]
 pub struct TrustedAuthorities {
     clients: Arc<dyn ClientCertVerifier>,
@@ -88,8 +88,9 @@ impl TrustedAuthorities {
         Ok(TrustedAuthorities { clients, servers, authorities, allowed })
     }
 
-    /// Whether `error` only says that the certificate is an authority's, and it is one of ours. The
-    /// library checks the dates before that, and the handshake proves that the sender has its key.
+    /// Whether `error` only says that the certificate is a CA certificate, and it is one of the
+    /// trusted ones. The library checks the dates before that, and the handshake proves that the
+    /// sender has the certificate's key.
     fn is_trusted_authority(&self, certificate: &CertificateDer, error: &Error) -> bool {
         matches!(cause_of(error), Some(webpki::Error::CaUsedAsEndEntity))
             && self.authorities.iter().any(|own| own == certificate)
@@ -109,13 +110,13 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// Without `trust`, it accepts everyone.
+    /// A verifier with this `trust`. Without that, it accepts every certificate.
     pub fn new(trust: Option<TrustedAuthorities>) -> Arc<Verifier> {
         Arc::new(Verifier { trust, algorithms: provider().signature_verification_algorithms })
     }
 }
 
-/// The methods that both sides have.
+/// The methods that the verifiers of clients and of servers have in common.
 macro_rules! handshake_signatures {
     () => {
         fn verify_tls12_signature(
@@ -177,7 +178,8 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(trust) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
-        // A member that may not call must not get the log by being called.
+        // The allowed names apply to servers too: a peer that may not call this member must not get
+        // the log by being called.
         trust.allowed.check(certificate)?;
         match trust.servers.verify_server_cert(certificate, chain, name, stapled, now) {
             Err(error) if trust.is_trusted_authority(certificate, &error) => {

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 /// Why a connection or a call has failed.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// A member has not answered in time.
+/// The error that a member has not answered in time.
 #[derive(Debug, thiserror::Error)]
 #[error("it does not answer")]
 pub struct Silence;
@@ -44,7 +44,7 @@ impl Cause {
         }
     }
 
-    /// The cause that the `text` of a member or a proxy names.
+    /// The cause that the error `text` from a member or a proxy names.
     pub fn named_in(text: &str) -> Cause {
         if text.ends_with(&laconic_mvcc::Error::FilesGone.to_string()) {
             Cause::LostDirectory
@@ -78,7 +78,7 @@ impl Origin {
     }
 }
 
-/// A call has ended with an error.
+/// The error status with which a call has ended.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub(super) struct Refusal {
@@ -105,14 +105,15 @@ pub fn code_of(error: &Error) -> Option<Code> {
     error.downcast_ref::<Refusal>().map(|refusal| refusal.code)
 }
 
-/// No endpoint has led to a cluster.
+/// The error that none of the endpoints has led to a cluster.
 #[derive(Debug)]
 pub struct NotFound {
     /// The line for the user.
     pub failure: Failure,
     /// Whether some endpoint has not answered in time.
     pub has_silent_endpoint: bool,
-    /// Whether a search for Laconic has met a server that lacks Laconic's pages.
+    /// Whether the search for Laconic has found a server without Laconic's HTTP pages, which may be
+    /// etcd.
     pub may_be_etcd: bool,
 }
 

@@ -16,7 +16,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use super::cause::Error;
 use super::http::Sender;
 
-/// Carries calls that have one request each.
+/// The transport for tonic's client. It carries calls that have one request each.
 pub struct Transport(pub Sender);
 
 impl GrpcService<Body> for Transport {

@@ -27,7 +27,7 @@ pub type Sender = h2::client::SendRequest<Bytes>;
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// Whether the other side has closed the connection without a word.
+/// Whether the other side has closed the connection without sending an error.
 fn is_hang_up(error: &Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     let of_http = || error.downcast_ref::<h2::Error>()?.get_io();
@@ -44,7 +44,7 @@ pub async fn open(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, 
 async fn open_even_over_limit(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
     let mut opened = open_with(&[], url, connector.clone()).await;
     if opened.as_ref().is_err_and(is_hang_up) {
-        // The member may have no connection left.
+        // The member may have reached its limit of connections, so ask for a diagnostic connection.
         opened = open_with(&[DIAGNOSTIC_CONNECTION], url, connector).await.or(opened);
     }
     opened.map_err(|error| explanation(&error).map_or(error, Error::from))
@@ -76,7 +76,7 @@ fn explanation(error: &Error) -> Option<String> {
     })
 }
 
-/// Opens a connection whose `first` bytes are these.
+/// Opens a connection, and sends the bytes `first` before anything else.
 async fn open_with(
     first: &[u8],
     url: &Url,
@@ -125,14 +125,15 @@ pub async fn fetch_page(
 }
 
 async fn start_http(stream: impl Stream + 'static) -> Result<Sender, Error> {
-    // The box saves compiling HTTP/2 twice.
+    // Boxing the stream avoids compiling the HTTP/2 client twice.
     let stream: Box<dyn Stream> = Box::new(stream);
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(8 << 20).initial_connection_window_size(8 << 20);
     let (sender, mut connection) = builder.handshake(stream).await?;
     let pong = connection.ping_pong();
     tokio::spawn(connection);
-    // The kernel accepts connections even for a process that is paused.
+    // A ping checks that the member runs, because the kernel accepts connections even for a paused
+    // process.
     pong.ok_or("no ping")?.ping(h2::Ping::opaque()).await?;
     Ok(sender.ready().await?)
 }

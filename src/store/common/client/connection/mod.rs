@@ -37,7 +37,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// `None` without TLS.
+    /// The TLS connector for these credentials, or `None` without TLS.
     pub fn connector(&self) -> Result<Option<TlsConnector>, Failure> {
         let connector = connector(self.authorities.as_deref(), self.identity.as_ref())?;
         if let Some((chain, _)) = &self.identity {
@@ -59,16 +59,17 @@ pub struct Answer {
     pub status: StatusCode,
     /// The body.
     pub bytes: Vec<u8>,
-    /// The time in which the member made it, on this machine's clock.
+    /// The period in which the member produced the answer, on this machine's clock.
     pub made: Period,
 }
 
-/// How to get into the members of a cluster.
+/// The TLS settings and the login for connecting to the members of a cluster.
 #[derive(Clone)]
 pub struct Access {
     connector: Option<TlsConnector>,
     login: Option<(String, String)>,
-    /// The last token from each URL. A login takes the member a password check.
+    /// The last token from each URL. Tokens are reused, because each login costs the member a
+    /// password check.
     tokens: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -141,7 +142,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// The token of its login, which all members of etcd accept.
+    /// The token of the connection's login, which all members of etcd accept.
     pub fn token(&self) -> Option<String> {
         self.token.clone()
     }
@@ -156,7 +157,8 @@ impl Connection {
         responses.next().await?.ok_or("it sends no answer".into())
     }
 
-    /// Calls a `method` with an encoded `request`. One that is not etcd's has its whole path.
+    /// Calls a `method` with an encoded `request`. A method outside etcd's API is given with its
+    /// whole path.
     pub async fn stream(&self, method: &str, request: Vec<u8>) -> Result<Responses, Error> {
         let mut request = tonic::Request::new(request);
         if let Some(token) = &self.token {
