@@ -32,13 +32,13 @@ pub struct Diagnosis {
     pub troubles: Vec<Trouble>,
     /// The figures that differ most from before. They never decide the verdict.
     pub changes: Vec<Change>,
-    /// Whether the members remember enough to find changes.
+    /// Whether the members' histories are long enough to find changes.
     pub has_past: bool,
-    /// What clients suffered, by member and operation.
+    /// The slow and failed requests, by member and operation.
     pub symptoms: Vec<SymptomRow>,
     /// The members, with their disks and links.
     pub member_states: Vec<MemberRow>,
-    /// What can pile up or run out.
+    /// The fill levels of the resources that can pile up or run out.
     pub levels: Vec<LevelRow>,
     /// The limits by prefix, as the members knew them last.
     pub prefix_limits: Vec<PrefixLimit>,
@@ -77,10 +77,12 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     let mut suspects = Vec::from_iter(DETECTORS.iter().flat_map(|find| find(context)));
     // A quota and the load that fills it are one suspect.
     space::add_suspects(context, &mut suspects);
-    // The finders look a little beyond the period, and that must explain nothing within it.
+    // The detectors look a little beyond the period, but what they find there must explain nothing
+    // within it.
     suspects.retain(|suspect| suspect.was_seen_in(context.period));
     own_settings::downgrade_distant_learners(context, &mut suspects);
-    // A split replaces the members that seem missing, before they absorb any effect.
+    // A split brain replaces the suspects for members that seem missing, before those absorb any
+    // effect.
     split_brain::add_suspects(context, &mut suspects);
     effects::fold(context, &mut suspects);
     // These are troubles of their own only if none of the causes above explains them.
@@ -88,7 +90,8 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     settings::add_suspects(context, &mut suspects);
     match context.etcd() {
         Some(etcd) => etcd::add_suspects(context, etcd, &mut suspects),
-        // No source of etcd has the past requests, and their absence is no silence.
+        // No source of etcd has the past requests, so their absence does not mean that clients were
+        // silent.
         None => silence::add_suspects(context, &mut suspects),
     }
     suspects
@@ -162,7 +165,7 @@ impl Diagnosis {
         }
     }
 
-    /// Only the troubles of `period`, which take less time.
+    /// Only the troubles of `period`, which take less time to compute than a whole diagnosis.
     pub fn troubles(evidence: &Evidence, period: Period) -> Vec<Trouble> {
         troubles(&Context::new(evidence, period), &[])
     }

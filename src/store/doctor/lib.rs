@@ -1,15 +1,17 @@
-//! Says whether clients are hurt, since when, by what, and what to do.
+//! Diagnoses a cluster: whether clients have slow or failed requests, since when, why, and what to
+//! do.
 //!
 //! `diagnosis` runs these steps, on the types in `model`:
 //!
 //! 1. It lists the symptoms: errors, slow and waiting requests, late events.
 //! 2. The detectors in `members`, `cluster`, `storage` and `workload` judge each resource by its
-//!    own figures, and yield suspects. A delay that another resource explains does not count: a
-//!    paused process has long syncs and late answers, but no slow disk and no distant peers.
+//!    own figures, and yield suspects, which are possible causes. A delay that another resource
+//!    explains does not count: a paused process has long syncs and late answers, but no slow disk
+//!    and no distant peers.
 //! 3. `causes` follows each symptom to a suspect, and makes one trouble of each cause.
 //!
-//! No step reads a sentence. Beside these steps, `changes` lists what differs from before, and
-//! `summary` shows the cluster at a glance. `report` shows the result.
+//! No step parses the text that another has produced. Beside these steps, `changes` lists what
+//! differs from before, and `summary` shows the cluster at a glance. `report` shows the result.
 //!
 //! `etcd` has what differs if the cluster is etcd. The crate in `sources` reads its logs, and
 //! `timeline` puts their events in order.

@@ -15,7 +15,7 @@ use crate::model::trend::{growth, lasting_growth};
 use crate::workload::leaks::lease_holder;
 use crate::workload::suggested_limits;
 
-/// What the clients of one member suffered in one operation.
+/// The slow and failed requests at one member for one operation.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct SymptomRow {
     /// The member.
@@ -24,11 +24,11 @@ pub struct SymptomRow {
     pub operation: String,
     /// All such requests.
     pub requests: u64,
-    /// Those that failed or were refused.
+    /// The requests that failed or were refused.
     pub failed: u64,
-    /// Those that were answered slowly. For `watch`, the watchers that were late.
+    /// The requests that were answered slowly. For `watch`, the watchers that were late.
     pub slow: u64,
-    /// Those that still waited at the end. They are all in the row `(waiting)`.
+    /// The requests that still waited at the end. They are all in the row `(waiting)`.
     pub waiting: u64,
     /// The most frequent error.
     pub error: String,
@@ -100,13 +100,13 @@ pub struct MemberRow {
     pub name: String,
     /// `leader`, `follower`, `learner`, `no leader`, `missing`, or `unknown` without its history.
     pub role: &'static str,
-    /// The version of its program.
+    /// The version of the member's program.
     pub version: String,
     /// The member's requests.
     pub requests: u64,
-    /// The 99th percentile of their times.
+    /// The 99th percentile of the requests' latency.
     pub p99_us: Option<Micros>,
-    /// The mean time of a sync of its log.
+    /// The mean time of a sync of the member's log.
     pub mean_sync_us: u64,
     /// The time of the longest sync.
     pub longest_sync_us: u64,
@@ -114,7 +114,7 @@ pub struct MemberRow {
     pub bytes_written_per_day: u64,
     /// The CPUs that the member used.
     pub cpu: f64,
-    /// The longest time for which it did not run.
+    /// The longest time for which the member's process did not run.
     pub longest_pause_us: u64,
     /// The age of the member's last complete backup when the doctor asked.
     pub backup_age_us: Option<Micros>,
@@ -176,20 +176,20 @@ impl MemberRow {
     }
 }
 
-/// One thing that can pile up or run out, at the member that has the most of it.
+/// A resource that can pile up or run out, at the member that uses the most of it.
 #[derive(Clone, Debug, Serialize)]
 pub struct LevelRow {
-    /// What the resource is.
+    /// The kind of resource.
     pub name: ResourceKind,
-    /// That member.
+    /// The member that uses the most of the resource.
     pub member: String,
     /// The amount at the end of the period.
     pub value: u64,
-    /// The most that there can be; 0 if there is no limit.
+    /// The limit of the resource, or 0 if there is none.
     pub limit: u64,
     /// How much the amount grows in a second, if it does so steadily.
     pub growth: Option<f64>,
-    /// In how many seconds it reaches the limit, if that can be told.
+    /// In how many seconds the amount reaches the limit, if that can be predicted.
     pub full_in_seconds: Option<f64>,
     /// The largest holders.
     pub holders: Vec<Holder>,

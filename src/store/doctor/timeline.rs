@@ -10,7 +10,7 @@ use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::phrases::about;
 
-/// Something that happened.
+/// An event in the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct TimelineEvent {
     /// When the event happened.
@@ -59,7 +59,7 @@ pub fn timeline(context: &Context, troubles: &[Trouble]) -> Vec<TimelineEvent> {
         let words = format!("{} became the leader after {}.", change.to, change.from);
         moments.push(TimelineEvent { at_us: Micros(change.at_us), words });
     }
-    // The events above say all that these would.
+    // The events above already say all that these kinds of trouble would.
     let is_event =
         |kind| matches!(kind, Kind::Restart | Kind::Transfer | Kind::Unknown | Kind::MemberRemoved);
     for trouble in troubles.iter().filter(|trouble| !is_event(trouble.kind)) {

@@ -1,4 +1,5 @@
-//! Follows each symptom to its cause.
+//! Assigns each symptom, such as a slow or failed request, to the suspected fault that has caused
+//! it.
 
 use std::collections::BTreeSet;
 
@@ -11,17 +12,17 @@ use crate::model::symptoms::Symptom;
 
 /// An election, new connections and the backlog take at most this long after a fault has ended.
 const MAX_RECOVERY_TIME: Micros = Micros::from_seconds(5);
-/// A queue makes a request wait for several delays of its resource.
+/// Because of queueing, a request can wait for up to this many delays of a resource.
 const QUEUEING_FACTOR: u64 = 4;
 
-/// Where a suspect is, seen from a request.
+/// Where a suspected fault is, relative to the path that a request takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PathPosition {
-    /// Every such request passes it.
+    /// Every such request passes through the faulty resource.
     OnThePath,
-    /// The suspect takes the follower with this rank out of the quorums.
+    /// The fault keeps the follower with this rank from taking part in quorums.
     Follower(u8),
-    /// The suspect is other clients' work.
+    /// The suspect is the load from other clients.
     Load,
 }
 
@@ -63,7 +64,8 @@ fn impact_period(occurrence: &Occurrence) -> Period {
         .widened(Micros(0), Micros(2 * occurrence.delay).clamp(SECOND, MAX_RECOVERY_TIME))
 }
 
-/// How much of the symptom's delay `suspect` accounts for, if it was there and is large enough.
+/// How much of the symptom's delay `suspect` accounts for, if it occurred at that time and is large
+/// enough.
 fn explained_share(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
     let window = symptom.window();
     let near = || {
@@ -144,7 +146,7 @@ fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
     })
 }
 
-/// Gives each symptom to its most likely cause. Returns those without one.
+/// Assigns each symptom to its most likely cause. Returns the symptoms that have none.
 pub fn assign(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> {
     let mut left = Vec::new();
     for symptom in symptoms {
@@ -157,7 +159,7 @@ pub fn assign(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> 
         let kind = symptom.failures.as_ref().map(|failures| failures.kind);
         let is_handshake = matches!(kind, Some(ErrorKind::Tls | ErrorKind::Stranger));
         match causes.last() {
-            // Those are the calls of the members, and of no client.
+            // These failed handshakes are calls between the members, and not from a client.
             Some(index) if is_handshake && suspects[*index].resource != Resource::None => {}
             Some(index) => suspects[*index].symptoms.push(symptom),
             None => left.push(symptom),

@@ -1,4 +1,5 @@
-//! Folds effects into their causes, so that one cause is one trouble.
+//! Merges the suspects that are only effects into their causes, so that one cause is reported as
+//! one trouble.
 
 use laconic_history::Period;
 use laconic_history::counts::{ChangeCause, ExplainedChange, leader_changes};
@@ -20,7 +21,8 @@ enum SharedAttribute {
 
 const BAD_NETWORK: &[Kind] =
     &[Kind::LossyLink, Kind::SaturatedLink, Kind::MtuMismatch, Kind::Partition];
-/// In each row, any of the first suspects says all that any of the second does.
+/// The suspects that imply others. In each row, a suspect of any of the first kinds makes one of
+/// the second kinds redundant, if they share the attribute.
 const IMPLIED: [(&[Kind], &[Kind], SharedAttribute); 15] = [
     (&[Kind::HugeRange], &[Kind::HugeRange], SharedAttribute::Nothing),
     (&[Kind::HotKey, Kind::HeavyWriter], &[Kind::HugeWrite], SharedAttribute::Nothing),
@@ -63,7 +65,8 @@ fn is_implied(effect: &Suspect, cause: &Suspect) -> bool {
     cause.severity >= effect.severity && IMPLIED.iter().any(fits)
 }
 
-/// If `effect` follows from `cause` or only repeats it, what that must add to its words.
+/// If `effect` follows from `cause` or only repeats it, returns the text to add to the description
+/// of `cause`.
 fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
     let during = cause.span().widened(SECOND, SECOND);
     let within = effect.occurrences.iter().filter(|occurrence| occurrence.period.overlaps(during));
@@ -82,7 +85,8 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
                 .then(|| format!("As a result, {}", effect.words))
         }
         _ if effect.may_be_load && cause.resource == Resource::Load => {
-            // A short strain of the machine is not worth a sentence, and neither is a second one.
+            // A short strain of the machine is not worth a sentence, and neither is a second
+            // effect.
             let is_told = effect.severity.is_some() && cause.effects.is_empty();
             Some(if is_told { format!("As a result, {}", effect.words) } else { String::new() })
         }
@@ -141,7 +145,7 @@ fn cause_of_change(
 ) -> Option<usize> {
     let at = Micros(change.at_us);
     let period = Period::new(at.since(Micros(change.leaderless_us)), at).widened(SECOND, Micros(1));
-    // A transfer that went as planned leaves no long silence.
+    // A leadership transfer that went as planned leaves no long time without a leader.
     let went_wrong = change.cause == ChangeCause::Transfer && change.leaderless_us >= SECOND.0;
     let cause = if went_wrong { Kind::Partition } else { kind_of(change) };
     let is_leader = |rank: &u8| context.name(*rank) == change.from;
@@ -178,7 +182,7 @@ fn unexplained_leader_change(context: &Context, change: &ExplainedChange) -> Sus
     let is_planned = change.cause == ChangeCause::Transfer;
     suspect.words.clone_from(&change.words);
     if context.etcd().is_some() {
-        // etcd does not measure what the clients have waited.
+        // etcd does not measure how long the clients have waited.
         let why = if is_planned { "on request" } else { "for a reason that was not seen" };
         suspect.words =
             format!("{} took over from {} in term {}, {why}.", change.to, change.from, change.term);
@@ -187,7 +191,7 @@ fn unexplained_leader_change(context: &Context, change: &ExplainedChange) -> Sus
     suspect
 }
 
-/// Adds the changes of leader that `suspect` has caused to its words.
+/// Adds the changes of leader that `suspect` has caused to its description.
 fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedChange]) {
     let Some(last) = changes.last() else { return };
     suspect.add_sentence(&match changes.len() {
@@ -206,7 +210,8 @@ fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedCh
     }
 }
 
-/// Folds each suspect that follows from another into that one, and so each change of leader.
+/// Merges each suspect that follows from another into its cause, and likewise each change of
+/// leader.
 pub fn fold(context: &Context, suspects: &mut Vec<Suspect>) {
     // Later suspects go first, so that of two that imply each other, the earlier one stays.
     for effect in (0..suspects.len()).rev() {

@@ -1,4 +1,4 @@
-//! Puts the suspects that have one cause together, however many members and times that has.
+//! Groups the suspects that have one cause, even if they concern several members or several times.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,21 +16,22 @@ use crate::model::kind::Kind;
 use crate::model::suspect::{Occurrence, Severity, Suspect, runs, runs_within, span};
 use crate::model::symptoms::{Symptom, are_an_incident};
 
-/// Beside a fault of one member that is this many times as large, that of another is chance.
+/// If one member's fault is this many times as large as another member's, the smaller one counts as
+/// chance.
 const CLEARLY_LARGER: u64 = 3;
 
 /// A fault can delay requests for this long before its own figures show it.
 const MAX_DETECTION_DELAY: Micros = Micros::from_seconds(3);
 
-/// Suspects with one cause, and what is blamed on them.
+/// Suspects with one cause, and the symptoms that are blamed on them.
 pub struct Group {
-    /// The main one first. There is at least one.
+    /// The suspects, the main one first. There is at least one.
     pub suspects: Vec<Suspect>,
     pub symptoms: Vec<Symptom>,
-    /// Whether the symptoms of one of its times are an incident.
+    /// Whether the symptoms during one of the group's occurrences are bad enough to be an incident.
     pub has_hurt: bool,
     pub is_expected: bool,
-    /// Whether several culprits had it at the same time.
+    /// Whether several members or clients had the fault at the same time.
     pub is_simultaneous: bool,
 }
 
@@ -68,7 +69,8 @@ impl Group {
         }
     }
 
-    /// Whether an operator has done it on purpose.
+    /// Whether the group is a restart or a leadership transfer that an operator has caused on
+    /// purpose.
     pub fn is_maintenance(&self) -> bool {
         let is_step = matches!(self.suspects[0].kind, Kind::Restart | Kind::Transfer);
         is_step && self.base_severity() == Some(Severity::Note)
@@ -78,7 +80,7 @@ impl Group {
         span(self.suspects.iter().map(Suspect::span))
     }
 
-    /// Only groups of one class can merge.
+    /// The group's class. Only groups of the same class can merge.
     fn class(&self) -> (Kind, bool) {
         (self.suspects[0].kind.family(), self.is_expected)
     }
@@ -104,7 +106,7 @@ impl Group {
     }
 }
 
-/// A suspect for symptoms that have no known cause. It says where their time went.
+/// A suspect for symptoms that have no known cause. Its description says where their time went.
 fn unexplained(context: &Context, run: &[Symptom]) -> Suspect {
     let worst = run.iter().max_by_key(|it| (it.delay, it.failed())).expect("a run is not empty");
     let occurrences = run.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
@@ -166,8 +168,8 @@ fn simultaneous(context: &Context, suspects: Vec<Suspect>, expected: &[Expected]
     runs.map(|run| Group::new(context, run, expected)).collect()
 }
 
-/// The suspect for an `incident` that no single group has caused. If most of its symptoms fit one
-/// of the `slight` suspects or another, the one that fits the most takes the blame.
+/// The suspect for an `incident` that no single group has caused. If most of the symptoms fit one
+/// or another of the minor suspects in `slight`, the suspect that fits the most symptoms is blamed.
 fn main_cause(context: &Context, slight: &[Suspect], incident: Vec<Symptom>) -> Suspect {
     let period = span(incident.iter().map(Symptom::window));
     let mut near = Vec::from_iter(slight.iter().filter(|it| can_affect(it, period)).cloned());
@@ -194,8 +196,8 @@ pub fn merge_recurrences(context: &Context, mut all: Vec<Group>) -> Vec<Group> {
     merged
 }
 
-/// The groups that are worth reporting: of `suspects`, and of the delays that are `left` without
-/// one.
+/// The groups that are worth reporting: those of `suspects`, and those for the delays in `left`,
+/// which no suspect explains.
 pub fn groups(
     context: &Context,
     suspects: Vec<Suspect>,
@@ -208,7 +210,8 @@ pub fn groups(
         left.extend(group.symptoms);
         slight.extend(group.suspects);
     }
-    // An incident has stragglers that fit no path, such as the requests behind its backlog.
+    // An incident has further symptoms that fit no request path, such as the requests behind its
+    // backlog.
     for Group { suspects, symptoms, .. } in groups.iter_mut().filter(|group| group.has_hurt) {
         let is_near = |symptom: &mut Symptom| {
             suspects

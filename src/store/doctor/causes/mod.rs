@@ -1,11 +1,13 @@
-//! Root cause analysis: turns the suspects into troubles and a verdict.
+//! Root cause analysis: turns the suspects (possible causes that the detectors have found) into
+//! troubles (the reported causes) and a verdict.
 //!
-//! 1. `effects` folds the suspects that follow from others into those.
+//! 1. `effects` merges the suspects that follow from others into their causes.
 //! 2. `blame` follows each symptom along the request's path, to a suspect that was there at the
 //!    time and is large enough. What is left is unexplained.
 //! 3. `groups` puts the suspects of one cause together, and `own_settings` takes the blame off a
 //!    client if a setting explains them.
-//! 4. Each group becomes a `trouble`, and `triggers` adds who has set it off.
+//! 4. Each group becomes a `trouble`, and `triggers` adds the administrative action that has set it
+//!    off.
 //! 5. The worst trouble decides the `verdict`.
 
 pub(crate) mod blame;

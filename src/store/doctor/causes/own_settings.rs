@@ -18,7 +18,7 @@ use crate::model::thresholds::{FULL_QUOTA, LONG_BATCH_WAIT};
 const QUOTA: &str = "--quota-backend-bytes";
 const REQUEST_BYTES: &str = "--max-request-bytes";
 const OPERATIONS: &str = "--max-txn-ops";
-/// Each flag that limits clients, and the troubles that a low value causes.
+/// Each flag that limits clients, and the kinds of trouble that a low value causes.
 const LIMITS: [(&str, &[Kind]); 7] = [
     (QUOTA, &[Kind::QuotaFull, Kind::QuotaFilling]),
     (REQUEST_BYTES, &[Kind::RequestTooLarge]),
@@ -28,13 +28,14 @@ const LIMITS: [(&str, &[Kind]); 7] = [
     ("--max-watchers", &[Kind::WatcherLeak, Kind::ManyWatchers]),
     ("--auth-token-ttl", &[Kind::InvalidToken]),
 ];
-/// A write waits for its own batch, perhaps for the one before it, and for its commit.
+/// For how many batch waits a write can be delayed. It waits for its own batch, perhaps for the one
+/// before it, and for its commit.
 const WAITS_OF_A_WRITE: u64 = 3;
 
 /// A limit that is lower at some members than at others.
 struct LimitDifference {
     flag: &'static str,
-    /// The ranks of those members, and the lowest of their values.
+    /// The ranks of the members with a lower limit.
     low: Vec<u8>,
     lowest: u64,
     highest: u64,
@@ -62,7 +63,8 @@ impl LimitDifference {
         Some(LimitDifference { flag, low, lowest, highest })
     }
 
-    /// The highest value as the flag takes it. A negative quota is none, and counts as endless.
+    /// The highest value, in the form that the flag takes. An unlimited quota is written as a
+    /// negative number.
     fn highest_value(&self) -> i64 {
         self.highest.try_into().unwrap_or(-1)
     }
@@ -111,7 +113,7 @@ impl LimitDifference {
         levels.all(|level| !FULL_QUOTA.is_reached(level.value, self.highest))
     }
 
-    /// Puts this difference first in the words and the advice of `suspect`.
+    /// Puts this difference first in the description and the advice of `suspect`.
     fn blame(&self, context: &Context, suspect: &mut Suspect) {
         suspect.words = format!("{} {}", self.words(context), suspect.words);
         if self.flag == QUOTA && !self.fits_highest_quota(context) {
@@ -130,7 +132,8 @@ impl LimitDifference {
     fn note(&self, context: &Context) -> Suspect {
         let mut suspect =
             Suspect::warning(Kind::UnequalSettings, self.names(context), context.end());
-        // A change of a flag takes a restart of one member after the other.
+        // This is only a note, because the flags also differ during a rolling restart that changes
+        // them.
         suspect.severity = Some(Severity::Note);
         suspect.is_shared = true;
         suspect.subject = self.flag.to_owned();
@@ -216,7 +219,8 @@ pub fn blame(context: &Context, groups: &mut [Group]) -> Vec<Suspect> {
     notes
 }
 
-/// Makes a note of each distance that only a learner has, because no quorum waits for a learner.
+/// Lowers the severity to a note for each distant member that is only a learner, because no quorum
+/// waits for a learner.
 pub fn downgrade_distant_learners(context: &Context, suspects: &mut [Suspect]) {
     for suspect in suspects.iter_mut().filter(|suspect| suspect.kind == Kind::DistantMember) {
         let Resource::Links(pairs) = &suspect.resource else { continue };

@@ -14,10 +14,11 @@ use crate::model::phrases::{about, list, subject};
 use crate::model::suspect::{Severity, span};
 use crate::model::thresholds::MANY_MOVES;
 
-/// A client with a token or a cache notices an action only after a while.
+/// How long before a trouble an action may lie. A client with a token or a cache notices an action
+/// only after a while.
 const MAX_TRIGGER_DELAY: Micros = Micros::from_seconds(300);
 
-/// The action that can cause this `kind` of trouble, and its words.
+/// The administrative action that can cause this `kind` of trouble, and a phrase for the action.
 fn trigger_of(kind: Kind) -> Option<(AdminAction, &'static str)> {
     Some(match kind {
         Kind::CompactedRevision => (AdminAction::Compaction, "compacted the history"),
@@ -35,7 +36,7 @@ fn trigger_of(kind: Kind) -> Option<(AdminAction, &'static str)> {
     })
 }
 
-/// When each client has done `wanted` in `period`.
+/// The time and the client of each action of the kind `wanted` in `period`.
 fn admin_actions<'a>(
     context: &Context<'a>,
     wanted: AdminAction,
@@ -49,7 +50,7 @@ fn admin_actions<'a>(
     found.collect()
 }
 
-/// Adds to `trouble` who has set it off, if someone has.
+/// Adds to `trouble` the client whose action has set it off, if there is one.
 pub fn add_to(context: &Context, trouble: &mut Trouble) {
     let Some((action, deed)) = trigger_of(trouble.kind) else { return };
     let period = span(trouble.periods.iter().copied());

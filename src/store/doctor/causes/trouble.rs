@@ -1,4 +1,4 @@
-//! One cause with all its effects, as the reader gets it.
+//! A trouble: one cause with all its effects, as it is reported to the user.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -27,19 +27,19 @@ pub struct Trouble {
     pub headline: String,
     /// The members, the client or the controller that cause it; empty if that is not known.
     pub culprit: Culprits,
-    /// What was seen.
+    /// A description of what was observed.
     pub words: String,
     /// How much the trouble matters.
     pub severity: Severity,
-    /// What clients have suffered from it; empty if nothing.
+    /// How the trouble has affected clients, or empty if it has not.
     pub effect: String,
     /// The `steps` as one text; empty if there are none.
     pub advice: String,
     /// What to do, in order. The step that ends an outage comes first.
     pub steps: Vec<String>,
-    /// The words of the command that would contain the culprit, if there is one.
+    /// The arguments of the command that would limit the culprit's load, if there is one.
     pub containment: Option<Vec<String>>,
-    /// The members that it is about.
+    /// The members that the trouble concerns.
     pub members: Vec<String>,
     /// When the trouble was seen, in order. There is at least one.
     pub periods: Vec<Period>,
@@ -49,9 +49,9 @@ pub struct Trouble {
     pub is_expected: bool,
     /// Whether the trouble lasted to the end of the period, or keeps coming back.
     pub is_ongoing: bool,
-    /// Whether clients suffered from it up to the end of the period, or keep doing so.
+    /// Whether clients suffered from the trouble up to the end of the period, or keep doing so.
     pub is_hurting: bool,
-    /// The requests that failed because of it.
+    /// The requests that failed because of the trouble.
     pub failed: u64,
     /// The requests that were answered slowly because of the trouble.
     pub slow: u64,
@@ -59,15 +59,15 @@ pub struct Trouble {
     /// member.
     #[serde(skip)]
     pub is_bypassed: bool,
-    /// What the trouble blames.
+    /// The resources that the trouble blames.
     #[serde(skip)]
     pub resources: Vec<Resource>,
 }
 
-/// A trouble tells of at most this many keys, locks or errors.
+/// A trouble mentions at most this many keys, locks or errors.
 const MAX_SUBJECTS: usize = 3;
 
-/// The main suspect, and those that are about something else.
+/// The suspects of `group` that are reported: the main one, and those with a different subject.
 fn reported_suspects(group: &Group) -> impl Iterator<Item = &Suspect> {
     let mut subjects = BTreeSet::new();
     group.suspects.iter().filter(move |it| subjects.insert(&it.subject)).take(MAX_SUBJECTS)
@@ -81,7 +81,7 @@ fn join<'a>(sentences: impl Iterator<Item = &'a String>) -> String {
     Vec::from_iter(distinct).join(" ")
 }
 
-/// What was seen, and who else has the same.
+/// Describes what was observed, and which other members or clients have the same trouble.
 fn words(group: &Group, culprits: &Culprits) -> String {
     let main = &group.suspects[0];
     let mut words = join(reported_suspects(group).map(|suspect| &suspect.words));
@@ -89,7 +89,7 @@ fn words(group: &Group, culprits: &Culprits) -> String {
     others.retain(|name| {
         !reported_suspects(group).any(|suspect| suspect.culprit.names().contains(name))
     });
-    // A transfer has no victims.
+    // A leadership transfer is not a fault that other members share.
     if others.is_empty() || main.kind == Kind::Transfer {
         return words;
     }
@@ -139,7 +139,8 @@ impl Trouble {
         let seen = if within.is_empty() { outside } else { within };
         let lasts = if group.is_maintenance() { is_present } else { is_ongoing };
         let suffered = Vec::from_iter(symptoms.iter().map(|symptom| symptom.period));
-        // etcd logs only the worst moments of a cause, so that lasts as long as its effects do.
+        // etcd logs only the worst moments of a cause, so the cause is taken to last as long as its
+        // effects do.
         let is_ongoing =
             lasts(context, &seen) || (context.has_only_files() && is_present(context, &suffered));
         let is_bypassed = is_ongoing && is_bypassed(context, group);
@@ -192,20 +193,20 @@ impl Trouble {
         }
     }
 
-    /// Replaces its advice.
+    /// Replaces the trouble's advice.
     pub(crate) fn advise(&mut self, advice: &Advice) {
         self.advice = advice.to_string();
         self.steps = advice.steps().to_vec();
     }
 
-    /// Whether the trouble needs someone now.
+    /// Whether the trouble needs an operator's attention now.
     pub fn is_current(&self) -> bool {
         self.severity > Severity::Note && (self.is_ongoing || self.is_hurting)
     }
 
-    /// Sorts what is wrong now first. A member that is down needs someone first, whatever has
-    /// slowed more requests. Only a lost directory is more urgent, because the advice for another
-    /// trouble may be a restart, which would destroy that member's data.
+    /// The sort key, which puts current troubles first. A member that is down comes first, even if
+    /// something else has slowed more requests. Only a lost data directory is more urgent, because
+    /// the advice for another trouble may be a restart, which would destroy that member's data.
     pub(crate) fn sort_key(&self) -> impl Ord + use<> {
         let urgency = [Kind::LostFolder, Kind::LostMajority, Kind::MissingMember]
             .map(|kind| self.kind == kind);

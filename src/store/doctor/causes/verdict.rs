@@ -21,11 +21,11 @@ use crate::model::symptoms::refused_connections;
 pub enum Status {
     /// No client has suffered, and nothing calls for action.
     Healthy,
-    /// No client has suffered yet.
+    /// Something calls for action, but no client has suffered yet.
     Warning,
     /// Clients have suffered.
     Hurt,
-    /// No member remembers this period, or the files of etcd show too little.
+    /// No member has a history for this period, or the files of etcd show too little.
     Unknown,
 }
 
@@ -36,9 +36,9 @@ pub struct Verdict {
     pub status: Status,
     /// The cluster's state in a few sentences.
     pub words: String,
-    /// The time that the members remember of the period.
+    /// The part of the requested period that the members' histories cover.
     pub period: Period,
-    /// Whether clients suffered up to its end.
+    /// Whether clients suffered up to the end of the period.
     pub is_ongoing: bool,
     /// A request that takes longer than this is slow.
     pub latency_goal_us: u64,
@@ -68,7 +68,7 @@ pub fn slices_since_join<'a>(
     slices.filter(|slice| !context.is_joining(member.state.rank, slice.period.until))
 }
 
-/// The first sentence.
+/// The first sentence of the verdict.
 fn first_sentence(
     context: &Context,
     status: Status,
@@ -123,12 +123,13 @@ fn first_sentence(
     }
 }
 
-/// What the requests in `sum` have suffered.
+/// A sentence on how many of the requests in `sum` were slow or failed.
 fn figures(context: &Context, sum: &Slice) -> String {
     if let Some(sources) = context.etcd() {
         return etcd::figures(context, sources);
     }
-    // A member that only tells whom it reaches has no history, and may have had any requests.
+    // A member that only reports which peers it reaches has no history, and may have had any
+    // requests.
     let has_history = context.members().any(|member| !member.version.is_empty());
     if !has_history && sum.total.requests == 0 {
         return String::new();

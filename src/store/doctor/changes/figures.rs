@@ -1,4 +1,4 @@
-//! The figures that are compared with their past.
+//! The metrics that are compared with their own past values.
 
 use laconic_history::{Operation, ResourceKind, Slice, UsageRow};
 use laconic_util::words::{number, percent, size};
@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::model::phrases::time;
 
-/// What is measured.
+/// A metric that is compared with its past.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Figure {
@@ -56,21 +56,22 @@ pub enum Figure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unit {
-    /// Things in a second.
+    /// A count per second.
     PerSecond,
     /// Bytes in a second.
     BytesPerSecond,
     /// Microseconds.
     Microseconds,
-    /// A part of 1.
+    /// A fraction, from 0 to 1.
     Share,
     /// Bytes.
     Bytes,
-    /// Things.
+    /// A plain count.
     Count,
 }
 
-/// One cause mostly changes several figures of a group, so each group gets its turn in the list.
+/// A group of related figures. One cause mostly changes several figures of a group, so the groups
+/// take turns in the list of changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FigureGroup {
     Errors,
@@ -85,7 +86,7 @@ pub struct FigureProperties {
     pub label: &'static str,
     pub group: FigureGroup,
     pub unit: Unit,
-    /// A value below this says nothing. It is added to both values before they are divided.
+    /// A value below this is noise. The floor is added to both values before their ratio is taken.
     pub noise_floor: f64,
 }
 
@@ -141,7 +142,8 @@ impl Unit {
     }
 }
 
-/// Whose figure it is. An empty name stands for all.
+/// The member, client, operation, prefix and error that a figure is about. An empty name stands for
+/// all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Subject<'a> {
     pub member: Option<u8>,
@@ -152,7 +154,7 @@ pub struct Subject<'a> {
 }
 
 impl Subject<'_> {
-    /// Whether the two can have requests in common.
+    /// Whether the two subjects can have requests in common.
     pub fn overlaps(&self, other: &Subject) -> bool {
         let shares_client =
             self.client.is_empty() || other.client.is_empty() || self.client == other.client;
@@ -173,12 +175,12 @@ impl Subject<'_> {
     }
 }
 
-/// What one slice adds to a figure.
+/// The contribution of one time slice to a figure.
 #[derive(Clone, Copy)]
 pub enum Sample {
     /// An amount, which is divided by the time in which the cluster ran.
     Amount(f64),
-    /// A sum, and what it is divided by.
+    /// The numerator and the denominator of a mean.
     Mean(f64, f64),
 }
 
@@ -252,7 +254,8 @@ pub fn for_each_figure<'a>(
             ResourceKind::Quota => add(Figure::Quota, all, held(value / level.limit.max(1) as f64)),
             ResourceKind::Keys => add(Figure::Keys, all, held(value)),
             ResourceKind::Leases => add(Figure::Leases, all, held(value)),
-            // A restart moves these to the other members, so only their sum says anything.
+            // A restart moves watchers and connections to the other members, so only their sum is
+            // meaningful.
             ResourceKind::Watchers => add(Figure::Watchers, all, Sample::Amount(value * seconds)),
             ResourceKind::Connections => {
                 add(Figure::Connections, all, Sample::Amount(value * seconds))

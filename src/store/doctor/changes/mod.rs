@@ -1,4 +1,5 @@
-//! Finds the figures that differ most from their own past. It knows no kind of trouble.
+//! Finds the figures that differ most from their own past. This search is independent of the known
+//! kinds of trouble.
 //!
 //! Each of the `figures` becomes a `series`, and each series gets its largest `shift`.
 
@@ -19,7 +20,8 @@ use shift::{MIN_STEPS, MIN_STEPS_BEFORE, Shift, ShiftSearch};
 
 const MAX_CHANGES: usize = 5;
 const MAX_PER_GROUP: usize = 3;
-/// Of two equal changes, the one that names a client or a prefix says more.
+/// The bonus in the score for each name in a change's subject. Of two equal changes, the one that
+/// names a client or a prefix says more.
 const BONUS_PER_NAME: f64 = 0.05;
 /// A slice with this many sources may have left some out.
 const FULL_TABLE: usize = 12;
@@ -29,7 +31,7 @@ const FULL_TABLE: usize = 12;
 pub struct Change {
     /// The figure that has changed.
     pub figure: Figure,
-    /// The members that it is about. The values are those of the first.
+    /// The members that the change concerns. The values are those of the first member.
     pub members: Vec<String>,
     /// The client or controller; empty for all.
     pub client: String,
@@ -37,7 +39,7 @@ pub struct Change {
     pub operation: Operation,
     /// The prefix; empty for all.
     pub prefix: String,
-    /// The text of the error, if it counts one.
+    /// The text of the error, if the figure counts errors.
     pub error: String,
     /// The unit of the values.
     pub unit: Unit,
@@ -51,12 +53,12 @@ pub struct Change {
     pub is_ongoing: bool,
     /// Whether the figure did the same a day earlier.
     pub is_daily: bool,
-    /// All of this in a sentence.
+    /// A sentence that sums up the other fields.
     pub words: String,
 }
 
-/// Whether a crash has cost `member` its slices for much of `period`. Its clients' requests are
-/// missing from the sums then.
+/// Whether `member` has lost its slices for much of `period` in a crash. Its clients' requests are
+/// then missing from the sums.
 fn has_lost_history(member: &MemberHistory, period: Period) -> bool {
     let slices = member.during(period).iter().map(|slice| slice.period);
     let known: u64 =
@@ -184,7 +186,7 @@ impl Candidate<'_> {
 /// The shift of each series that has one, the largest first.
 fn candidates<'a>(context: &Context<'a>, axis: &TimeAxis) -> Vec<Candidate<'a>> {
     let all = series::all(context, axis);
-    // Whoever asks about an incident may miss its first moments.
+    // A user who asks about an incident may give a period that misses its first moments.
     let steps = axis.during(context.period.widened(MINUTE, MINUTE));
     let mut found = Vec::new();
     for (&(figure, subject), series) in &all {
@@ -204,7 +206,7 @@ fn candidates<'a>(context: &Context<'a>, axis: &TimeAxis) -> Vec<Candidate<'a>> 
     found
 }
 
-/// The largest changes in the period; `None` if the members remember too little.
+/// The largest changes in the period, or `None` if the members' histories are too short.
 pub fn largest(context: &Context) -> Option<Vec<Change>> {
     let axis = TimeAxis::new(context);
     if axis.steps() < MIN_STEPS_BEFORE + MIN_STEPS {

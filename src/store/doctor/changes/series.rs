@@ -10,14 +10,14 @@ use super::figures::{self, Figure, Sample, Subject};
 use crate::model::context::{Context, DAY, HOUR};
 
 const SHORTEST_STEP: Micros = Micros::from_seconds(5);
-/// A step is this many times shorter than its age, much as a slice of the history is.
+/// A step's length is its age divided by this number, much as for a slice of the history.
 const STEPS_PER_AGE: u64 = 30;
-/// Clients connect and fill their caches in the first seconds of a cluster.
+/// The first seconds of a cluster are left out, because clients connect and fill their caches then.
 const WARM_UP: Micros = Micros::from_seconds(10);
-/// A history with endless names must not take endless memory.
+/// The most series. A history with very many names must not take unbounded memory.
 const MAX_SERIES: usize = 20_000;
 const MAX_ERRORS: usize = 100;
-/// A wrong clock can make a period of any length.
+/// The most steps. A wrong clock can make a period of any length.
 const MAX_STEPS: usize = 500;
 
 /// Steps of time up to the end of the period. The older ones are longer.
@@ -27,7 +27,7 @@ pub struct TimeAxis {
 }
 
 impl TimeAxis {
-    /// The axis reaches a day and some hours before the period.
+    /// An axis that starts a day and some hours before the period.
     pub fn new(context: &Context) -> TimeAxis {
         let end = context.period.until;
         let known = context.evidence.period().from + WARM_UP;
@@ -91,7 +91,8 @@ fn running_sums(values: &[f64]) -> Vec<f64> {
     sums
 }
 
-/// For how many seconds of each step some member has a history. A gap is no time without requests.
+/// For how many seconds of each step some member has a history. A gap must not count as a time
+/// without requests.
 fn uptime(context: &Context, axis: &TimeAxis) -> Vec<f64> {
     let mut longest = vec![0.0_f64; axis.steps()];
     for member in context.members() {
@@ -128,7 +129,7 @@ pub fn all<'a>(context: &Context<'a>, axis: &TimeAxis) -> AllSeries<'a> {
     let mut slices = Vec::from_iter(slices);
     // If there are too many names, the latest count.
     slices.sort_by_key(|(_, slice)| std::cmp::Reverse(slice.period));
-    // The weights of an amount stay empty.
+    // For a `Sample::Amount`, the list of weights stays empty.
     let mut steps = FxHashMap::<_, (Vec<f64>, Vec<f64>)>::default();
     let mut errors = Vec::new();
     for (rank, slice) in slices {

@@ -17,11 +17,11 @@ const MIN_RATIO: f64 = 2.5;
 /// Two values within this factor are alike.
 const SIMILAR_RATIO: f64 = 1.5;
 
-/// A time in which a series has another mean than before.
+/// A level shift: a time in which a series has a different mean than before.
 #[derive(Clone)]
 pub struct Shift {
     pub steps: Range<usize>,
-    /// The steps that it is compared with.
+    /// The earlier steps that the shift is compared with.
     pub past: Range<usize>,
     pub before: f64,
     pub after: f64,
@@ -35,7 +35,7 @@ impl Shift {
     }
 }
 
-/// One series, and what is needed to read it.
+/// The search for a shift in one series.
 pub struct ShiftSearch<'a> {
     pub axis: &'a TimeAxis,
     pub series: &'a Series,
@@ -60,7 +60,7 @@ impl ShiftSearch<'_> {
         Some(Shift { steps, past, before, after, score: ratio.ln().abs() * support.sqrt() })
     }
 
-    /// The steps before `start` that say what is normal.
+    /// The steps before `start` that serve as the baseline.
     fn past_of(&self, start: usize) -> Range<usize> {
         let time = self.axis.period(&(start..start)).from;
         let first = self.axis.during(Period::new(time.since(LOOKBACK), time)).start;
@@ -79,7 +79,7 @@ impl ShiftSearch<'_> {
             let ratio = values[*step].map_or(1.0, |value| self.ratio(value, before));
             if first > 1.0 { ratio >= SIMILAR_RATIO } else { ratio * SIMILAR_RATIO <= 1.0 }
         };
-        // The shift ends where the series is as before, or not at all.
+        // The shift ends where the series returns to its earlier level, or lasts to the end.
         let last = values.len() - 1;
         let ends =
             (start..=last).filter(|step| differs(step) && (*step == last || !differs(&(step + 1))));
@@ -133,7 +133,7 @@ impl ShiftSearch<'_> {
         let shifts = starts.filter_map(|start| self.shift_from(start, &values));
         let largest = shifts.max_by(|one, other| one.score.total_cmp(&other.score))?;
         let is_swing = self.has_occurred(&largest, self.axis.period(&largest.past));
-        // The end of a burst is no fall.
+        // The return to normal after a burst must not be reported as a fall.
         let lows = values[largest.past.clone()].iter().flatten();
         let lows = lows.filter(|value| self.ratio(**value, largest.after) <= SIMILAR_RATIO).count();
         let is_return = !largest.is_rise() && 2 * lows > largest.past.len();

@@ -14,13 +14,15 @@ use crate::model::phrases::{byte_rate, list, time};
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
 use crate::model::thresholds::{CLIENT_LINK_LOSS, CLIENT_LINK_SECONDS, IDLE_CUTS};
 
-/// A busy machine repeats a segment now and then, even on loopback.
+/// The fewest retransmissions that count as loss. A busy machine repeats a segment now and then,
+/// even on loopback.
 const MIN_RETRANSMISSIONS: u64 = 8;
 
-/// What the member with this rank has measured in a period.
+/// A member's rank, a period, and the figures that the member has measured on a link in that
+/// period.
 type ClientLinkSample<'a> = (u8, Period, &'a Link);
 
-/// Whether the links of `run` show something for long, and for a third of its time.
+/// Whether the samples in `run` satisfy `shows` for long, and for a third of the run's time.
 fn is_sustained(run: &[ClientLinkSample], shows: impl Fn(&Link) -> bool) -> bool {
     let periods = BTreeSet::from_iter(run.iter().filter(|it| shows(it.2)).map(|it| it.1));
     let whole = span(periods.iter().copied()).seconds();
@@ -69,8 +71,8 @@ fn suspect(context: &Context, client: &str, run: &[ClientLinkSample]) -> Option<
     Some(suspect)
 }
 
-/// Renames a `suspect` of long or lossy links, if a client takes all that the network of one of
-/// their ends can send. The members' packets then wait in the same queue.
+/// Changes the kind of a `suspect` of slow or lossy links, if a client's download saturates the
+/// network of one of their ends. The members' packets then wait in the same queue.
 pub fn blame_download(context: &Context, suspect: &mut Suspect) {
     let Resource::Links(pairs) = &suspect.resource else { return };
     let period = suspect.span();
@@ -106,8 +108,8 @@ pub fn blame_download(context: &Context, suspect: &mut Suspect) {
         .into();
 }
 
-/// A client whose connections keep ending after the same silence. `cuts` has the time of each end,
-/// and the silence before it.
+/// The suspect for a client whose connections keep being closed after the same idle time. `cuts`
+/// has the time of each close, and the idle time before it.
 fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
     cuts.sort_by_key(|(_, silent_us)| *silent_us);
     let (_, usual) = cuts[cuts.len() / 2];

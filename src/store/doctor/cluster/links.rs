@@ -1,4 +1,4 @@
-//! Finds the links between members that are cut, lossy, full or long.
+//! Finds the links between members that are cut, lossy, saturated or have a long round trip.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +23,9 @@ use crate::model::thresholds::{
 const RETRANSMISSION_US: u64 = 200_000;
 /// A closed connection costs the requests that were on it about this long.
 const CLOSE_US: u64 = 1_000_000;
-/// A connection to a member that was away is open again after this time.
+/// A connection to a member that was down is open again after this time.
 const RECONNECT_TIME: Micros = Micros::from_seconds(4);
-/// A silence of this length is a cut, if TCP has seen a loss too.
+/// A link that is silent for this long counts as cut, if TCP has seen a loss too.
 const SHORT_SILENCE: Delay = Delay(300);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,7 +56,7 @@ struct FaultyLink {
     to: u8,
     /// Whether the other direction shows nothing.
     is_one_way: bool,
-    /// The figures of the worse direction, and their time.
+    /// The figures of the worse direction, and the time that they cover.
     link: Link,
     seconds: f64,
     occurrences: Vec<Occurrence>,
@@ -91,7 +91,7 @@ fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option
     let around =
         occurrence.period.widened(before, if link.closes > 0 { SECOND } else { Micros(0) });
     let is_away = |rank| !was_running(context, rank, around);
-    // A peer whose history begins later may still be far, but it is not known to have run.
+    // A peer whose history begins later may still be distant, but it is not known to have run.
     let has_history =
         !context.during(to, Period::new(Micros(0), around.until + RECONNECT_TIME)).is_empty();
     let is_judged = has_history || is_broken || is_silent(context, link);
@@ -122,7 +122,7 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     }
     let is_lossy = seconds_with(run, is_losing) >= LINK_SECONDS
         && LINK_LOSS.is_reached(all.tcp_retransmissions, all.tcp_segments);
-    // A full link loses packets too, but only after its queue has made the round trip long.
+    // A saturated link loses packets too, but only after its queue has made the round trip long.
     let has_queue = all.tcp_round_trip_us >= context.us(DISTANT_ROUND_TRIP) || !is_lossy;
     let far_seconds =
         seconds_with(run, |link| link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP));
@@ -142,7 +142,8 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
 
 /// The fault of a link that has stopped delivering, if its figures fit one.
 fn outage(context: &Context, run: &[LinkSample]) -> Option<Fault> {
-    // Otherwise the peer itself may have been the one that stopped.
+    // The peer must have been running. Otherwise the peer itself may have stopped, and not the
+    // link.
     run.iter().find(|one| was_running(context, one.to, one.slice.period))?;
     let mut all = Link::default();
     run.iter().for_each(|one| all.merge(one.link));
@@ -155,9 +156,10 @@ fn outage(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let is_doubtful = has_clean_tcp || (all.tcp_segments > 0 && run.iter().any(is_starved));
     let is_long =
         all.longest_probe_us >= context.us(if is_doubtful { LONG_SILENCE } else { SHORT_SILENCE });
-    // If calls are refused or taken, the packets get through.
+    // If connection attempts are refused or accepted, the packets get through.
     let is_rejected = all.refusals + all.unanswered + all.rejections > all.timeouts;
-    // A call that is still in progress shows nothing, while bytes come the other way.
+    // A connection attempt that is still in progress proves nothing while bytes arrive from the
+    // peer.
     let is_undecided = all.timeouts + all.tcp_retransmissions == 0 && all.received_bytes > 0;
     if all.down_us >= CLOSE_US && is_rejected {
         Some(Fault::Rejected)
@@ -170,7 +172,7 @@ fn outage(context: &Context, run: &[LinkSample]) -> Option<Fault> {
 
 fn faulty(context: &Context, fault: Fault, run: &[LinkSample]) -> FaultyLink {
     let mut directions = BTreeMap::<(u8, u8), (Link, f64)>::new();
-    // The first and the last second of a distance also have fast probes.
+    // The first and the last second of a long round trip also have fast probes.
     for one in run.iter().filter(|it| {
         fault != Fault::Distant || it.link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP)
     }) {
@@ -191,8 +193,9 @@ fn faulty(context: &Context, fault: Fault, run: &[LinkSample]) -> FaultyLink {
     FaultyLink { fault, from, to, is_one_way, link, seconds, occurrences }
 }
 
-/// Whether new connections always open, and then get stuck for good. Mere loss stops a handshake as
-/// often as anything else, and a full link keeps delivering.
+/// Whether new connections always open, and then get stuck for good, which points to an MTU
+/// mismatch. Mere loss stops a handshake as often as anything else, and a saturated link keeps
+/// delivering.
 fn drops_large_packets(context: &Context, run: &[LinkSample]) -> bool {
     let mut all = Link::default();
     run.iter().for_each(|one| all.merge(one.link));
@@ -221,7 +224,7 @@ fn faults(context: &Context, run: Vec<LinkSample>) -> Vec<FaultyLink> {
         let all = Vec::from_iter(stopped.into_iter().chain(slow));
         return Vec::from_iter(outage(context, &all).map(|fault| faulty(context, fault, &all)));
     };
-    // A lossy or full link also has its long silences.
+    // A lossy or saturated link also has long silences, which are no separate fault.
     let is_part_of_it = fault != Fault::Distant
         && seconds_with(&stopped, |link| link.down_us > 0) < seconds_with(&slow, |_| true);
     if is_part_of_it {
@@ -246,8 +249,8 @@ fn partition_cause(context: &Context, link: &Link) -> String {
     }
 }
 
-/// The kind of trouble, its words and the advice. `links` says in words where it is. `odd` is the
-/// member that is at one end of several such links, and of all.
+/// The kind of trouble, its description and the advice. `links` names the affected links in words.
+/// `odd` is the member that all of them have in common, if there are several.
 fn explain(
     context: &Context,
     worst: &FaultyLink,

@@ -52,7 +52,8 @@ fn advice_for(context: &Context, missing: &[u8], present: &[u8]) -> Advice {
     advice
 }
 
-/// That the running cluster has no leader, unless a suspect explains that, and then says so.
+/// The suspect for a running cluster that has no leader now. If one of the `suspects` explains
+/// that, the outage is added to that suspect instead.
 fn current_outage(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
     let voters = context.peers().filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| rank);
     let is_absent = |rank: &u8| context.evidence.absent.iter().any(|absent| absent.rank == *rank);
@@ -95,8 +96,9 @@ fn current_outage(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect
     Some(suspect)
 }
 
-/// Whether nothing was committed while the members with the ranks `down` seemed to be away. Logs
-/// can lack members, their removals and their returns, so there a count of absences is no proof.
+/// Whether nothing was committed while the members with the ranks `down` seemed to be down. Logs
+/// can lack members, their removals and their returns, so with logs a count of absent members is no
+/// proof.
 fn is_proven(context: &Context, suspects: &[Suspect], period: Period, down: &BTreeSet<u8>) -> bool {
     let is_logged = |etcd: &&Etcd| etcd.sampled.is_none_or(|sampled| !sampled.overlaps(period));
     let Some(etcd) = context.etcd().filter(is_logged) else { return true };
@@ -107,7 +109,7 @@ fn is_proven(context: &Context, suspects: &[Suspect], period: Period, down: &BTr
         let own = |it: &Suspect| it.resource == Resource::Process(*rank) && it.was_seen_in(period);
         suspects.iter().any(|it| it.kind == Kind::Crash && own(it))
     };
-    // A witness that stops too, or whose log ends soon, may have seen a planned shutdown.
+    // A reporting member that stops too, or whose log ends soon, may have seen a planned shutdown.
     let is_cut_short = period.overlaps(context.end()) && period.length() < GAP;
     let had_no_leader = |rank: &u8| {
         let sum = Slice::sum(context.during(*rank, period));

@@ -101,7 +101,8 @@ fn shared_url(context: &Context, suspects: &mut Vec<Suspect>) -> Option<Suspect>
     Some(suspect)
 }
 
-/// A follower that gets one snapshot after the other, although nothing else is wrong with it.
+/// The suspect for a follower that gets one snapshot after the other, although nothing else is
+/// wrong with it.
 fn snapshot_loop(context: &Context, rank: u8, suspects: &mut [Suspect]) -> Option<Suspect> {
     let slices = context.members().flat_map(|member| member.during(context.period));
     let sent = Vec::from_iter(slices.flat_map(|slice| {

@@ -10,12 +10,12 @@ use crate::model::kind::Kind;
 use crate::model::phrases::list;
 use crate::model::suspect::{Severity, Suspect, span};
 
-/// One refusal between two clusters.
+/// A refused connection between members of two different clusters.
 struct Refusal<'a> {
     period: Period,
-    /// The member that has seen it.
+    /// The member that has recorded the refusal.
     seen_by: u8,
-    /// The member that it has called; `None` if it was called itself.
+    /// The member that `seen_by` has called, or `None` if `seen_by` was called.
     called: Option<u8>,
     error: &'a str,
 }
@@ -65,7 +65,8 @@ fn from_refusals(context: &Context, refusals: &[Refusal]) -> Option<Suspect> {
     Some(suspect)
 }
 
-/// Adds a split. It replaces the suspects that only see a member that does not answer.
+/// Adds the suspect for a split brain. It replaces the suspects that only report a member that does
+/// not answer.
 pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     let mut split = from_refusals(context, &refusals(context));
     if context.is_now() && !context.evidence.foreign.is_empty() {

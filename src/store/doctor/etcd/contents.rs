@@ -1,4 +1,4 @@
-//! What a snapshot holds, as sentences and tables.
+//! Describes the contents of an etcd snapshot in sentences and tables.
 
 use std::cmp::Reverse;
 

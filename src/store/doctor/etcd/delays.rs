@@ -19,7 +19,8 @@ use crate::model::thresholds::{LOGGED_DELAYS, LONG_SYNC_SHARE, SLOW_SYNC};
 
 /// Slow syncs since the start matter if they have taken this long together.
 const MIN_SLOW_SYNC_TIME_US: u64 = 5_000_000;
-/// A commit of the database writes more than the WAL does, and syncs twice.
+/// How many WAL syncs a commit of the database may take as long as. A commit writes more than the
+/// WAL does, and syncs twice.
 const SYNCS_IN_COMMIT: u64 = 4;
 /// A response of this size takes a notable time by itself.
 const LARGE_RESPONSE_BYTES: u64 = 1 << 20;
@@ -127,14 +128,14 @@ pub fn suspect(context: &Context, etcd: &Etcd, run: Vec<Symptom>) -> Suspect {
         suspect.severity = Some(Severity::Hurt);
         suspect.symptoms = run;
     } else {
-        // An excerpt has no calm time that would show these requests to be rare.
+        // An excerpt of a log has no calm time that would show these requests to be rare.
         suspect.severity = Some(if etcd.is_excerpt() { Severity::Warning } else { Severity::Note });
         suspect.impact = symptoms::words(context, &run);
     }
     suspect
 }
 
-/// A disk that was slow at some time since its member's start.
+/// The suspect for a disk that was slow at some time since its member's start.
 fn slow_disk_in_totals(context: &Context, rank: u8, totals: &MetricTotals) -> Option<Suspect> {
     let MetricTotals { at, syncs, long_syncs, commits } = totals;
     let is_always_slow = [(syncs, 1), (commits, SYNCS_IN_COMMIT)].iter().any(|(work, factor)| {

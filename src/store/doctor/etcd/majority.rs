@@ -16,14 +16,14 @@ use crate::model::suspect::{Occurrence, Resource, Severity, Suspect, runs, span}
 
 const CHECK_NETWORK: &str = "Check the peer URLs, and that no firewall blocks the peer ports.";
 
-/// What the lines of one outage prove.
+/// What the log lines about one outage prove.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OutageKind {
     /// The lines cover less time than an election or a restart of all members may take.
     Brief,
     /// The cluster waits for members that have never started.
     Forming,
-    /// The other members have a leader.
+    /// The member is cut off, and the other members have a leader.
     CutOff,
     LostMajority,
 }
@@ -31,15 +31,15 @@ enum OutageKind {
 /// A time in which some members had no leader.
 struct Outage<'a> {
     period: Period,
-    /// The remark that ends last.
+    /// The logged message that ends last.
     last: &'a LoggedMessage,
-    /// The ranks of those members.
+    /// The ranks of the members without a leader.
     leaderless: BTreeSet<u8>,
     finding: OutageKind,
 }
 
-/// Whether `remark` shows more than an ordinary election. A member finds no leader after its
-/// removal.
+/// Whether `remark` shows more than an ordinary election. A removed member finds no leader either,
+/// which is no outage.
 fn is_outage(context: &Context, remark: &LoggedMessage) -> bool {
     let fits = |row: &Row| row.effect == MessageEffect::Leaderless && remark.count >= row.min_lines;
     let has_lasted = remark.period.length() >= GAP && remark.count > 2;
@@ -79,7 +79,7 @@ impl<'a> Outage<'a> {
         self.leaderless.iter().map(|rank| context.name(*rank)).collect()
     }
 
-    /// The voters that none of the stuck members is known to reach.
+    /// The voters that none of the leaderless members is known to reach.
     fn missing(&self, context: &Context) -> Vec<u8> {
         let links = context.sum(self.period).links;
         let voters = context.peers().filter(|(_, peer)| !peer.is_learner);
@@ -113,7 +113,7 @@ impl<'a> Outage<'a> {
         self.finding == OutageKind::Brief && (has_started || is_forming)
     }
 
-    /// The steps if no cause is known. Nothing may be forced while other members may exist.
+    /// The advice if no cause is known. No new cluster may be forced while other members may exist.
     fn advice(&self, context: &Context, missing: Vec<String>) -> Advice {
         let are_all_running = missing.is_empty() && context.peers().count() > 1;
         let others = if missing.is_empty() { "the other members".into() } else { list(missing) };

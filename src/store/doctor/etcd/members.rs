@@ -64,7 +64,8 @@ fn divergence(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     Some(suspect)
 }
 
-/// A member that stays far behind, unless one of the `suspects` is about it. That one says so then.
+/// The suspect for a member that stays far behind. If one of the `suspects` is already about that
+/// member, the backlog is added to that suspect instead.
 fn backlog(context: &Context, member: &MemberHistory, suspects: &mut [Suspect]) -> Option<Suspect> {
     let levels = context.history_until_end(member).iter().rev();
     let levels = levels

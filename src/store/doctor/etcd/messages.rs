@@ -9,15 +9,16 @@ use serde::Deserialize;
 use super::procedures::Procedure;
 use crate::model::kind::Kind;
 
-/// A shorter part of a pattern can end any line.
+/// The shortest start of a pattern that counts as a match in a truncated line. A shorter part can
+/// end any line.
 const MIN_PART_BYTES: usize = 6;
 
-/// What a message says about its member.
+/// What a log message says about the member that has written it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum MessageEffect {
-    /// A healthy member logs it too.
+    /// A healthy member logs the message too.
     Harmless,
     /// The message has many causes, so it is a trouble only if no other trouble explains it.
     Hint,
@@ -32,7 +33,7 @@ pub enum MessageEffect {
     Ending,
 }
 
-/// The messages that have one cause.
+/// A row of the table: the log messages that have one cause.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Row {
@@ -42,12 +43,13 @@ pub struct Row {
     pub versions: String,
     /// What the messages say about their member.
     pub effect: MessageEffect,
-    /// Parts of "message: error". One `*` may stand for any text. Case matters only after it.
+    /// The patterns, which are searched in "message: error". One `*` may stand for any text. Case
+    /// matters only after it.
     pub(crate) patterns: Vec<String>,
-    /// Whether etcd logs them as mere information.
+    /// Whether etcd logs the messages at the level info.
     #[serde(default)]
     is_info: bool,
-    /// Fewer lines in a row are part of normal work.
+    /// The fewest consecutive lines that count. Fewer are part of normal work.
     #[serde(default)]
     pub(crate) min_lines: u64,
     /// Whether each line is a request that has failed.
@@ -57,7 +59,7 @@ pub struct Row {
     /// succeeds.
     #[serde(default)]
     pub refuses_change: bool,
-    /// The trouble that they are reported as.
+    /// The kind of trouble as which the messages are reported.
     pub trouble: Option<Kind>,
     /// The cause. `procedures::fill` lists the names that may stand in braces.
     pub(crate) cause: String,
@@ -76,7 +78,7 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
     toml::from_str::<Table>(include_str!("messages.toml")).expect("a test reads the table").row
 });
 
-/// Finds all patterns at once.
+/// Searches a line for all patterns at once.
 struct PatternMatcher {
     /// The part of each pattern before its `*`.
     starts: AhoCorasick,
@@ -103,7 +105,7 @@ impl Row {
     pub const NO_LEADER: &str = "no_leader";
     /// The name of the row for a member without a leader, if its cluster waits for new members.
     pub const FORMING: &str = "forming";
-    /// The name of the row for a start that does not end. No line says that.
+    /// The name of the row for a start that never finishes. No log line says that directly.
     pub const NEVER_READY: &str = "never_ready";
 
     pub(crate) fn all() -> &'static [Row] {
@@ -120,7 +122,7 @@ impl Row {
         Row::all().iter().find(|row| row.name == name)
     }
 
-    /// Whether a line that is cut off after `text` can have been harmless, or has lost the end of
+    /// Whether a line that is truncated after `text` can have been harmless, or has lost the end of
     /// a message that names no cause.
     pub fn may_begin_harmless(text: &str) -> bool {
         let text = text.trim_end_matches(['>', '…', '.']).to_ascii_lowercase();

@@ -1,4 +1,5 @@
-//! What differs if the cluster is etcd. All other rules judge its evidence as they judge Laconic's.
+//! The parts of the diagnosis that differ if the cluster is etcd. All other rules judge etcd's
+//! evidence as they judge Laconic's.
 //!
 //! etcd has free pages and needs a defragmentation, so `quota` has other steps. `members` has the
 //! faults that only its sources show. `contents` and `unseen` complete the answer.
@@ -60,7 +61,7 @@ pub fn healthy_first_sentence(context: &Context, etcd: &Etcd) -> &'static str {
     }
 }
 
-/// A sentence on each source, each after a space.
+/// One sentence about each source of the evidence, each preceded by a space.
 pub fn figures(context: &Context, etcd: &Etcd) -> String {
     let mut words = String::new();
     if let Some(sampled) =

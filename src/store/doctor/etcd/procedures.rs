@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::model::advice::{Advice, quoted};
 use crate::model::context::Context;
 
-/// A series of steps.
+/// A series of steps that several kinds of trouble share in their advice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display, strum::EnumIter)]
 #[serde(rename_all = "snake_case")]
 pub enum Procedure {
@@ -18,9 +18,9 @@ pub enum Procedure {
     Rejoin,
     /// Gives the only member new data from a backup.
     Restore,
-    /// Goes on with one survivor of a lost majority.
+    /// Continues with one survivor of a lost majority.
     Recover,
-    /// Makes one cluster of two.
+    /// Reunites two clusters after a split brain.
     Reunite,
     /// Tells the causes of slowness apart.
     Measure,
@@ -111,7 +111,8 @@ impl Procedure {
     }
 }
 
-/// `text` with values in place of its names in braces. A value is never searched for names.
+/// Replaces the placeholders in braces in `text` by their values. A value is never searched for
+/// further placeholders.
 pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &MemberSetup) -> String {
     let word = |value: &Option<String>, unknown: &str| match value {
         Some(value) if !value.starts_with('-') => quoted(&bytes_of(value)),
@@ -130,7 +131,7 @@ pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &MemberSetup) -
     text.split(['{', '}']).enumerate().map(part).collect()
 }
 
-/// `text` about the member with this `rank`, and perhaps about a `peer`.
+/// Fills the placeholders in `text` for the member with this `rank`, and perhaps for a `peer`.
 pub fn fill_for(context: &Context, rank: u8, peer: Option<u8>, text: &str) -> String {
     let setup = context.etcd().and_then(|etcd| etcd.setups.get(&rank)).cloned();
     let peer = peer.map(|peer| context.name(peer));

@@ -15,12 +15,12 @@ use crate::model::suspect::{Culprits, Suspect};
 use crate::model::thresholds::Percent;
 use crate::model::trend::USUAL_COMPACTION;
 
-/// A smaller part of the file is not worth a sentence.
+/// A smaller share of the database file is not worth a sentence.
 const NOTABLE: Percent = Percent(10);
-/// With this part of the file, one thing is the cause.
+/// Something that takes this share of the database file counts as the cause.
 const MAIN_PART: Percent = Percent(50);
 const MAIN_WRITER: Percent = Percent(30);
-/// With fewer revisions than this for its keys, a compaction frees little.
+/// If the revisions are fewer than this percentage of the keys, a compaction frees little.
 const LONG_HISTORY: Percent = Percent(120);
 
 /// Whether something has compacted the history lately, as Kubernetes does.
@@ -30,7 +30,8 @@ pub fn is_compacted_regularly(context: &Context, etcd: &Etcd) -> bool {
 }
 
 /// The key and the controller that have written most since the last compaction, if they stand out.
-/// The leases of Kubernetes are renewed all the time, so they are never the change.
+/// The leases of Kubernetes are renewed all the time, so they are never reported as the main
+/// writer.
 fn main_writer(contents: &SnapshotContents) -> Option<&StorageUsage> {
     let is_main = |row: &&StorageUsage| {
         MAIN_WRITER.is_reached(row.written_bytes, contents.total.written_bytes)
@@ -105,7 +106,8 @@ fn etcdctl_at(urls: &[String]) -> String {
     format!("ETCDCTL_ENDPOINTS={} etcdctl", quoted(urls.join(",").as_bytes()))
 }
 
-/// What must hold before a database of `file_bytes` is changed. That is 0 if it is unknown.
+/// The checks to make before a database of `file_bytes` is changed. `file_bytes` is 0 if the size
+/// is unknown.
 fn preconditions(context: &Context, file_bytes: u64) -> Advice {
     let amount =
         if file_bytes > 0 { format!(", up to {}", size(file_bytes)) } else { String::new() };

@@ -16,18 +16,19 @@ use crate::model::kind::Kind;
 use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
 use crate::model::thresholds::UNKNOWN_WARNINGS;
 
-/// The remarks of the period.
+/// The logged messages of the diagnosed period.
 pub fn during<'a>(context: &Context, etcd: &'a Etcd) -> impl Iterator<Item = &'a LoggedMessage> {
     etcd.remarks.iter().filter(|remark| period_of(context, remark).overlaps(context.period))
 }
 
-/// Whether `remark` held at the end of its log, and no sample knows better.
+/// Whether the condition in `remark` held at the end of its log, and no later sample of the member
+/// exists.
 pub fn still_holds(context: &Context, remark: &LoggedMessage) -> bool {
     let sampled = context.etcd().and_then(|etcd| etcd.sampled);
     remark.is_open && sampled.is_none_or(|it| context.during(remark.rank, it).is_empty())
 }
 
-/// When `remark` held.
+/// The period in which the condition in `remark` held.
 pub fn period_of(context: &Context, remark: &LoggedMessage) -> Period {
     let mut period = remark.period;
     if still_holds(context, remark) {
@@ -134,7 +135,7 @@ fn cause(context: &Context, remark: &LoggedMessage) -> Option<Suspect> {
     Some(suspect)
 }
 
-/// Whether `other` shows only from outside what `cause` explains.
+/// Whether `other` is only an outside view of what `cause` explains.
 fn is_effect(other: &Suspect, cause: &Suspect) -> bool {
     let is_same_member = other.members.iter().any(|rank| cause.members.contains(rank));
     let fits = match other.kind {
@@ -203,7 +204,7 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
         match Row::of(remark) {
             // Each restart of the peer has these lines.
             Some(row) if row.trouble == Some(Kind::PeerUnreachable) && is_brief => None,
-            // These lines are symptoms, and have got their cause already.
+            // These lines are symptoms, which have been assigned to a cause already.
             Some(row) if row.is_failed_request => None,
             // An orderly restart explains only what ends with it.
             Some(row) if row.effect == MessageEffect::Hint => {
@@ -224,16 +225,16 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
     during(context, etcd).filter(|it| it.level < LogLevel::Fatal).filter_map(suspect).collect()
 }
 
-/// The lines of one member with one message that names no cause.
+/// The log lines of one member with one message that names no cause.
 #[derive(Clone, Debug, Serialize)]
 pub struct MessageCount {
-    /// That member.
+    /// The member that has logged the lines.
     pub member: String,
     /// One of the lines.
     pub quote: String,
-    /// How many there are.
+    /// The number of lines.
     pub count: u64,
-    /// From the first to the last.
+    /// The time from the first line to the last.
     pub period: Period,
 }
 

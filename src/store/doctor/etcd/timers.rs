@@ -30,8 +30,8 @@ const TIMER_RELATED_KINDS: [Kind; 8] = [
     Kind::PausedProcess,
 ];
 
-/// The long ones among the `jobs` that the member `name` has done in this `length` of time. The
-/// leader is one of that many `members`.
+/// The stalls among the `jobs` (syncs or commits) that the member `name` has done in this `length`
+/// of time. The leader is one of that many `members`.
 fn stalls(
     name: &str,
     (jobs, counts_above): (&Work, &BTreeMap<u64, u64>),
@@ -62,7 +62,7 @@ fn stalls(
         let most_us = surplus_us.min(own_room_us);
         let least_us = surplus_us.saturating_sub(room_us.saturating_sub(own_room_us)).min(most_us);
         let mean_us = least_us.midpoint(most_us) / count.max(1);
-        // The longest one is taken to be half as far again.
+        // The longest job is assumed to exceed the bound by 1.5 times the mean.
         let width = (mean_us.saturating_mul(3) / 2).min(most_us).min(width_us(above));
         Stalls {
             member: name.to_owned(),
@@ -121,8 +121,8 @@ fn present_timers(etcd: &Etcd, stated: TimerFlags) -> (Timers, Origin) {
     all.min_by_key(|(timers, _)| timers.timeout).unwrap_or_else(|| timers_of(None))
 }
 
-/// The timers that suit the etcd of `evidence`, if that has metrics. The user may have `stated` the
-/// present timers.
+/// The advice on timers for the etcd cluster of `evidence`, if that has metrics. The user may have
+/// `stated` the present timers.
 pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvice> {
     let etcd = evidence.etcd.as_ref()?;
     let of_voters =
@@ -136,7 +136,7 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     let peers =
         evidence.authoritative_member().into_iter().flat_map(|it| it.state.members.values());
     let listed = peers.filter(|peer| !peer.is_learner).count();
-    // A saved page lists no members, but has a round trip to each of the others.
+    // A saved metrics page lists no members, but has a round trip to each of the others.
     let learners = etcd.lifetimes.values().filter(|life| life.is_learner).count();
     let probed = lives().map(|life| (life.round_trips.len() + 1).saturating_sub(learners)).min();
     let probed = probed.filter(|_| !evidence.is_live);
@@ -212,7 +212,7 @@ pub fn quote(context: &Context, suspects: &mut [Suspect]) {
 
     for suspect in suspects.iter_mut().filter(|suspect| TIMER_RELATED_KINDS.contains(&suspect.kind))
     {
-        // Whoever sees a distance wonders about the timers, also if they are good.
+        // A user who reads of a distant member wonders about the timers, even if they are good.
         if advice.verdict != Verdict::Keep || suspect.kind == Kind::DistantMember {
             suspect.advice.push_step(step.as_str());
         }

@@ -101,7 +101,7 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
     lines
 }
 
-/// What the doctor could not see, each with the way to see it.
+/// Lists what the doctor could not see, each with the way to see it.
 pub fn unseen(context: &Context, etcd: &Etcd) -> Vec<String> {
     let mut lines =
         if etcd.sampled.is_some() { of_sampling(context, etcd) } else { of_files(context, etcd) };

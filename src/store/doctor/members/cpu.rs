@@ -1,4 +1,4 @@
-//! Finds the members that did not get to run, and why.
+//! Finds the members whose process did not get to run, and why.
 
 use laconic_history::{Processor, Slice};
 use laconic_raft::Micros;
@@ -12,7 +12,7 @@ use crate::model::thresholds::{Delay, LONG_PAUSE, THROTTLED_SHARE};
 
 /// A shorter delay makes no request slow.
 const SHORTEST_DELAY: Delay = Delay(50);
-/// A share of the time counts only over this many seconds.
+/// A share of the time counts only if it lasts for this many seconds.
 const LASTING_SECONDS: f64 = 3.0;
 /// A member that uses this part of a CPU may be keeping the machine busy itself.
 const BUSY_SHARE: f64 = 0.15;
@@ -31,7 +31,7 @@ fn occurrence(context: &Context, slice: &Slice) -> Option<Occurrence> {
     (delay >= context.us(SHORTEST_DELAY)).then_some(Occurrence { period, delay })
 }
 
-/// The kind of trouble, its words after the member's name, and the advice.
+/// The kind of trouble, the description that follows the member's name, and the advice.
 fn explain(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
     let share = |time: u64| percent((time as f64 / 1e6 / seconds).min(1.0));
     let longest = time(figures.longest_pause_us.max(figures.longest_turn_us));
@@ -120,7 +120,7 @@ fn suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Suspect
     let is_lasting = whole.seconds() >= LASTING_SECONDS
         && THROTTLED_SHARE.is_reached(held_back, whole.length().0);
     let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
-    // Nothing tells whether etcd waits for a CPU, or is paused.
+    // Nothing shows whether etcd waits for a CPU, or is paused.
     let may_be_starved = context.by_product(kind == Kind::StarvedProcess, true);
     let longest = context.by_product(0, figures.longest_turn_us).max(figures.longest_pause_us);
     let name = context.name(rank);

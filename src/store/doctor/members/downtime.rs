@@ -16,18 +16,18 @@ use crate::model::thresholds::LONG_PAUSE;
 /// A connection that gets no answer is closed within this time.
 const CONNECTION_TIMEOUT: Micros = Micros::from_seconds(5);
 
-/// TCP repeats this many segments only if the other machine does not answer.
+/// TCP retransmits this many segments only if the other machine does not answer.
 const MANY_RETRANSMISSIONS: u64 = 3;
 
-/// A member that is away more often than this, within `LOOP_TIME` before and after one of those
-/// times, is in a crash loop. No operator restarts it that often.
+/// A member that is down more often than this, within `LOOP_TIME` before and after one of those
+/// times, is in a crash loop. No operator restarts a member that often.
 const MAX_RESTARTS: usize = 4;
 const LOOP_TIME: Micros = Micros::from_seconds(300);
 
 /// A time in which a member did not answer the others.
 struct Silence {
     period: Period,
-    /// What the others' connections to it showed.
+    /// The figures of the other members' connections to the silent member.
     link: Link,
 }
 
@@ -36,7 +36,8 @@ pub const fn is_silent(context: &Context, link: &Link) -> bool {
     link.down_us > 0 || (link.probes == 0 && link.longest_probe_us >= context.us(LONG_PAUSE))
 }
 
-/// The times at which the member with this `rank` was silent, and has no history.
+/// The periods in which the member with this `rank` did not answer, and for which it has no
+/// history.
 fn silences(context: &Context, rank: u8) -> Vec<Silence> {
     let slices = context
         .members()
@@ -88,7 +89,7 @@ const fn is_start(event: &Event) -> bool {
     matches!(event, Event::Started { .. })
 }
 
-/// What the other members' connections say about a member that cannot be asked.
+/// A sentence on what the other members' connections show about a member that cannot be asked.
 fn peer_observations(context: &Context, link: &Link) -> String {
     if context.etcd().is_some() && link.refusals + link.timeouts + link.rejections == 0 {
         return "The other members have no connection to it either.".to_owned();
@@ -167,7 +168,7 @@ const fn is_outbound_only(link: &Link) -> bool {
 }
 
 /// Why the other members reject the running member with this `rank`, and what to do. `None` unless
-/// the reason is its version or a certificate, which no restart repairs.
+/// the reason is the member's version or a certificate, which no restart repairs.
 pub fn rejection_of(context: &Context, rank: u8) -> Option<(String, String)> {
     let error = context.latest_link_to(rank).error;
     let sign = ErrorCause::of(&error)?;
@@ -199,9 +200,11 @@ fn add_join_failure_cause(context: &Context, suspect: &mut Suspect, id: u64, lin
     }
 }
 
-/// Describes a member that the others still reached when the doctor's call failed for `reason`.
+/// Describes a member that the others still reached when the doctor's own call to it failed for
+/// `reason`.
 fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
-    // The others need some seconds to miss a member, so their history cannot prove that it runs.
+    // The others need some seconds to notice that a member is gone, so their history cannot prove
+    // that it runs.
     suspect.resource = Resource::None;
     suspect.words = format!(
         "The other members still reached {name}, so {name} is running unless it has just stopped. \
@@ -225,7 +228,8 @@ fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
     suspect.advice = Advice::from([check, remedy]);
 }
 
-/// A member that does not answer now. `silence` is what the others have noticed.
+/// The suspect for a member that does not answer now. `silence` is what the other members have
+/// noticed.
 fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
     let name = context.name(rank);
     let period = silence.as_ref().map_or(context.end(), |it| it.period.joined(context.end()));
@@ -273,7 +277,8 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     suspect
 }
 
-/// A member that was silent, and whose own history does not say why. `all` are its silences.
+/// The suspect for a member that did not answer, and whose own history does not say why. `all` are
+/// all its silences.
 fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> Suspect {
     let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [silence.period]);
     let length = time(silence.period.length().0);
@@ -311,7 +316,7 @@ fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> S
     suspect
 }
 
-/// A member whose own history ends with a failure that no other member has noticed.
+/// The suspect for a member whose own history ends with a failure that no other member has noticed.
 fn failed(context: &Context, rank: u8) -> Option<Suspect> {
     let (at, ExitKind::Failure(failure)) = reported_exit(context, rank)? else { return None };
     let period = Period::new(at.since(SECOND), at + Micros(1));
@@ -358,10 +363,10 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
         }
         found.push(missing);
     }
-    // A member with a history that goes on has run all the time.
+    // A member whose history continues after a silence has run all the time.
     let known_until = context.evidence.member(rank).map(|member| member.now + CONNECTION_TIMEOUT);
     silences.retain(|silence| known_until.is_none_or(|end| silence.period.until > end));
-    // Founders start a moment apart.
+    // The initial members of a cluster start a moment apart.
     let is_founding = |silence: &Silence| {
         let mut members = context.members().map(|member| member.state.rank);
         silence.period.length() < CONNECTION_TIMEOUT

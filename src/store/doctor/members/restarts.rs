@@ -1,5 +1,5 @@
-//! Finds how a member's processes have ended and started. A member that ends often loses its own
-//! history of that, so what it has told the others counts too.
+//! Finds how a member's processes have ended and started. A member that crashes often loses its own
+//! record of that, so what it has reported to the other members counts too.
 
 use laconic_history::counts::part;
 use laconic_history::{ErrorCause, Event, ExitKind, MemoryKills, Period, ResourceKind};
@@ -13,9 +13,10 @@ use crate::model::phrases::time;
 use crate::model::suspect::{Severity, Suspect};
 use crate::model::thresholds::MANY_RESTARTS;
 
-/// A running member notices the end of another within this time.
+/// A running member notices that another has ended within this time.
 const MAX_DETECTION_TIME: Micros = Micros::from_seconds(5);
-/// A member that ends with this part of its memory was probably killed for it.
+/// A member that ends while it uses this share of its memory limit was probably killed for a lack
+/// of memory.
 const FULL_MEMORY: f64 = 0.7;
 
 /// What is known of the time at which a process has ended.
@@ -23,7 +24,7 @@ const FULL_MEMORY: f64 = 0.7;
 enum ExitTime {
     /// The member or one of its peers has recorded the time of the exit.
     Seen,
-    /// The exit was some time after its last sign of life.
+    /// The exit was some time after the process's last sign of life.
     Bounded,
     /// The process has left no sign of life.
     Unknown,
@@ -31,13 +32,13 @@ enum ExitTime {
 
 /// One start of a member that had run before.
 pub struct Restart {
-    /// From its end until it served again.
+    /// The time from the end of the previous process until the member served again.
     pub period: Period,
     started_at: Micros,
     end: ExitTime,
     ending: ExitKind,
     memory_kills: Option<MemoryKills>,
-    /// The last memory that its history has, and the limit.
+    /// The last memory use in the member's history, and the limit.
     memory: Option<(u64, u64)>,
 }
 
@@ -76,7 +77,7 @@ fn lifecycle_events_with_failed_starts<'a>(
     found
 }
 
-/// How the last process of `rank` has ended, if it has said so.
+/// When and how the last process of the member `rank` has ended, if it has reported that.
 pub fn reported_exit(context: &Context, rank: u8) -> Option<(Micros, ExitKind)> {
     match lifecycle_events(context, rank).last()? {
         (at, Event::Stopped { failure }) => Some((*at, ExitKind::of_stop(failure))),
@@ -93,8 +94,8 @@ pub fn failed_start<'a>(context: &Context<'a>, rank: u8, period: Period) -> Opti
     }
 }
 
-/// When the process of `rank` has ended without reporting its exit. It ran `until` then at least,
-/// and was `missed` then at the latest.
+/// When the process of `rank` has ended without reporting its exit. It ran at least until `until`,
+/// and the others noticed its absence at `missed` at the latest.
 fn abrupt_end(
     context: &Context,
     rank: u8,
@@ -116,8 +117,8 @@ fn abrupt_end(
     }
 }
 
-/// The restarts of `rank`. `silent_since` finds when the others first missed it, if they did
-/// during a period.
+/// The restarts of the member `rank`. `silent_since` returns when the others first noticed its
+/// absence, if they did during a given period.
 pub fn restarts(
     context: &Context,
     rank: u8,
@@ -160,8 +161,9 @@ pub fn restarts(
     found
 }
 
-/// The cause and the advice in `failure`, if it says that members wait for each other's terms. Only
-/// they know whose log is the most complete, so the doctor repeats their advice.
+/// The cause and the advice in `failure`, if it says that members have lost their terms and wait
+/// for each other. Only they know whose log is the most complete, so the doctor repeats their
+/// advice.
 pub fn stalemate(failure: &str) -> Option<(&str, String)> {
     let (cause, advice) = failure.split_once(". ")?;
     (ErrorCause::of(failure) == Some(ErrorCause::Stalemate)).then(|| (cause, format!("{advice}.")))

@@ -1,15 +1,16 @@
-//! What to do, as steps in their order, and the commands in those steps.
+//! The advice for a trouble, as ordered steps, and the shell commands in those steps.
 
 use std::fmt;
 
 use laconic_history::counts::bytes_of;
 
-/// The shell's words for the current revision.
+/// A shell expression that yields the current revision.
 pub const REVISION: &str =
     "$(etcdctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}')";
 pub const DISARM: &str = "`etcdctl alarm disarm`";
 
-/// Steps in whole sentences. The step that ends an outage comes first.
+/// The steps that the operator should take, in whole sentences. The step that ends an outage comes
+/// first.
 #[derive(Clone, Debug, Default)]
 pub struct Advice(Vec<String>);
 
@@ -78,7 +79,7 @@ impl fmt::Display for Advice {
     }
 }
 
-/// `word` as a shell reads it back. A backtick is escaped too, because it ends a command in a step.
+/// Quotes `word` for a shell. A backtick is escaped too, because it ends a command in a step.
 pub fn quoted(word: &[u8]) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "/:._-+=@,".contains(letter);
     let is_visible = |letter: char| {
@@ -91,7 +92,7 @@ pub fn quoted(word: &[u8]) -> String {
     }
 }
 
-/// A key or a user, as the evidence shows it, as the last argument of a command.
+/// Quotes a key or a user, in the form that the evidence shows, as the last argument of a command.
 pub fn argument(name: &str) -> String {
     let end_of_flags = if name.starts_with('-') { "-- " } else { "" };
     format!("{end_of_flags}{}", quoted(&bytes_of(name)))

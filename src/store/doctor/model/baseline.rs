@@ -1,4 +1,4 @@
-//! What a cluster's past says about the present: what is new, and what will come back.
+//! Compares the present with a cluster's past, to find what is new and what recurs.
 
 use laconic_history::{Operation, Period, Slice};
 use laconic_raft::Micros;
@@ -7,18 +7,20 @@ use super::context::{Context, HOUR, LONGEST_BACKOFF, MINUTE, SECOND};
 use super::suspect::{runs, runs_within, span};
 use super::thresholds::LOOP_MINUTES;
 
-/// What was seen this shortly before the end of the period may still go on.
+/// A trouble that was seen within this time before the end of the period may still go on.
 const RECENT: Micros = Micros::from_seconds(3);
-/// What the cluster has had for this long is part of its baseline.
+/// A condition that the cluster has had for this long is part of its baseline.
 pub const BASELINE_AGE: Micros = HOUR;
 /// A shorter time with clients says nothing about what is normal.
 pub const MIN_BASELINE_TIME: Micros = MINUTE;
-/// A pause is well beyond a gap if it is this many times as long. A backoff doubles each gap.
+/// A recurring trouble counts as over after this many times its usual gap. A backoff only doubles
+/// each gap.
 const PAUSE_FACTOR: u64 = 3;
-/// Only these last gaps count, because a trouble can change its rhythm.
+/// Only this many of the latest gaps count, because a trouble can change its rhythm.
 const LAST_GAPS: usize = 32;
 
-/// The requests in `slice` that are clients' work. Monitoring and this doctor make the others.
+/// The requests in `slice` that are real work of clients. The others come from monitoring and from
+/// this doctor.
 pub fn client_request_count(slice: &Slice) -> u64 {
     let others = slice.operations.iter().filter(|row| {
         [Operation::Maintenance, Operation::Login, Operation::Backup, Operation::Defragment]
@@ -27,8 +29,8 @@ pub fn client_request_count(slice: &Slice) -> u64 {
     slice.total.requests.saturating_sub(others.map(|row| row.tally.requests).sum())
 }
 
-/// Whether what was `seen` still goes on, and clients have worked without it until lately. `shows`
-/// says whether a slice has it.
+/// Whether the condition of the period `seen` still goes on, and clients have worked without it
+/// until lately. `shows` says whether a slice has the condition.
 pub fn is_new(context: &Context, seen: Period, shows: impl Fn(&Slice) -> bool) -> bool {
     let times = context.past().filter(|slice| shows(slice)).map(|slice| slice.period);
     let times = runs(times, |period| *period).into_iter().map(span);
@@ -54,7 +56,8 @@ pub fn is_present(context: &Context, times: &[Period]) -> bool {
     times.iter().any(|time| time.until + RECENT >= context.period.until)
 }
 
-/// Whether what was seen at these `times` is present, or only in one of its usual gaps.
+/// Whether a trouble that was seen at these `times` is present now, or only in one of its usual
+/// gaps.
 pub fn is_ongoing(context: &Context, times: &[Period]) -> bool {
     let times = runs_within(SECOND, times.iter().copied(), |time| *time);
     let times = Vec::from_iter(times.into_iter().map(span));

@@ -1,4 +1,4 @@
-//! The evidence about one period, and the questions that every part of a diagnosis asks of it.
+//! The evidence about one period, and the queries on it that all parts of a diagnosis use.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +13,14 @@ use super::advice::quoted;
 use super::thresholds::{Delay, LONG_PAUSE};
 
 pub const SECOND: Micros = Micros::from_seconds(1);
-/// What is seen again within this time is the same incident.
+/// Something that is seen again within this time belongs to the same incident.
 pub const GAP: Micros = Micros::from_seconds(15);
 /// kubelet waits at most five minutes before it starts a container again, and gRPC less.
 pub const LONGEST_BACKOFF: Micros = Micros::from_seconds(330);
 pub const MINUTE: Micros = Micros::from_seconds(60);
 pub const HOUR: Micros = Micros::from_seconds(3_600);
 pub const DAY: Micros = Micros::from_seconds(86_400);
-/// What has happened this long before the period can be the cause of a trouble in it.
+/// An event up to this long before the period can be the cause of a trouble in the period.
 pub const LOOKBACK: Micros = Micros::from_seconds(900);
 /// A new member may be missing for this long before its first start.
 const TIME_TO_JOIN: Micros = Micros::from_seconds(60);
@@ -39,7 +39,7 @@ pub struct Context<'a> {
     pub evidence: &'a Evidence,
     /// The part of the asked period for which there is evidence.
     pub period: Period,
-    /// A request that takes longer than this many microseconds is slow.
+    /// The latency goal in microseconds. A request that takes longer is slow.
     pub goal: u64,
     /// Until when each new member was still joining.
     joined_at: BTreeMap<u8, Micros>,
@@ -78,27 +78,28 @@ impl<'a> Context<'a> {
         self.etcd().is_some_and(|etcd| etcd.sampled.is_none())
     }
 
-    /// The words for this cluster's product. Advice for etcd must name nothing that it lacks.
+    /// Chooses between the values for Laconic and for etcd. Advice for etcd must name nothing that
+    /// etcd lacks.
     pub fn by_product<T>(&self, laconic: T, etcd: T) -> T {
         if self.etcd().is_some() { etcd } else { laconic }
     }
 
-    /// The microseconds of `delay` under this cluster's goal.
+    /// Converts `delay`, which is relative to the latency goal, to microseconds for this cluster.
     pub const fn us(&self, delay: Delay) -> u64 {
         delay.under(self.goal)
     }
 
-    /// The time from a while before the period `until` then.
+    /// The time from [`LOOKBACK`] before the period up to `until`.
     pub const fn with_lookback(&self, until: Micros) -> Period {
         Period::new(self.period.from.since(LOOKBACK), until)
     }
 
-    /// All that `member` remembers up to the end of the period.
+    /// The slices of `member` up to the end of the period.
     pub fn history_until_end(&self, member: &'a MemberHistory) -> &'a [Slice] {
         member.during(Period::new(Micros(0), self.period.until))
     }
 
-    /// All that any member remembers up to the end of the period.
+    /// The slices of all members up to the end of the period.
     pub fn past(&self) -> impl Iterator<Item = &'a Slice> {
         self.members().flat_map(|member| self.history_until_end(member))
     }
@@ -128,13 +129,13 @@ impl<'a> Context<'a> {
         self.evidence.name_of(rank)
     }
 
-    /// The slices of the period, and a few around it. An incident at its edge is then judged as it
-    /// would be in its middle.
+    /// The slices of `member` for the period, and a few around it. An incident at the period's edge
+    /// is then judged as it would be in the middle.
     pub fn around(&self, member: &'a MemberHistory) -> &'a [Slice] {
         member.during(self.period.widened(GAP, GAP))
     }
 
-    /// The slices that the member with this rank has of `period`.
+    /// The slices of the member with this rank that overlap `period`.
     pub fn during(&self, rank: u8, period: Period) -> &'a [Slice] {
         self.evidence.member(rank).map_or(&[], |member| member.during(period))
     }
@@ -151,7 +152,7 @@ impl<'a> Context<'a> {
     }
 
     /// Whether the member with this `rank` has its own removal in its history, before about `time`.
-    /// Its links then say nothing about the others.
+    /// The member's links then say nothing about the others.
     pub fn was_removed(&self, rank: u8, time: Micros) -> bool {
         let is_own =
             |event: &Event| matches!(event, Event::Removed { rank: it, .. } if *it == rank);
@@ -185,7 +186,7 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// Whether `rank` may have lacked entries that the others had, during its `slice`.
+    /// Whether the member `rank` may have lacked entries that the others had, during its `slice`.
     pub fn is_behind(&self, rank: u8, slice: &Slice) -> bool {
         let own = slice.syncs.longest_us.max(slice.applying.longest_us);
         let others = self.members().flat_map(|member| member.during(slice.period));
@@ -219,19 +220,20 @@ impl<'a> Context<'a> {
         BTreeSet::from_iter(urls.filter(|url| is_local_url(url))).len() == self.peers().count()
     }
 
-    /// The first client URL of the member that knows most.
+    /// The first client URL of the member whose settings are trusted.
     pub fn endpoint(&self) -> Option<&'a str> {
         let state = &self.evidence.authoritative_member()?.state;
         state.members.get(&state.rank)?.client_urls.first().map(String::as_str)
     }
 
-    /// The flag that leads a command to this cluster, after a space; empty if no URL is known.
+    /// The `--endpoints` flag for this cluster, preceded by a space, or empty if no URL is known.
     pub fn endpoints_flag(&self) -> String {
         let flag = |url: &str| format!(" --endpoints={}", quoted(url.as_bytes()));
         self.endpoint().map(flag).unwrap_or_default()
     }
 
-    /// Whether a new member joined at about `time`. It replays the cluster's former members then.
+    /// Whether a new member joined at about `time`. While it replays the log, it sees the cluster's
+    /// former members.
     pub fn is_near_a_join(&self, time: Micros) -> bool {
         self.joined_at.values().any(|joined| time + TIME_TO_JOIN > *joined && time < *joined + GAP)
     }
@@ -243,7 +245,7 @@ impl<'a> Context<'a> {
         levels.map(|level| level.limit).max().unwrap_or(0)
     }
 
-    /// How many members the cluster can do without.
+    /// How many voters can fail without a loss of the quorum.
     pub fn spare_voters(&self) -> usize {
         self.peers().filter(|(_, peer)| !peer.is_learner).count().saturating_sub(1) / 2
     }

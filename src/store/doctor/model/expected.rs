@@ -5,12 +5,13 @@ use std::str::FromStr;
 use super::kind::Kind;
 use super::suspect::Culprits;
 
-/// A kind of trouble that is only a note. Its text is `NAME` or `NAME=CULPRIT`.
+/// A kind of trouble that is expected, and so only reported as a note. Its text form is `NAME` or
+/// `NAME=CULPRIT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expected {
     /// The expected kind of trouble.
     pub kind: Kind,
-    /// The only culprit for which that holds; `None`: all.
+    /// The only culprit for which the trouble is expected, or `None` for all.
     pub culprit: Option<String>,
 }
 

@@ -4,7 +4,8 @@ use laconic_history::ResourceKind;
 use serde::{Deserialize, Serialize};
 use strum::{Display, EnumIter, EnumMessage, EnumString};
 
-/// A kind of trouble. Its name in snake case is promised. Its doc comment is its headline.
+/// A kind of trouble. A variant's name in snake case is a stable interface, and its doc comment is
+/// printed as the trouble's headline.
 #[derive(
     Clone,
     Copy,
@@ -225,7 +226,7 @@ impl Kind {
         self.get_documentation().expect("each kind has a doc comment")
     }
 
-    /// What is full or piles up, if that is the trouble.
+    /// The resource that is full or piles up, if the trouble is of that sort.
     pub const fn resource_kind(self) -> Option<ResourceKind> {
         Some(match self {
             Kind::QuotaFull | Kind::QuotaFilling => ResourceKind::Quota,
@@ -242,8 +243,8 @@ impl Kind {
         })
     }
 
-    /// The kind that stands for all those of one resource. A disk stays the same when its member's
-    /// role changes.
+    /// The kind that represents all kinds of trouble with the same resource. A slow disk stays the
+    /// same trouble when its member's role changes.
     pub(crate) const fn family(self) -> Kind {
         match self {
             Kind::SlowFollowerDisk | Kind::SlowDisk => Kind::SlowLeaderDisk,
@@ -251,7 +252,8 @@ impl Kind {
         }
     }
 
-    /// Whether several culprits that have it at the same time most likely have one cause.
+    /// Whether several culprits that have this kind of trouble at the same time most likely have
+    /// one cause.
     pub(crate) const fn is_shared(self) -> bool {
         use Kind::*;
         let is_of_machine = matches!(

@@ -1,8 +1,8 @@
-//! What every part of a diagnosis works with.
+//! The types that all parts of a diagnosis work with.
 //!
 //! A detector reads the evidence through a `context`. It compares figures with the `thresholds`,
-//! with their `baseline` and with their `trend`. It yields a `suspect` of some `kind`, with its
-//! `advice`. The `symptoms` are what clients have suffered.
+//! with their `baseline` and with their `trend`. It yields a `suspect`, which is a possible cause
+//! of some `kind`, with its `advice`. The `symptoms` are the clients' slow and failed requests.
 
 pub(crate) mod advice;
 pub(crate) mod baseline;

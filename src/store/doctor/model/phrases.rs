@@ -4,7 +4,8 @@ use laconic_history::counts::{Tally, part};
 use laconic_history::{ErrorCause, Operation, Slice, UsageRow};
 use laconic_util::words::{TIME_UNITS, counted, in_unit, number, percent, size};
 
-/// If the writes come from everywhere, naming one writer would mislead.
+/// A writer is named only if it has this share of the writes. If the writes come from everywhere,
+/// naming one writer would mislead.
 const MAIN_WRITER_SHARE: f64 = 0.3;
 
 /// A delay in microseconds, written with two or three digits and never in µs.
@@ -17,7 +18,7 @@ pub fn time(us: u64) -> String {
     in_unit(us as f64, &TIME_UNITS[1..], decimals)
 }
 
-/// A long time in the largest unit of which it has two.
+/// Formats a long time in the largest unit of which it has at least two.
 pub fn about(seconds: f64) -> String {
     let units =
         [(86_400.0, "day", "days"), (3_600.0, "hour", "hours"), (60.0, "minute", "minutes")];
@@ -45,13 +46,13 @@ pub fn few(names: &[String]) -> String {
     }
 }
 
-/// How many of `count` there are in each of these `seconds`.
+/// Formats the rate of `count` things in these `seconds`, per second.
 pub fn rate(count: u64, seconds: f64) -> String {
     let rate = count as f64 / seconds;
     number(rate, usize::from(rate < 10.0))
 }
 
-/// How many bytes of `count` there are in each of these `seconds`.
+/// Formats the rate of `count` bytes in these `seconds`, per second.
 pub fn byte_rate(count: u64, seconds: f64) -> String {
     format!("{} a second", size((count as f64 / seconds) as u64))
 }
@@ -66,12 +67,13 @@ pub fn under(prefix: &str) -> String {
     if prefix.is_empty() { String::new() } else { format!(" under {prefix}") }
 }
 
-/// The row with the most of a measure, if any has some.
+/// The row with the largest value of the measure `of`, if any is above 0.
 pub fn largest(rows: &[UsageRow], of: impl Fn(&Tally) -> u64) -> Option<&UsageRow> {
     rows.iter().filter(|row| of(&row.tally) > 0).max_by_key(|row| of(&row.tally))
 }
 
-/// The source that has written the most in `sum`, which is for the whole cluster, and its sentence.
+/// The client that has written the most in `sum`, which covers the whole cluster, and a sentence
+/// about it.
 pub fn top_writer(sum: &Slice) -> Option<(UsageRow, String)> {
     let mut writers = Vec::new();
     for UsageRow { who, tally, .. } in sum.sources.iter().cloned() {

@@ -1,4 +1,5 @@
-//! Something that may have hurt clients, and the members, clients or controllers behind it.
+//! A suspect: a fault or a load that may have hurt clients, and the members, clients or controllers
+//! behind it.
 
 use std::fmt;
 
@@ -19,13 +20,14 @@ use super::symptoms::Symptom;
 pub enum Severity {
     /// The trouble is worth knowing, and needs no action.
     Note,
-    /// No client has suffered from it yet.
+    /// The trouble calls for action, but no client has suffered from it yet.
     Warning,
-    /// Clients have suffered from it.
+    /// Clients have suffered from the trouble.
     Hurt,
 }
 
-/// Where a suspect sits on the path of a request. The numbers are ranks.
+/// The resource on the path of a request that a suspect concerns. The numbers are the ranks of
+/// members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resource {
     /// A process that is down or starting.
@@ -40,7 +42,7 @@ pub enum Resource {
     Applying(u8),
     /// The links between these pairs.
     Links(Vec<(u8, u8)>),
-    /// Clients that ask for much, and so delay everyone.
+    /// Clients that cause a heavy load, and so delay everyone.
     Load,
     /// The suspect delays no request.
     None,
@@ -50,64 +52,65 @@ pub enum Resource {
 #[derive(Clone, Copy, Debug)]
 pub struct Occurrence {
     pub period: Period,
-    /// The longest delay that it can have caused then, in microseconds.
+    /// The longest delay that the suspect can have caused then, in microseconds.
     pub delay: u64,
 }
 
 impl Occurrence {
-    /// The delay of what does not answer at all.
+    /// The delay that stands for a resource that does not answer at all.
     pub const UNBOUNDED_DELAY: u64 = 3_600_000_000;
 
-    /// A `delay` that was measured in `period`. It can have begun that long before.
+    /// The occurrence of a `delay` that was measured in `period`. The delay can have begun that
+    /// long before the period.
     pub const fn of_delay(period: Period, delay: u64) -> Occurrence {
         Occurrence { period: period.widened(Micros(delay), Micros(0)), delay }
     }
 
-    /// A time in which nothing got through.
+    /// The occurrence of an outage, in which nothing got through.
     pub const fn of_outage(period: Period) -> Occurrence {
         Occurrence { period, delay: Occurrence::UNBOUNDED_DELAY }
     }
 
-    /// A time of something that is no delay itself.
+    /// The occurrence of something that is not a delay itself.
     pub const fn of(period: Period) -> Occurrence {
         Occurrence { period, delay: 0 }
     }
 }
 
-/// A `laconic limit` for a writer.
+/// A `laconic limit` command that would contain a writer.
 #[derive(Clone, Debug)]
 pub struct SuggestedLimit {
-    /// The words of the command.
+    /// The arguments of the command.
     pub words: Vec<String>,
     /// The part of the written bytes that the limit covers.
     pub share: f64,
 }
 
-/// Something that may have hurt clients.
+/// A fault or a load that a detector has found, and that may have hurt clients.
 #[derive(Clone, Debug)]
 pub struct Suspect {
     pub kind: Kind,
-    /// The member, client or controller behind it.
+    /// The member, client or controller behind the suspect.
     pub culprit: Culprits,
-    /// The key, lock or error that it is about, if one culprit can have several.
+    /// The key, lock or error that the suspect is about, if one culprit can have several.
     pub subject: String,
-    /// The ranks of the members that it is about.
+    /// The ranks of the members that the suspect concerns.
     pub members: Vec<u8>,
-    /// The rank of the member whose limit its culprit has reached, if there is one.
+    /// The rank of the member whose limit the culprit has reached, if there is one.
     pub limited_member: Option<u8>,
     pub resource: Resource,
-    /// In order, and never empty.
+    /// The times at which the suspect was seen, in order. The list is never empty.
     pub occurrences: Vec<Occurrence>,
-    /// What was seen. No decision reads this.
+    /// A description of what was observed. No decision depends on this text.
     pub words: String,
-    /// What clients have suffered, if no symptom shows that.
+    /// A description of the impact on clients, if no symptom shows that.
     pub impact: String,
     /// What to do.
     pub advice: Advice,
-    /// The limit that would contain its culprit.
+    /// The limit that would contain the culprit.
     pub suggested_limit: Option<SuggestedLimit>,
-    /// How much the suspect matters if it has hurt no client; `None`: it is not worth reporting
-    /// then.
+    /// How much the suspect matters if it has hurt no client, or `None` if it is not worth
+    /// reporting then.
     pub severity: Option<Severity>,
     /// Whether the suspect is normal for this cluster. It is then a note, unless it has hurt
     /// clients.
@@ -116,11 +119,12 @@ pub struct Suspect {
     pub is_shared: bool,
     /// Whether the suspect may have begun at any time after the start of its occurrences.
     pub has_unknown_start: bool,
-    /// The kinds that have been folded into it, and that its words tell of.
+    /// The kinds of the effects that have been merged into the suspect, and that its description
+    /// mentions.
     pub effects: Vec<Kind>,
     /// Whether a heavy load would cause the same figures.
     pub may_be_load: bool,
-    /// The errors that it causes.
+    /// The kinds of errors that the suspect can cause.
     pub errors: &'static [ErrorKind],
     /// The symptoms that are blamed on the suspect.
     pub symptoms: Vec<Symptom>,
@@ -129,7 +133,7 @@ pub struct Suspect {
 }
 
 impl Suspect {
-    /// A suspect without words, which delays nothing and is not worth reporting by itself.
+    /// A suspect without a description, which delays nothing and is not worth reporting by itself.
     pub fn new(
         kind: Kind,
         culprit: impl Into<Culprits>,
@@ -167,7 +171,7 @@ impl Suspect {
         Suspect { severity: Some(Severity::Warning), ..suspect }
     }
 
-    /// The member with this `rank`, which was down in these `periods`.
+    /// The suspect for the member with this `rank`, which was down in these `periods`.
     pub fn of_process(
         kind: Kind,
         context: &Context,
@@ -188,7 +192,7 @@ impl Suspect {
         self.severity.map(|severity| if self.is_normal { Severity::Note } else { severity })
     }
 
-    /// From its first occurrence to its last.
+    /// The period from the suspect's first occurrence to its last.
     pub fn span(&self) -> Period {
         span(self.occurrences.iter().map(|occurrence| occurrence.period))
     }
@@ -201,7 +205,7 @@ impl Suspect {
         self.occurrences.iter().map(|occurrence| occurrence.delay).max().unwrap_or(0)
     }
 
-    /// Adds a sentence to its words.
+    /// Adds a sentence to the suspect's description.
     pub fn add_sentence(&mut self, sentence: &str) {
         if !sentence.is_empty() && !self.words.contains(sentence) {
             self.words = format!("{} {sentence}", self.words).trim_start().to_owned();
@@ -240,8 +244,8 @@ pub fn runs_within<T>(
     runs
 }
 
-/// Sorts `items` into incidents, and keeps those apart whose delays are much shorter. A busy
-/// machine has these all the time, and they must not make a fault look longer than it was.
+/// Groups `items` into incidents, and separates the items whose delays are much shorter. A busy
+/// machine has short delays all the time, and they must not make a fault look longer than it was.
 pub fn runs_by_size<T>(items: Vec<T>, occurrence: impl Fn(&T) -> Occurrence + Copy) -> Vec<Vec<T>> {
     let mut found = Vec::new();
     for run in runs(items, |item| occurrence(item).period) {
@@ -254,12 +258,13 @@ pub fn runs_by_size<T>(items: Vec<T>, occurrence: impl Fn(&T) -> Occurrence + Co
     found
 }
 
-/// Sorts `items` into incidents.
+/// Groups `items` into incidents: runs in which no gap is longer than [`GAP`].
 pub fn runs<T>(items: impl IntoIterator<Item = T>, period: impl Fn(&T) -> Period) -> Vec<Vec<T>> {
     runs_within(GAP, items, period)
 }
 
-/// Distinct names. They are shown and serialized as one text.
+/// The distinct names of the members, clients or controllers that cause a trouble. They are shown
+/// and serialized as one text.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Culprits(Vec<String>);
 
@@ -269,7 +274,7 @@ impl Culprits {
         &self.0
     }
 
-    /// Whether the two may have a culprit in common.
+    /// Whether the two sets may have a culprit in common.
     pub(crate) fn overlap(&self, other: &Culprits) -> bool {
         self.candidates().any(|name| other.candidates().any(|it| it == name))
     }

@@ -1,4 +1,4 @@
-//! What clients have suffered.
+//! The symptoms: the slow, waiting and failed requests of clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,38 +9,38 @@ use laconic_util::words::counted;
 use super::context::Context;
 use super::phrases::{list, time};
 
-/// One request that takes this many times the goal is an incident.
+/// One request that takes this many times the latency goal is an incident.
 const VERY_SLOW_FACTOR: u64 = 5;
 /// Less slow requests are an incident if they occur in this many seconds, and are this part of all
 /// requests.
 const SLOW_SECONDS: f64 = 2.5;
 const SLOW_SHARE: f64 = 0.05;
 
-/// What the clients of one member suffered in one slice, for one reason.
+/// The slow or failed requests at one member in one time slice that have the same reason.
 #[derive(Clone, Debug)]
 pub struct Symptom {
-    /// That member's rank.
+    /// The member's rank.
     pub member: u8,
     /// When the requests ended.
     pub period: Period,
     /// What the requests waited for longest.
     pub wait: Wait,
-    /// The time of the slowest, in microseconds.
+    /// The time of the slowest request, in microseconds.
     pub delay: u64,
-    /// How many were answered slowly.
+    /// How many requests were answered slowly.
     pub slow: u64,
-    /// How many were still waiting at the end of a second.
+    /// How many requests were still waiting at the end of a second.
     pub waiting: u64,
     /// The requests that failed.
     pub failures: Option<Failures>,
     /// The leaders at the time.
     pub leaders: Vec<u8>,
-    /// How many members the cluster can do without.
+    /// How many voters can fail without a loss of the quorum.
     pub spare_voters: usize,
 }
 
 impl Symptom {
-    /// Whether the symptom only shows that the cluster was slow or away.
+    /// Whether the symptom only shows that the cluster was slow or unavailable.
     pub fn is_delay(&self) -> bool {
         self.failures.as_ref().is_none_or(|failures| failures.kind.is_delay())
     }
@@ -93,7 +93,7 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
         found.push(Symptom { wait: Wait::Other, delay, ..plain.clone() });
     }
     let was_joining = context.is_joining(member, slice.period.from);
-    // The members of another cluster are no clients.
+    // Refused calls from the members of another cluster are not symptoms of clients.
     for failures in
         slice.errors.iter().filter(|it| ErrorCause::of(&it.text) != Some(ErrorCause::Split))
     {
@@ -148,7 +148,7 @@ pub fn are_an_incident(context: &Context, symptoms: &[Symptom]) -> bool {
     })
 }
 
-/// How many of `errors` are connections, and no requests.
+/// How many of `errors` are refused connections, and not requests.
 pub fn refused_connections<'a>(errors: impl Iterator<Item = &'a Failures>) -> u64 {
     errors
         .filter(|failures| failures.operation == Operation::Connect)

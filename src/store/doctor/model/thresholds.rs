@@ -1,4 +1,4 @@
-//! From which figure on a trouble is reported. The manual's table is generated from these.
+//! The thresholds from which a trouble is reported. The manual's table is generated from these.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use laconic_history::MemberHistory;
 use laconic_history::counts::part;
 use laconic_raft::Micros;
 
-/// A delay in hundredths of the latency goal. It is shown as it is under the default goal.
+/// A delay in hundredths of the latency goal. It is displayed as its length under the default goal.
 #[derive(Clone, Copy)]
 pub struct Delay(pub u64);
 
@@ -61,12 +61,14 @@ impl fmt::Display for LeakThreshold {
 
 // Members
 
-/// Maintenance does not repeat a step this quickly. A loop does, even with kubelet's backoff.
+/// Restarts within this many minutes count as a loop. Maintenance does not repeat a step this
+/// quickly, but a loop does, even with kubelet's backoff.
 pub const LOOP_MINUTES: u64 = 15;
 pub const MANY_RESTARTS: usize = 3;
 pub const MANY_MOVES: usize = 4;
 pub const MANY_SNAPSHOTS: usize = 3;
-/// A member of etcd is this far behind for a moment under load, but not for this long.
+/// A member of etcd can be this many entries behind for a moment under load, but not for this many
+/// seconds.
 pub const BACKLOG_ENTRIES: u64 = 100;
 pub const BACKLOG_SECONDS: f64 = 8.0;
 /// A cluster with fewer voters survives no failure.
@@ -76,21 +78,22 @@ pub const CLOCK_SKEW_SECONDS: u64 = 1;
 
 // CPU and disk
 
-/// A request that met such a pause would be hurt.
+/// A pause that is long enough to hurt any request that meets it.
 pub const LONG_PAUSE: Delay = Delay(500);
 pub const THROTTLED_SHARE: Percent = Percent(25);
 pub const LONG_APPLY: Delay = Delay(1_000);
-/// A write can wait for three syncs: one in progress, the leader's and a follower's.
+/// The threshold for a slow sync. A write can wait for three syncs: one in progress, the leader's
+/// and a follower's.
 pub const SLOW_SYNC: Delay = Delay(30);
 pub const LONG_SYNC: Delay = Delay(800);
 
 // Links
 
-/// A forwarded write needs two round trips.
+/// The threshold for a distant member. A forwarded write needs two round trips.
 pub const DISTANT_ROUND_TRIP: Delay = Delay(40);
 pub const LONG_SILENCE: Delay = Delay(1_000);
 pub const LINK_LOSS: Percent = Percent(1);
-/// Three slices, of which the last may be short.
+/// How long the fault of a link must last: three slices, of which the last may be short.
 pub const LINK_SECONDS: f64 = 2.5;
 pub const MANY_CLOSES: u64 = 3;
 pub const STUCK_CONNECTIONS: u64 = 2;
@@ -107,9 +110,9 @@ pub const LONG_BATCH_WAIT: Micros = Micros(MemberHistory::DEFAULT_LATENCY_GOAL.0
 
 pub const FULL_QUOTA: Percent = Percent(80);
 pub const FULL_DISK: Percent = Percent(90);
-/// Of the limit on memory, watchers or connections.
+/// The share of the limit on memory, watchers or connections that counts as nearly full.
 pub const NEARLY_FULL: Percent = Percent(85);
-/// What is full later can wait until the morning.
+/// How far ahead a full resource is reported. Anything later can wait until the morning.
 pub const FORECAST_HOURS: f64 = 6.0;
 pub const WATCHERS: LeakThreshold = LeakThreshold { growing: 500, many: 10_000 };
 pub const CONNECTIONS: LeakThreshold = LeakThreshold { growing: 200, many: 2_000 };
@@ -117,31 +120,34 @@ pub const LEASES: LeakThreshold = LeakThreshold { growing: 300, many: 10_000 };
 pub const WAITERS: LeakThreshold = LeakThreshold { growing: 5, many: 10 };
 /// A client with a smaller share of a leak is not to blame for it.
 pub const LARGE_SHARE: Percent = Percent(15);
-/// One or two may be spare processes that wait for the holder to fail.
+/// The fewest waiters for a lock that are reported. One or two may be standby processes that wait
+/// for the holder to fail.
 pub const MANY_WAITERS: u64 = 3;
-/// Automatic renewals come before this last part of a certificate's life.
+/// A certificate is reported in this last share of its validity. Automatic renewals come earlier.
 pub const RENEWAL_SHARE: Percent = Percent(20);
 pub const RENEWAL_DAYS: u64 = 30;
 
-// Loads, each in a second
+// Loads, each per second
 
 pub const READ_MEGABYTES: f64 = 15.0;
 /// The time of reading keys, which sorting and counting take without returning much.
 pub const READ_SECONDS: f64 = 0.45;
 pub const WRITTEN_MEGABYTES: f64 = 4.5;
 pub const FLOOD_REQUESTS: f64 = 1_000.0;
-/// Kubernetes renews a leader's lease once in two seconds, and nothing else more often.
+/// The rewrites of one key from which it counts as hot. Kubernetes renews a leader's lease once in
+/// two seconds, and nothing else more often.
 pub const HOT_KEY_REWRITES: f64 = 1.8;
-/// A counter is rewritten often too, but is small.
+/// A hot key must also be written at this rate. A counter is rewritten often too, but is small.
 pub const HOT_KEY_KILOBYTES: f64 = 48.0;
-/// Just above the default rate limit of Kubernetes' Go client.
+/// The writes of objects by one controller. This is just above the default rate limit of
+/// Kubernetes' Go client.
 pub const OBJECTS: f64 = 6.0;
 /// Kubernetes' own programs write many objects in a rollout, and all kubelets have one name.
 pub const OBJECTS_OF_KUBERNETES: f64 = 90.0;
 pub const CONFLICTS: f64 = 4.5;
 pub const CONFLICT_SHARE: Percent = Percent(25);
 pub const EVENTS: f64 = 6_000.0;
-/// A token lasts for minutes.
+/// The logins of one client. A token lasts for minutes, so a client needs far fewer.
 pub const LOGINS: f64 = 1.0;
 pub const CONNECTS: f64 = 15.0;
 pub const NEW_WATCHERS: f64 = 30.0;
@@ -151,11 +157,12 @@ pub const NEW_WATCHERS: f64 = 30.0;
 pub const LARGE_DELETION: Percent = Percent(10);
 pub const EXPIRED_KEYS: u64 = 5_000;
 pub const EXPIRED_LEASES: u64 = 500;
-/// A single lease expires whenever its client is killed.
+/// The fewest lapsed leases that are reported. A single lease expires whenever its client is
+/// killed.
 pub const LAPSED_LEASES: u64 = 2;
 pub const MANY_LAPSED_LEASES: u64 = 5;
 pub const LAPSED_SHARE: Percent = Percent(50);
-/// The life of a node's lease.
+/// The duration of a Kubernetes node's lease.
 pub const KUBERNETES_LEASE_SECONDS: u64 = 40;
 pub const SILENCE_SECONDS: u64 = 30;
 pub const SILENCE_FACTOR: u64 = 5;
@@ -165,7 +172,8 @@ pub const SILENCE_FACTOR: u64 = 5;
 /// Work counts as regular after this many steps.
 pub const RHYTHM_STEPS: usize = 5;
 pub const OVERDUE_LEASES: u64 = 5;
-/// A client that starts reads everything once, and again after a reconnection.
+/// The fewest repetitions of a huge read that are reported. A client that starts reads everything
+/// once, and again after a reconnection.
 pub const REPEATED_READS: usize = 3;
 
 // Errors in a row. Fewer are part of normal work.
@@ -173,7 +181,8 @@ pub const REPEATED_READS: usize = 3;
 pub const REPEATED_ERRORS: u64 = 2;
 pub const FEW_ERRORS: u64 = 3;
 pub const MISTAKES: u64 = 5;
-/// All requests in progress fail when their token expires.
+/// The threshold for token errors is higher, because all requests in progress fail when their token
+/// expires.
 pub const TOKEN_ERRORS: u64 = 10;
 
 // The files of etcd
@@ -181,6 +190,7 @@ pub const TOKEN_ERRORS: u64 = 10;
 /// Logged requests are an incident if this many seconds of one episode have such a delay.
 pub const LOGGED_DELAYS: [(usize, Delay); 3] =
     [(1, Delay(1_000)), (5, Delay(300)), (15, Delay(100))];
-/// etcd's own advice on disks is about the 99th percentile.
+/// The share of long syncs that is reported. etcd's own advice on disks is about the 99th
+/// percentile.
 pub const LONG_SYNC_SHARE: Percent = Percent(1);
 pub const UNKNOWN_WARNINGS: u64 = 5;

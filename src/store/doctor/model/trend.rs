@@ -5,19 +5,19 @@ use laconic_raft::Micros;
 
 use super::thresholds::Percent;
 
-/// Growth is looked for in these many last seconds, the longest first.
+/// The windows in which growth is looked for, in seconds before the end, the longest first.
 const HORIZONS: [u64; 6] = [6 * 3_600, 3_600, 600, 120, 30, 10];
 const SHORTEST_SECONDS: f64 = 6.0;
 /// A forecast reaches at most this many times as far as the growth was seen.
 const FORECAST_FACTOR: f64 = 1_000.0;
 const DISK_FORECAST_FACTOR: f64 = 20.0;
-/// Compactions have stopped after this many of their intervals.
+/// Compactions count as stopped after this many of their usual intervals.
 const OVERDUE_INTERVALS: u64 = 3;
 const LAST_INTERVALS: usize = 7;
 /// Kubernetes compacts this often.
 pub const USUAL_COMPACTION: Micros = Micros::from_seconds(300);
 
-/// A level at one time.
+/// The fill level of a resource at one time.
 type Point = (Micros, u64);
 
 /// Steady growth.
@@ -26,7 +26,7 @@ pub struct Growth {
     /// When the growth was seen.
     pub period: Period,
     pub per_second: f64,
-    /// The level at its end.
+    /// The level at the end of the period.
     pub value: u64,
 }
 
@@ -50,7 +50,7 @@ fn points(slices: &[Slice], resource_kind: ResourceKind) -> Vec<Point> {
     slices.iter().filter_map(point).collect()
 }
 
-/// The growth of `points`, if each third of their time has its part in it.
+/// The growth of `points`, if it is steady: each third of their time must contribute to it.
 fn steady(points: &[Point]) -> Option<Growth> {
     let (&(from, first), &(until, last)) = points.first().zip(points.last())?;
     let period = Period::new(from, until);
@@ -79,7 +79,8 @@ pub fn growth(slices: &[Slice], resource_kind: ResourceKind) -> Option<Growth> {
     longest_steady(&points(slices, resource_kind))
 }
 
-/// When the history was compacted: the place of each slice that has less of it than the one before.
+/// When the history was compacted: the index of each slice that has fewer revisions than the one
+/// before.
 pub fn compactions(slices: &[Slice]) -> Vec<usize> {
     let history = |slice: &Slice| slice.levels.get(&ResourceKind::History).map(|level| level.value);
     (1..slices.len()).filter(|at| history(&slices[*at]) < history(&slices[at - 1])).collect()

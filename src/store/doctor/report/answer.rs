@@ -15,13 +15,13 @@ use crate::model::phrases::about;
 use crate::model::suspect::Severity;
 use crate::timeline::TimelineEvent;
 
-/// The lines that every terminal has.
+/// The number of lines that every terminal has.
 pub const SCREEN_LINES: usize = 24;
 /// At most this many headlines stand for the troubles that the first screen has no room for.
 const MAX_HEADLINES: usize = 5;
-/// A short timeline has this many last moments.
+/// The number of latest events in a short timeline.
 const MAX_MOMENTS: usize = 30;
-/// A short list of other messages has this many.
+/// The length of a short list of other messages.
 const MAX_MESSAGES: usize = 5;
 
 /// Since when a trouble was seen, and whether it is over.
@@ -105,7 +105,7 @@ fn screen(verdict: &Verdict, current: &[Trouble], count: usize) -> Vec<Block> {
     blocks
 }
 
-/// What stands in place of the changes if there are none.
+/// The text that is shown if there are no changes.
 pub const fn no_changes(diagnosis: &Diagnosis) -> &'static str {
     if diagnosis.has_past {
         "Nothing differs much from before."

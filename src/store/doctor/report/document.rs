@@ -92,7 +92,7 @@ pub fn resource_amount(resource_kind: ResourceKind, value: f64) -> String {
     }
 }
 
-/// What reports call `resource_kind`.
+/// The name of `resource_kind` in reports.
 pub const fn resource_label(resource_kind: ResourceKind) -> &'static str {
     match resource_kind {
         ResourceKind::Quota => "quota",

@@ -22,7 +22,7 @@ fn record(Diagnosis { verdict, troubles, .. }: &Diagnosis) {
     describe_gauge!(HURTING, "1 if clients are hurt now.");
     gauge!(HURTING).set(u8::from(verdict.is_ongoing));
     describe_gauge!(TROUBLE, "1 for a trouble of the period that goes on, and 0 if it is over.");
-    // If two have the same labels, the first is set last.
+    // If two troubles have the same labels, the first one wins, because it is set last.
     for trouble in troubles.iter().rev() {
         let labels = [
             ("name", trouble.kind.to_string()),

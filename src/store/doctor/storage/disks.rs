@@ -26,8 +26,8 @@ const STALL_FACTOR: u64 = 5;
 /// A read that is faster on average comes from the page cache.
 const CACHED_READ_US: u64 = 500;
 
-/// The times at which `delay` was at least `least`, unless the member lacked the CPU. The
-/// `usual` delay of a slice counts even then.
+/// The times at which `delay` was at least `least`, unless the member lacked the CPU. The `usual`
+/// delay of a slice counts even if it did.
 fn occurrences(
     context: &Context,
     member: &MemberHistory,
@@ -52,7 +52,7 @@ fn occurrences(
 fn usual_sync(slice: &Slice) -> u64 {
     let Processor { paused_us, run_queue_us, throttled_us, .. } = slice.processor;
     let lacked = paused_us.max(throttled_us).max(run_queue_us / 2);
-    // The longest one may have lasted through a pause in the slice before.
+    // The longest sync is left out, because it may have lasted through a pause in the slice before.
     let Work { count, time_us, longest_us } = slice.syncs;
     let others = time_us.saturating_sub(longest_us);
     if count >= 3 && 2 * lacked < others { others / (count - 1) } else { 0 }
@@ -146,7 +146,7 @@ fn slow_reads(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     }
 }
 
-/// The longest job, unless it has mostly waited for the disk. etcd syncs twice in each job.
+/// The longest apply job, unless it has mostly waited for the disk. etcd syncs twice in each job.
 fn apply_delay(context: &Context, slice: &Slice) -> u64 {
     let longest = slice.applying.longest_us;
     let waited = context.by_product(read_delay(slice), 3 * slice.syncs.longest_us);

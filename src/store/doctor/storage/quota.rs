@@ -37,8 +37,8 @@ fn while_growing<'a>(
     &slices[..=raised]
 }
 
-/// The last level in `slices`, and the time in which the store got its last third, as far as they
-/// reach back.
+/// The last quota level in `slices`, and the period in which the last third of the store's bytes
+/// was written, as far as the slices reach back.
 fn last_third(slices: &[Slice]) -> Option<(&Level, Period)> {
     let levels =
         slices.iter().filter_map(|it| Some((it.period, it.levels.get(&ResourceKind::Quota)?)));
@@ -61,8 +61,8 @@ fn accepted_writes(context: &Context, period: Period) -> Slice {
     sum
 }
 
-/// Those of the `written` rows whose clients wrote much less before `period`. `None` if the members
-/// remember too little to compare with.
+/// The `written` rows whose clients wrote much less before `period`, or `None` if the members'
+/// histories are too short for a comparison.
 fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slice> {
     let began = context
         .past()
@@ -73,7 +73,8 @@ fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slic
     if past.length() < MIN_BASELINE_TIME {
         return None;
     }
-    // The writer may have been at it for most of the past, so its start counts by itself too.
+    // The writer may have been active for most of the known past, so the start of that past is also
+    // compared by itself.
     let sums =
         [Period::new(began, began + MIN_BASELINE_TIME), past].map(|period| context.sum(period));
     let rate = |sum: &Slice, who: &str| {
@@ -180,7 +181,8 @@ pub fn add_quota_breakdown<'a>(
     let growing = while_growing(context, member, is_full);
     let Some((level, period)) = last_third(growing) else { return };
 
-    // A full quota stops the compactions of Kubernetes, and that is an effect.
+    // A full quota stops the compactions of Kubernetes, so compactions that stopped after the alarm
+    // are an effect and not the cause.
     let stopped =
         stopped_compaction(growing).and(stopped_compaction(context.history_until_end(member)));
     if let Some((interval, pause)) = stopped {
@@ -190,7 +192,7 @@ pub fn add_quota_breakdown<'a>(
             about(pause.as_seconds())
         ));
     }
-    // What fills it now says nothing about an earlier time.
+    // What fills the quota now says nothing about an earlier time.
     let lasts = suspect.was_seen_in(context.end());
     let storage = context.members().find_map(|member| member.state.storage.as_ref());
     let storage = storage.filter(|it| it.live + it.old > 0 && lasts && context.is_now());

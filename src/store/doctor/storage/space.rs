@@ -28,12 +28,12 @@ const RESERVED_BYTES: u64 = 128 << 20;
 /// A disk with this much free is no reason to worry, however large it is.
 const PLENTY_BYTES: u64 = 4 << 30;
 
-/// When any member has shown this in the period.
+/// The part of the period in which the slices of any member satisfy `shows`.
 fn times(context: &Context, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
     let slices = context.members().flat_map(|member| member.during(context.period));
     let period = slices.filter(|it| shows(it)).map(|it| it.period).reduce(Period::joined)?;
 
-    // An alarm outlasts the log that has shown it last.
+    // An alarm stays active after the end of the log that has shown it last.
     let mut last_slices = context.members().filter_map(|member| member.slices.last());
     let ends_a_log = last_slices.any(|last| shows(last) && last.period.until == period.until);
     let goes_on = ends_a_log && context.has_only_files();
@@ -55,7 +55,8 @@ fn full_disk<'a>(context: &Context<'a>, period: Period) -> Option<(&'a MemberHis
     full.min_by_key(|(_, level)| free(level))
 }
 
-/// How much of the disk at `level` is used, and how much of that by the store of `member`.
+/// A sentence on how much of the disk at `level` is used, and how much of that by the store of
+/// `member`.
 fn disk_words(context: &Context, member: &MemberHistory, level: &Level) -> String {
     let quota = context
         .history_until_end(member)
@@ -71,13 +72,14 @@ fn disk_words(context: &Context, member: &MemberHistory, level: &Level) -> Strin
     )
 }
 
-/// Sorts first the `quota` that is reached first. Each member of etcd has a file of its own size.
+/// A sort key that puts first the `quota` that will be reached first. Each member of etcd has a
+/// file of its own size.
 fn fullness(context: &Context, quota: &Level) -> (bool, i128) {
     let used = context.by_product(0, quota.value);
     (quota.limit == 0, i128::from(quota.limit) - i128::from(used))
 }
 
-/// Why the alarm NOSPACE is active.
+/// The suspect for the alarm NOSPACE, with the reason why it is active.
 fn no_space(context: &Context) -> Option<Suspect> {
     let shows = |it: &Slice| it.standing.no_space_us > 0 || has_error(it, ErrorKind::NoSpace);
     let period = times(context, shows)?;
@@ -160,7 +162,8 @@ fn forecast<'a>(
     Some((level, forecast.filter(|(_, seconds)| *seconds <= FORECAST_HOURS * 3_600.0)))
 }
 
-/// A quota that is nearly full, or fills up. If a suspect writes most of it, that one says so.
+/// The suspect for a quota that is nearly full or fills up. If one of the `suspects` writes most of
+/// the data, the quota is added to that suspect instead.
 fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
     let limit = |it: &&MemberHistory| {
         Some(fullness(context, it.slices.last()?.levels.get(&ResourceKind::Quota)?))
@@ -250,7 +253,7 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     Some(suspect)
 }
 
-/// The alarm CORRUPT, which a move raises too.
+/// The suspect for the alarm CORRUPT, which a migration raises too.
 fn corruption(context: &Context) -> Option<Suspect> {
     let corrupt = times(context, |it| it.standing.corrupt_us > 0);
     let closed = times(context, |it| it.standing.closed_us > 0);
@@ -283,7 +286,7 @@ fn corruption(context: &Context) -> Option<Suspect> {
     Some(closed_for_move(context, suspect))
 }
 
-/// Rewords the `suspect` of the alarm CORRUPT, if only a move has raised it.
+/// Rewords the `suspect` of the alarm CORRUPT, if only a migration has raised the alarm.
 fn closed_for_move(context: &Context, mut suspect: Suspect) -> Suspect {
     suspect.kind = Kind::ClosedForMove;
     let last_slices =
@@ -340,7 +343,8 @@ fn damage(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     Some(suspect)
 }
 
-/// Adds these suspects, and drops the writers that they name themselves.
+/// Adds the suspects of this module, and drops the suspects for writers that the new ones already
+/// name.
 pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     let mut full = no_space(context);
     let is_full_now = full.as_ref().is_some_and(|full| full.was_seen_in(context.end()));

@@ -1,4 +1,4 @@
-//! Finds much work at once: floods, huge requests, and leases that end together.
+//! Finds bursts of work: floods of requests, huge requests, and leases that expire together.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::model::thresholds::{EXPIRED_KEYS, EXPIRED_LEASES, FLOOD_REQUESTS, REP
 /// A slow cluster limits a flood to this many requests a second, of which this many wait at once.
 const SLOWED_FLOOD_REQUESTS: f64 = 250.0;
 const SLOWED_FLOOD_WAITING: f64 = 16.0;
-/// A burst brings its threshold within this many seconds.
+/// A burst must reach its threshold within this many seconds.
 const BURST_SECONDS: f64 = 5.0;
 /// A client whose work has stopped may still send this part of its requests, while it starts.
 const LEFTOVER: f64 = 0.1;
@@ -73,8 +73,9 @@ fn floods(context: &Context) -> Vec<Suspect> {
     found
 }
 
-/// Raises the `suspect` of the huge reads in these `slices`, if one client keeps repeating the same
-/// read and did not do so before. If its other work has stopped, it never gets past that read.
+/// Raises the severity of the `suspect` of the huge reads in these `slices`, if one client keeps
+/// repeating the same read and did not do so before. If the client's other work has stopped, it
+/// never gets past that read.
 fn escalate_repeated_reads(context: &Context, slices: &[&Slice], suspect: &mut Suspect) {
     let reader = |slice: &Slice| {
         let row = largest(&slice.sources, |tally| tally.bytes_returned)?;
@@ -159,7 +160,7 @@ fn huge_requests(context: &Context) -> Vec<Suspect> {
     found
 }
 
-/// Leases that end, and take very many keys with them.
+/// The suspects for leases that expire and take very many keys with them.
 fn mass_expiries(context: &Context) -> Vec<Suspect> {
     let Some(member) = context.evidence.authoritative_member() else { return Vec::new() };
     let level = |slice: &Slice, resource_kind| {
@@ -201,7 +202,7 @@ fn mass_expiries(context: &Context) -> Vec<Suspect> {
     runs(drops, |(period, ..)| *period).into_iter().map(suspect).collect()
 }
 
-/// A burst that hurts nobody is the work that a cluster is there for.
+/// The suspects for bursts. A burst that hurts nobody is the work that a cluster is there for.
 pub fn suspects(context: &Context) -> Vec<Suspect> {
     let bursts = floods(context).into_iter().chain(mass_expiries(context));
     bursts

@@ -1,5 +1,5 @@
-//! Finds what was taken away on request: many keys, or a member. The cluster works as it should
-//! then, but the request may have been a mistake.
+//! Finds what was removed on request: many keys, or a member. The cluster works as it should then,
+//! but the request may have been a mistake.
 
 use std::collections::BTreeMap;
 
@@ -42,12 +42,13 @@ fn deletion(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
     };
     suspect.advice = step.into();
     suspect.subject.clone_from(what);
-    // A job that cleans up does so again and again.
+    // A cleanup job deletes like this regularly, which makes the deletion normal.
     suspect.is_normal = context.past().flat_map(|slice| &slice.events).any(|(then, other)| {
         let Event::Deleted { what: same, keys: as_many, .. } = other else { return false };
         same == what && 2 * as_many >= *keys && 2 * then.0.abs_diff(at.0) >= BASELINE_AGE.0
     });
-    // Or it removes what it has just added to a store that was in use without it.
+    // A deletion is also normal if it removes what was just added to a store that was in use
+    // without those keys.
     let counts = before.iter().filter(|slice| slice.period.until + BASELINE_AGE > at);
     let without = counts.filter(|it| {
         it.levels
@@ -92,7 +93,7 @@ fn removal(context: &Context, at: Micros, rank: u8, name: &str) -> Suspect {
     suspect
 }
 
-/// The given endpoints at which no member is.
+/// The suspect for the given endpoints at which no member answers.
 fn dead_endpoints(context: &Context) -> Option<Suspect> {
     let failures =
         Some(&context.evidence.dead_endpoints).filter(|all| !all.is_empty() && context.is_now())?;
@@ -110,7 +111,7 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     let slices = context.members().flat_map(|member| member.during(context.period));
     let events = slices.flat_map(|slice| &slice.events);
     let mut found = Vec::from_iter(events.filter_map(|(at, event)| deletion(context, *at, event)));
-    // Each member sees a removal.
+    // Every member records a removal, so duplicates are dropped.
     let removals = context.evidence.removals().map(|(at, rank, name)| (name, (at, rank)));
     let removals = BTreeMap::from_iter(removals);
     found.extend(removals.into_iter().map(|(name, (at, rank))| removal(context, at, rank, name)));

@@ -1,5 +1,5 @@
-//! Finds what piles up or runs out: watchers, leases, waiters, connections, memory, and the life
-//! of a certificate.
+//! Finds resources that pile up or run out: watchers, leases, waiters, connections, memory, and the
+//! validity of a certificate.
 
 use laconic_history::counts::part;
 use laconic_history::{
@@ -43,7 +43,7 @@ struct LeakKind {
     /// The errors that clients get at the limit.
     errors: &'static [ErrorKind],
     advice: &'static str,
-    /// The trouble and the advice if no client holds many of them.
+    /// The kind of trouble and the advice if no single client holds many of these things.
     spread: (Kind, &'static str),
 }
 
@@ -152,8 +152,8 @@ fn leak_age(member: &MemberHistory, peak: &Peak) -> Micros {
 }
 
 impl LeakKind {
-    /// How many new ones the largest holder of `level` takes in a second, if it has lately taken as
-    /// many as it holds. The member closes idle connections, so their leak levels off.
+    /// How many new things the largest holder of `level` opens in a second, if it has lately opened
+    /// as many as it holds. The member closes idle connections, so their leak levels off.
     fn inflow(&self, context: &Context, member: &MemberHistory, level: &Level) -> Option<f64> {
         let action = self.action?;
         let holder = level.holders.first().filter(|it| it.amount >= self.threshold.growing)?;
@@ -207,7 +207,8 @@ impl LeakKind {
         Some(Peak { level, period, growth, holder, is_spread, is_nearly_full, inflow })
     }
 
-    /// Whether `peak` needs nobody: it has room, and does not grow beyond what the member knows.
+    /// Whether `peak` needs no action: it is below its limit, and does not grow beyond the earlier
+    /// levels in the member's history.
     fn is_normal(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> bool {
         if peak.is_nearly_full || peak.inflow.is_some() {
             return false;
@@ -364,7 +365,8 @@ fn full_memory(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     Some(suspect)
 }
 
-/// A connection that has all the streams that it may have. Further calls wait in the client.
+/// The suspect for a connection that has reached its limit of streams. Further calls wait in the
+/// client.
 fn full_connection(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let full = Vec::from_iter(member.during(context.period).iter().filter_map(|slice| {
         let level = slice.levels.get(&ResourceKind::Streams).filter(|it| it.peak >= it.limit)?;

@@ -1,4 +1,4 @@
-//! Finds the clients and controllers that ask for much.
+//! Finds the clients and controllers that cause a heavy load.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,17 +17,17 @@ use crate::model::phrases::{byte_rate, largest, list, rate, subject, time, under
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
 use crate::model::thresholds::*;
 
-/// A load can be the cause of a delay from this part of its threshold on.
+/// A load can be the cause of a delay from this share of its threshold on.
 const SUSPICIOUS_LOAD_SHARE: f64 = 1.0 / 3.0;
 
 /// The requests that make up a load.
 struct LoadRequests {
-    /// The requests' sum. Its names are those of the heaviest row.
+    /// The sum of the requests. Its names are those of the heaviest row.
     all: UsageRow,
-    /// Everyone who has sent them.
+    /// The names of all clients that have sent the requests.
     senders: String,
     seconds: f64,
-    /// What the whole cluster has done at the time.
+    /// The measurements of the whole cluster at the time.
     cluster: Slice,
 }
 
@@ -38,9 +38,9 @@ struct LoadPattern {
     /// it is new.
     is_waste: bool,
     rows: fn(&Slice) -> &[UsageRow],
-    /// What rows must have in common to count together.
+    /// Returns the key by which rows are grouped and counted together.
     group: fn(&UsageRow) -> &str,
-    /// How many seconds' worth of its threshold a row is.
+    /// Returns a row's load, in seconds of a load at the pattern's threshold.
     weight: fn(&UsageRow) -> f64,
     /// The load is reported after this many seconds.
     min_seconds: f64,
@@ -81,7 +81,7 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         words: |LoadRequests { all, senders, seconds, .. }| {
             let Tally { requests, read_us, keys, bytes_returned, .. } = all.tally;
             let each = |sum: u64| sum / requests.max(1);
-            // Each source of etcd lacks one of these.
+            // Each source of etcd lacks either the read time or the number of keys.
             let reading =
                 (read_us > 0).then(|| format!("takes {} to read, and ", time(each(read_us))));
             let keys = (keys > 0).then(|| format!("{} with ", counted(each(keys), "key", "keys")));
@@ -225,7 +225,7 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         rows: |slice| &slice.sources,
         group: |row| &row.who,
         weight: |row| requests_of(row, Operation::Connect) / CONNECTS,
-        // An API server opens hundreds while it starts.
+        // An API server opens hundreds of connections while it starts, so the load must last.
         min_seconds: 8.0,
         delays: |_| false,
         words: |LoadRequests { all, senders, seconds, .. }| {
@@ -250,7 +250,7 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
 ];
 
 impl LoadPattern {
-    /// The rows that weigh enough in their slice, by group.
+    /// The rows whose load is heavy enough in their slice, by group.
     fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<(Period, &'a UsageRow)>> {
         let mut groups = BTreeMap::<&str, Vec<_>>::new();
         for slice in context.members().flat_map(|member| context.around(member)) {

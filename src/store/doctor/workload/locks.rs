@@ -18,7 +18,7 @@ pub fn holder_step(prefix: &str) -> String {
     format!("See which key holds the lock with `{read} {}`.", argument(prefix))
 }
 
-/// A lock that is held by a key of some other program.
+/// The suspect for a lock that is held by a key of some other program.
 fn stray_key_suspect(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
     let HeldLock { what, lease, stray_key, waiters, waited_us, .. } = lock;
     let fate = if *lease == 0 { "It has no lease, so it never expires." } else { "" };

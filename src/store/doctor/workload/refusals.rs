@@ -17,10 +17,10 @@ use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
 use crate::model::thresholds::{FEW_ERRORS, MISTAKES, REPEATED_ERRORS, TOKEN_ERRORS};
 
-/// What one class of errors means.
+/// The cause and the advice for one class of errors.
 struct ErrorExplanation {
     kind: Kind,
-    /// Fewer of them in a row are part of normal work.
+    /// The fewest consecutive errors that count. Fewer are part of normal work.
     min_count: u64,
     cause: &'static str,
     advice: &'static str,
@@ -206,8 +206,9 @@ impl ErrorClass {
         }
     }
 
-    /// The longest gap between two errors in a row. A healthy client gets some errors now and then,
-    /// and recovers. After the others, it tries again or is restarted.
+    /// The longest gap between two errors that count as consecutive. A healthy client gets some
+    /// kinds of errors now and then, and recovers. After the other kinds, it tries again or is
+    /// restarted.
     const fn gap(self) -> Micros {
         use ErrorKind::*;
         match (self.error, self.error_cause) {
@@ -216,7 +217,7 @@ impl ErrorClass {
         }
     }
 
-    /// Those of its `errors` that are more than normal work has.
+    /// The `errors` of this class that are more frequent than in normal work.
     fn incidents(self, errors: Vec<Symptom>) -> Vec<Symptom> {
         let least = explanation(self.error).min_count;
         let is_incident = |run: &Vec<Symptom>| {
@@ -233,7 +234,7 @@ impl ErrorClass {
     }
 }
 
-/// What the `errors` were, with this `main` one among their `rows`.
+/// Describes the `errors`. `main` is the most important one among their `rows`.
 fn describe_errors(
     context: &Context,
     errors: &[Symptom],
@@ -306,7 +307,7 @@ fn suspect(context: &Context, class: ErrorClass, errors: Vec<Symptom>) -> Option
         let look = format!("etcdctl user get --detail {}", argument(&main.who));
         suspect.advice.prepend_step(format!("See the roles of that user with `{look}`."));
     }
-    // The operator has asked for these errors, so they must not page.
+    // The operator has asked for these errors by setting a limit, so they must not page anyone.
     if class.error == ErrorKind::Limited {
         let harm = symptoms::words(context, &errors);
         return Some(Suspect { impact: harm, severity: Some(Severity::Warning), ..suspect });
@@ -329,8 +330,8 @@ pub fn suspects(context: &Context, errors: Vec<Symptom>, expected: &[Expected]) 
     found
 }
 
-/// A new password also ends the tokens of the old one. Errors of tokens at any other time have a
-/// cause of their own.
+/// Merges token errors into the suspect for a wrong password, because a new password also
+/// invalidates the tokens of the old one. Token errors at any other time have a cause of their own.
 fn fold_old_tokens(found: &mut Vec<Suspect>) {
     let Some(cause) = found.iter().position(|it| it.kind == Kind::WrongPassword) else { return };
     let refused = found[cause].span().widened(GAP, GAP);

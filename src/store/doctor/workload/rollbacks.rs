@@ -7,7 +7,8 @@ use crate::model::advice::Advice;
 use crate::model::context::Context;
 use crate::model::suspect::Suspect;
 
-/// When `member` first started, if it remembers that, and had no keys but those that it was sent.
+/// When `member` first started, if its history shows that, and if it had no keys but those that it
+/// was sent.
 fn empty_start(context: &Context, member: &MemberHistory) -> Option<Micros> {
     let first = member.slices.first()?;
     let is_first = |event: &Event| matches!(event, Event::Started { after: ExitKind::Never, .. });

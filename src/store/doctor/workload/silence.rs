@@ -1,5 +1,5 @@
-//! Finds clients that have fallen silent. No request of theirs fails at a member, so only the past
-//! and their leases show it.
+//! Finds clients that have stopped sending requests. None of their requests fails at a member, so
+//! only a comparison with the past and their expired leases show the outage.
 
 use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{ErrorKind, Failures, MemberHistory, Operation, Period, ResourceKind, Slice};
@@ -13,10 +13,11 @@ use crate::model::phrases::{about, few, rate, under};
 use crate::model::suspect::{Resource, Severity, Suspect, runs_within, span};
 use crate::model::thresholds::*;
 
-/// A health check on the members' own machines may go on with this part of the requests.
+/// The share of the requests that may remain during a silence, such as health checks on the
+/// members' own machines.
 const LEFTOVER: f64 = 0.2;
 
-/// The times after a slice that `is_active` in which no member had one.
+/// The periods after an active slice in which no member had a slice that satisfies `is_active`.
 fn pauses(context: &Context, is_active: impl Fn(&Slice) -> bool) -> Vec<Period> {
     let active = context.past().filter(|slice| is_active(slice)).map(|slice| slice.period);
     let active = Vec::from_iter(runs_within(SECOND, active, |it| *it).into_iter().map(span));
@@ -39,7 +40,8 @@ fn count_in(context: &Context, period: Period, of: impl Fn(&Slice) -> u64) -> u6
     context.members().flat_map(|member| member.during(period)).map(of).sum()
 }
 
-/// A client that ends in order may delete its keys and leave its lease, as `etcdctl lock` does.
+/// The lapsed leases that still had keys. A client that ends in an orderly way may delete its keys
+/// and leave its lease, as `etcdctl lock` does.
 const fn lapsed_with_keys(slice: &Slice) -> u64 {
     slice.standing.lapsed_leases.saturating_sub(slice.standing.lapsed_without_keys)
 }
@@ -77,7 +79,7 @@ fn silence(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> 
     Some(suspect)
 }
 
-/// Silences in which the leases of the clients have expired.
+/// The suspects for silences in which the leases of the clients have expired.
 fn with_lapsed_leases(context: &Context) -> Vec<Suspect> {
     let all =
         pauses(context, |it| it.operations.iter().any(|row| row.operation == Operation::KeepAlive));
@@ -99,7 +101,7 @@ fn with_lapsed_leases(context: &Context) -> Vec<Suspect> {
     current.filter(is_unusual).filter_map(outage).collect()
 }
 
-/// Silences of Kubernetes, whose leases are ordinary keys.
+/// The suspects for silences of Kubernetes, whose leases are ordinary keys.
 fn of_kubernetes(context: &Context) -> Vec<Suspect> {
     let all = pauses(context, |slice| {
         let mut writes = slice.sources.iter().filter(|row| row.tally.commits > 0);
@@ -117,7 +119,7 @@ fn of_kubernetes(context: &Context) -> Vec<Suspect> {
     found
 }
 
-/// A present silence that is far longer than any before.
+/// The suspect for a present silence that is far longer than any before.
 fn unusual_silence(context: &Context) -> Option<Suspect> {
     let all = pauses(context, |slice| client_request_count(slice) > 0);
     let (last, earlier) = all.split_last().filter(|(last, _)| last.overlaps(context.end()))?;
@@ -182,7 +184,7 @@ fn is_mass_lapse(context: &Context, time: Micros) -> bool {
     is_many && !have_ended && !has_run_with_leases(context, after, time)
 }
 
-/// Leases whose clients have stopped to renew them.
+/// The suspect for leases whose clients have stopped renewing them.
 fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     let slices = context.members().flat_map(|member| member.during(context.period));
     let slices = Vec::from_iter(slices.filter(|slice| slice.standing.lapsed_leases > 0));
@@ -193,8 +195,8 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
         let earlier = period.widened(GAP, Micros(0));
         (is_outage || other.kind == Kind::MassExpiry) && other.was_seen_in(earlier)
     };
-    // The members know why if they have refused the renewals. A member that has since been removed
-    // is no suspect, but the links to it were down.
+    // The cause is known if the members have refused the renewals. A member that has since been
+    // removed is no suspect, but the links to it were down.
     let before = context.sum(period.widened(GAP, Micros(0)));
     let is_refusal =
         |it: &Failures| it.operation.renews_leases() && it.kind != ErrorKind::LeaseLost;

@@ -16,18 +16,19 @@ use crate::model::phrases::{about, few, under};
 use crate::model::suspect::{Severity, Suspect, span};
 use crate::model::thresholds::{MANY_WAITERS, OVERDUE_LEASES, RHYTHM_STEPS, SILENCE_FACTOR};
 
-/// Only these last steps count, because work can change its rate.
+/// Only this many of the latest steps count, because work can change its rate.
 const LAST_STEPS: usize = 64;
 
 /// Work that used to advance, and has not done so up to the end of the period.
 struct Stall {
     period: Period,
-    /// The mean time between its earlier steps.
+    /// The mean time between the work's earlier steps.
     usual_gap: Micros,
 }
 
 impl Stall {
-    /// The stall after the slices that `advance`, if it is far longer than any gap between them.
+    /// The stall after the last slice that satisfies `advances`, if it is far longer than any
+    /// earlier gap between such slices.
     fn after(context: &Context, advances: impl Fn(&Slice) -> bool) -> Option<Stall> {
         let steps = context.past().filter(|slice| advances(slice)).map(|slice| slice.period.until);
         // The members end their slices a moment apart.
@@ -63,7 +64,7 @@ fn waiters<'a>(context: &Context<'a>, period: Period) -> BTreeMap<&'a str, u64> 
     by_prefix
 }
 
-/// A lock that used to change hands, and whose queue now stands still.
+/// The suspect for a lock that used to change hands, and whose queue now stands still.
 fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect> {
     // A holder deletes its key. If its lease expires instead, the next waiter gets an event.
     let is_release = |row: &UsageRow| {
@@ -97,14 +98,15 @@ fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect>
     Some(suspect)
 }
 
-/// Writers whose comparisons under `prefix` used to succeed, and now all fail.
+/// The suspect for writers whose comparisons under `prefix` used to succeed, and now all fail.
 fn failing_retries(context: &Context, prefix: &str) -> Option<Suspect> {
     let succeeds = |row: &UsageRow| row.what == prefix && row.tally.commits > row.tally.conflicts;
     let stall = Stall::after(context, |slice| slice.sources.iter().any(succeeds))?;
     let mut rows = context.sum(stall.period).sources;
     rows.retain(|row| row.what == prefix && row.tally.conflicts > 0);
     let failed: u64 = rows.iter().map(|row| row.tally.conflicts).sum();
-    // A spare process tries now and then, and is meant to fail. These try as often as they worked.
+    // A standby process tries now and then, and is meant to fail. Stuck writers try about as often
+    // as they used to succeed.
     if 2 * failed * stall.usual_gap.0 < stall.period.length().0 {
         return None;
     }
@@ -136,7 +138,8 @@ fn without_expiry(context: &Context) -> Option<(Period, u64)> {
         |slice: &Slice| slice.levels.get(&ResourceKind::Leases).map_or(0, |level| level.value);
     let last = slices.last()?;
     if last.standing.lease_ttl_us == 0 {
-        // A member of 0.3.0 does not measure ages, so only the earlier rhythm can tell.
+        // A member of version 0.3.0 does not measure the age of leases, so only the earlier rhythm
+        // of expiries can show a stall.
         let period = Stall::after(context, expires)?.period;
         let first = slices.iter().find(|slice| slice.period.until > period.from)?;
         return (leases(last) >= 3 * leases(first)).then(|| (period, leases(first)));
@@ -150,7 +153,7 @@ fn without_expiry(context: &Context) -> Option<(Period, u64)> {
     Some((period, last.standing.aged_leases.saturating_sub(fewest)))
 }
 
-/// Leases that are neither renewed nor revoked, and still do not expire.
+/// The suspect for leases that are neither renewed nor revoked, and still do not expire.
 fn overdue_leases(context: &Context) -> Option<Suspect> {
     let (period, overdue) = without_expiry(context).filter(|(_, it)| *it >= OVERDUE_LEASES)?;
     let sum = context.sum(period);
@@ -196,7 +199,7 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
 pub fn suspects(context: &Context) -> Vec<Suspect> {
     let lately = context.end().widened(GAP, Micros(0));
     let sum = context.sum(lately);
-    // The holder's member says more about these.
+    // The member of the lock's holder reports more about these locks.
     let is_known = |prefix: &str| sum.locks.iter().any(|lock| lock.what.starts_with(prefix));
     let queues =
         waiters(context, context.end()).into_iter().filter(|(prefix, _)| !is_known(prefix));

@@ -1,5 +1,5 @@
-//! Finds the `laconic limit` that would contain a writer, and spare all others. It also
-//! knows what the present limits stop.
+//! Finds the `laconic limit` command that would contain a writer, and spare all others. This module
+//! also knows which writes the present limits stop.
 
 use laconic_history::counts::{bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
@@ -12,15 +12,16 @@ use crate::model::suspect::{SuggestedLimit, Suspect};
 use crate::model::thresholds::Percent;
 use crate::model::trend::Growth;
 
-/// A prefix may take this part of the room that the others leave. There may be several culprits.
+/// A limited prefix may take this share of the room that the other prefixes leave, because there
+/// may be several culprits.
 const SHARE_OF_ROOM: Percent = Percent(25);
-/// This part of some writes stands for all of them.
+/// This share of a set of writes counts as all of them.
 const NEARLY_ALL: Percent = Percent(90);
 
-/// What a writer writes to.
+/// The prefix or the key that a writer writes to.
 pub enum Target<'a> {
     Prefix(&'a str),
-    /// One key, which it keeps rewriting.
+    /// One key, which the writer keeps rewriting.
     Key(&'a str),
 }
 
@@ -40,7 +41,7 @@ impl<'a> Target<'a> {
 /// Whether only the culprits of `suspect` have written keys that begin with `prefix`, as far back
 /// as the members remember.
 fn is_only_written_by(context: &Context, suspect: &Suspect, prefix: &str) -> bool {
-    // The store of Kubernetes, and its leases, serve all controllers.
+    // The root prefix of Kubernetes and its leases are shared by all controllers.
     let is_shared = "/registry/".starts_with(prefix) || is_lease_of_kubernetes(prefix);
     let rows = context.past().flat_map(|slice| &slice.sources);
     // A deletion names no controller, and no limit refuses it.
@@ -140,8 +141,8 @@ fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
     context.evidence.authoritative_member().map_or(&[], |member| &member.prefix_limits)
 }
 
-/// The limits that have bytes left, but fewer than the store has `room`. One without any left lets
-/// only its overdraft through, and nothing says how much that will be.
+/// The limits that have bytes left, but fewer than the store has `room`. A limit without any bytes
+/// left lets only its overdraft through, and nothing says how much that will be.
 fn effective_limits<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item = &'a PrefixLimit> {
     let holds = move |it: &&PrefixLimit| (1..room).contains(&it.max_bytes.saturating_sub(it.bytes));
     limits(context).iter().filter(holds)
