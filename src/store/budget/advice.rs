@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::report::Report;
 
-/// The columns of a profile.
+/// The line width of a profile file.
 const WIDTH: usize = 100;
 
 /// The cluster's present goals and limits, with the changes that `report` advises.

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, HashMap};
 use laconic_raft::Member;
 use laconic_records::{Fact, Record};
 
-/// What to add to each member's times to get those of one of them. `guesses` come from the members'
-/// own calendars, and are kept for a member that exchanged no messages.
+/// The offset to add to each member's times to convert them to the clock of one reference member.
+/// `guesses` come from the members' own wall clocks, and are kept for a member that exchanged no
+/// messages.
 ///
 /// The fastest message in each direction is assumed to take equally long. So the error is at most
-/// half a round trip, and no message between these two arrives before it was sent.
+/// half a round trip, and no message between two aligned members arrives before it was sent.
 pub fn offsets(records: &[Record], guesses: &BTreeMap<Member, i64>) -> BTreeMap<Member, i64> {
     let sent_at: HashMap<(Member, u64), u64> = records
         .iter()

@@ -1,4 +1,5 @@
-//! How a cluster has kept its budget: the spending, the limits and the decisions over time.
+//! Reports how well a cluster has kept to its resource budget: the usage, the limits and the
+//! controller's decisions over time.
 
 use laconic_budget::report::LimitRow;
 use laconic_history::budget_words::{amount, compliance_words, event_words};
@@ -19,12 +20,13 @@ use super::price::Settings;
 use super::shares::Share;
 use super::totals::{Totals, leader_of};
 
-/// The controller aims at a limit itself, so spending up to this multiple of it counts as kept.
+/// The controller aims at the limit itself, so usage up to this multiple of the limit counts as
+/// compliant.
 const TOLERATED_OVERSPEND: f64 = 1.1;
 /// The table over time has at most this many rows, of at least this length.
 const MAX_STEPS: u64 = 12;
 const SHORTEST_STEP: Micros = Micros::from_seconds(5);
-/// So many of the latest decisions are put into words.
+/// How many of the latest decisions are described in the report.
 const SHOWN_DECISIONS: usize = 8;
 
 /// A resource, and how much of it a budget allows.
@@ -34,7 +36,7 @@ const fn limit_of(balance: &LimitCompliance) -> Limit {
     (balance.resource, balance.allowed)
 }
 
-/// Advice that names the setting which keeps writes from waiting longer than `wait`.
+/// Advice that names the setting which caps the batch wait of writes at `wait`.
 fn remedy_for_wait(wait: Micros, settings: &Settings) -> &'static str {
     // A write may wait for half of the latency goal, and for about a quarter of the timeout.
     let suits_latency = 2 * wait.0 < settings.latency_goal.0;
@@ -91,7 +93,8 @@ fn rate_of(member: &MemberHistory, period: Period, resource: Resource) -> Option
     (seconds > 0.0).then(|| count / seconds * resource.seconds())
 }
 
-/// What the cluster has spent of `resource` in `period`; `None` if no member remembers that.
+/// The rate at which the cluster has used `resource` in `period`, or `None` if no member has a
+/// history for that time.
 pub fn spending(evidence: &Evidence, period: Period, resource: Resource) -> Option<f64> {
     let rates = evidence.members.iter().filter_map(|member| rate_of(member, period, resource));
     match resource {
@@ -107,10 +110,10 @@ pub fn batch_wait_us(evidence: &Evidence, period: Period) -> u64 {
     slices.map(|slice| slice.standing.batch_wait_us).max().unwrap_or(0)
 }
 
-/// Something that a leader has said about the budget.
+/// A decision or a forecast about the budget that a leader has recorded.
 #[derive(Clone, Debug, Serialize)]
 pub struct BudgetEventRow {
-    /// The time of the news, in Unix microseconds.
+    /// The time of the event, in Unix microseconds.
     pub at_us: u64,
     /// The leader's name.
     pub member: String,
@@ -119,7 +122,8 @@ pub struct BudgetEventRow {
     pub news: BudgetEvent,
 }
 
-/// The news in `period`, oldest first. A decision stands once, with its measured saving.
+/// The leaders' budget events in `period`, oldest first. Each decision appears once, with its
+/// measured saving.
 pub fn news(evidence: &Evidence, period: Period) -> Vec<BudgetEventRow> {
     let mut rows = Vec::<BudgetEventRow>::new();
     for member in &evidence.members {
@@ -127,7 +131,8 @@ pub fn news(evidence: &Evidence, period: Period) -> Vec<BudgetEventRow> {
             let Event::Budget { news } = *event else { continue };
             match news {
                 BudgetEvent::Decision(it) if it.measured_saving.is_some() => {
-                    // The measurement repeats an earlier decision, and replaces that row's news.
+                    // The measurement repeats an earlier decision, and replaces the event in that
+                    // row.
                     let writes_per_second = (it.writes_per_second.0, None);
                     let made = BudgetDecision { measured_saving: None, writes_per_second, ..it };
                     let made = BudgetEvent::Decision(made);
@@ -149,13 +154,14 @@ pub fn news(evidence: &Evidence, period: Period) -> Vec<BudgetEventRow> {
 pub struct Step {
     /// The time that the step covers.
     pub period: Period,
-    /// What was spent, in the order of [`Compliance::limits`]; `None` for a limit not in force.
+    /// The usage of each resource, in the order of [`Compliance::limits`], or `None` for a limit
+    /// that was not in force.
     pub spent: Vec<Option<f64>>,
     /// The longest time for which writes were held.
     pub batch_wait_us: u64,
 }
 
-/// How a cluster has kept its budget in a period. It is empty without a budget.
+/// How well a cluster has kept to its budget in a period. All lists are empty without a budget.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Compliance {
     /// Each limit, oldest first, with the spending of the time in which it was in force.
@@ -165,7 +171,7 @@ pub struct Compliance {
     pub changed_at: Vec<Micros>,
     /// The spending over time.
     pub steps: Vec<Step>,
-    /// What the leaders have said.
+    /// The budget events that the leaders have recorded.
     pub news: Vec<BudgetEventRow>,
     /// The limits that the leader cannot meet at present.
     #[serde(skip)]
@@ -196,8 +202,8 @@ fn total(all: &[Observation], resource: Resource) -> f64 {
     count as f64 / totals.seconds * resource.seconds()
 }
 
-/// Why `limit` could not be met in `period`, if a leader has said so. `present` is what the leader
-/// says now.
+/// Why `limit` could not be met in `period`, if a leader has recorded that. `present` is what the
+/// leader reports now.
 fn shortfall(
     evidence: &Evidence,
     period: Period,
@@ -259,7 +265,7 @@ fn short_time(at: Micros) -> String {
     time_of_day(at).trim_end_matches(" UTC").chars().skip("2026-".len()).collect()
 }
 
-/// The name in `rows` that spends the most of `resource`, and its share.
+/// The row of `rows` that uses the most of `resource`, and its share as text.
 fn spender(rows: &[Share], resource: Resource) -> Option<(&Share, String)> {
     let spent = |row: &Share| match resource {
         Resource::Messages => row.messages,
@@ -316,7 +322,8 @@ impl Compliance {
         })
     }
 
-    /// A finding for each limit that cannot be met, with who spends it.
+    /// A finding for each limit that cannot be met, which names the client or the prefix that uses
+    /// the resource.
     pub(super) fn findings(
         &self,
         clients: &[Share],
@@ -356,7 +363,7 @@ impl Compliance {
         ))
     }
 
-    /// What the leader has last said about its budget.
+    /// The leader's latest budget event, as a sentence.
     pub(super) fn latest_decision(&self) -> Option<String> {
         self.news.last().map(BudgetEventRow::line)
     }

@@ -1,4 +1,5 @@
-//! Draws what a setting gains above what it costs, with its present and its advised value.
+//! Draws the benefit of a setting in a panel above its cost, and marks the setting's present and
+//! advised values.
 
 use laconic_budget::Chart;
 use laconic_budget::drawing::{Panel, Symbol, disc, line, text, tip};
@@ -42,9 +43,9 @@ pub struct Curve {
     /// The setting's flag.
     pub setting: &'static str,
     pub spacing: Spacing,
-    /// Its values, in ascending order.
+    /// The values of the setting, in ascending order.
     pub settings: Vec<Micros>,
-    /// Each gets a panel.
+    /// The figures, each of which gets a panel.
     pub series: Vec<Series>,
     pub marks: Marks,
 }
@@ -121,7 +122,7 @@ impl Curve {
             panel.add(rule.set("class", format!("dashed stroke-{colour}")));
             panel.add(disc(across.share(x), height(y), 5.0).set("class", format!("fill-{colour}")));
 
-            // The label keeps away from the edges, and else from the curve.
+            // The label keeps away from the edges, and otherwise from the curve.
             let rises = series.values.last() > series.values.first();
             let is_left = across.share(x) > if rises { 0.1 } else { 0.9 };
             let (side, shift) = if is_left { ("end", -8) } else { ("", 8) };

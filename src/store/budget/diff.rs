@@ -1,4 +1,4 @@
-//! What changed between two budgets. Their periods differ, so it compares rates.
+//! Compares two cost reports. Their periods differ, so rates are compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use super::report::Report;
 /// Rates per second, before and after, by name.
 type Rates = BTreeMap<String, [f64; 2]>;
 
-/// What changed between two budgets.
+/// The differences between two cost reports.
 #[derive(Debug, Serialize)]
 pub struct Difference {
     costs: Rates,
@@ -27,7 +27,7 @@ pub struct Difference {
     settings_us: Vec<TimeRow>,
 }
 
-/// A time in both budgets; `None` where a budget has none.
+/// A time in both reports, or `None` where a report has none.
 #[derive(Debug, Serialize)]
 struct TimeRow {
     name: String,
@@ -79,7 +79,7 @@ fn changed_settings(both: [&Report; 2]) -> Vec<TimeRow> {
     rows.into_iter().filter(|row| row.before != row.after).collect()
 }
 
-/// Compares two budgets.
+/// Compares two cost reports.
 pub fn diff(before: &Report, after: &Report) -> Difference {
     let rates = |rows: fn(&Report) -> Vec<(&str, f64)>| {
         let mut rates = Rates::new();
@@ -106,7 +106,7 @@ pub fn diff(before: &Report, after: &Report) -> Difference {
 }
 
 impl Difference {
-    /// The saving and its price, in two sentences.
+    /// The saving and its price in latency, in two sentences.
     fn summary(&self) -> String {
         let rate = |name| {
             let [before, after] = self.costs.get(name).copied().unwrap_or_default();

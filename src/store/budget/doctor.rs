@@ -17,7 +17,7 @@ const FIELDS_FROM_METRICS: [&str; 6] = [
     "longest_pause_us",
 ];
 
-/// The answer as a document. If it `is_full`, it has all tables, and what could be saved.
+/// The doctor's answer as a document. With `is_full`, it has all tables, and the possible savings.
 pub fn doctor(report: &Report, is_full: bool) -> Vec<Block> {
     let diagnosis = &report.diagnosis;
     let mut blocks = answer(diagnosis);

@@ -134,7 +134,7 @@ pub fn document(report: &Report) -> Vec<Block> {
     blocks
 }
 
-/// The report about etcd. Its table of timers has all timeouts if it `is_full`.
+/// The report about etcd. With `is_full`, its table of timers has all timeouts.
 fn of_etcd(report: &Report, costs: &EtcdCosts, is_full: bool) -> Vec<Block> {
     let mut blocks = Vec::from_iter(harm(report).map(|words| Block::Paragraph(words.to_owned())));
     blocks.extend(etcd_timers::document(costs.timers.as_ref(), is_full));
@@ -277,13 +277,15 @@ fn limits(report: &Report) -> Vec<Block> {
     blocks
 }
 
-/// What the saved messages and syncs cost (rules R47 and R75).
+/// The sentence on the price of the saved messages and syncs: fewer copies of the latest writes
+/// (rules R47 and R75).
 const FEWER_COPIES: &str = "To save messages and syncs, only a majority stores a write at once. \
      The other members have no copy on disk for up to 0.3 s.";
 
 /// The messages of each type and cause with their bytes, the most frequent first.
 fn by_type_and_cause(report: &Report) -> Vec<(MessageCount, u64)> {
-    // The members also divide them by purpose.
+    // The members also count the messages by purpose, so rows with the same type and cause are
+    // summed.
     let mut sums = BTreeMap::<_, (u64, u64)>::new();
     for row in &report.messages {
         let (messages, bytes) = sums.entry((row.kind.clone(), spaced(&row.cause))).or_default();
@@ -321,7 +323,7 @@ fn trade_off(TradeOff { purpose, messages, buys }: &TradeOff) -> String {
     format!("{} for {purpose}: {buys}", count(*messages))
 }
 
-/// Where the messages went.
+/// The section on what the messages were sent for.
 pub fn spending(report: &Report) -> Vec<Block> {
     let row = |(MessageCount { kind, cause, messages }, size)| {
         vec![kind, cause, count(messages), bytes(size)]

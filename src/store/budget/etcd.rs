@@ -11,20 +11,20 @@ use serde::Serialize;
 const NO_MESSAGES: &str = "etcd has no counters for its messages by type. `laconic watch etcd` \
                            counts them in a packet capture.";
 
-/// What one member of etcd has spent.
+/// The resources that one member of etcd has used.
 #[derive(Clone, Debug, Serialize)]
 pub struct MemberCosts {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// For how long it was sampled.
+    /// For how long the member was sampled.
     pub seconds: f64,
-    /// The syncs of its log.
+    /// The syncs of the member's log.
     pub log_syncs: u64,
-    /// The commits of its database file. Each takes two more syncs.
+    /// The commits of the member's database file. Each takes two more syncs.
     pub database_commits: u64,
     /// The entries that were committed.
     pub entries: u64,
-    /// The bytes written to its log. The metrics lack those of the database file.
+    /// The bytes written to the member's log. The metrics lack those of the database file.
     pub log_bytes: u64,
     /// The bytes sent to the other members.
     pub peer_bytes: u64,
@@ -33,26 +33,27 @@ pub struct MemberCosts {
 /// The calls of one operation.
 #[derive(Clone, Debug, Serialize)]
 pub struct Calls {
-    /// That operation.
+    /// The operation.
     pub operation: Operation,
-    /// How many all members got.
+    /// The number of calls at all members.
     pub count: u64,
-    /// How many of them went to a follower.
+    /// The number of calls that went to a follower.
     pub at_followers: u64,
-    /// How many failed.
+    /// The number of calls that failed.
     pub failed: u64,
 }
 
-/// What a cluster of etcd has spent. As JSON it is the output of `laconic budget` for etcd.
+/// The resources that a cluster of etcd has used. As JSON this is the output of `laconic budget`
+/// for etcd.
 #[derive(Clone, Debug, Serialize)]
 pub struct EtcdCosts {
     /// The members whose metrics were read.
     pub members: Vec<MemberCosts>,
     /// The calls of clients, the most frequent first.
     pub calls: Vec<Calls>,
-    /// The timers that suit it; `None` for a single member, and without metrics.
+    /// The timers that suit the cluster, or `None` for a single member, and without metrics.
     pub timers: Option<TimerAdvice>,
-    /// Why it is incomplete.
+    /// The reasons why the report is incomplete.
     pub problems: Vec<String>,
 }
 

@@ -37,7 +37,7 @@ pub fn comparison(advice: &TimerAdvice, has_curve: bool) -> Block {
     table(&head, 1, shown.map(|point| row(name(point), point)).collect())
 }
 
-/// Why that is the advice, what it costs, and how sure it is.
+/// The reason for the advice, its price, and how certain it is.
 pub fn reasons(advice: &TimerAdvice) -> Block {
     let doubt = advice.doubt().map(|doubt| format!("{doubt} {STATE_THEM}"));
     let items = [Some(advice.reason()), advice.price(), Some(advice.certainty()), doubt];

@@ -1,4 +1,5 @@
-//! What to change, and what that would save. The findings about settings come from `replays`.
+//! The findings of a report: what to change, and what that would save. The findings about settings
+//! come from `replays`.
 
 use std::collections::BTreeMap;
 
@@ -12,29 +13,30 @@ use super::totals::{Totals, is_latest, leader_of};
 
 /// A smaller part of the messages or syncs is not worth a change of settings.
 pub const WORTHWHILE: f64 = 0.2;
-/// A client's behaviour is a habit if it occurs this often in all, and this often in a second.
+/// A client's behaviour is reported as a habit if it occurs this often in all, and this often in a
+/// second.
 const MIN_HABIT_COUNT: u64 = 20;
 const MIN_HABIT_RATE: f64 = 1.0;
-/// Fewer old versions are not worth a compaction.
+/// Old versions with fewer bytes than this are not worth a compaction.
 const OLD_BYTES: u64 = 1 << 20;
 
 /// A suggested change.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// Which kind it is.
+    /// The name of the kind of finding.
     pub name: &'static str,
     /// What was seen, and what to do.
     pub words: String,
-    /// What to do, in a few words; empty if it saves no message.
+    /// The change in a few words, or empty if it saves no message.
     #[serde(skip)]
     pub change: String,
-    /// The messages that it would have saved.
+    /// The messages that the change would have saved.
     pub saved_messages: f64,
-    /// The syncs that it would have saved.
+    /// The syncs that the change would have saved.
     pub saved_syncs: f64,
-    /// The goals that it suggests, if it is about settings.
+    /// The goals that the finding suggests, if it is about settings.
     pub goals: Option<Goals>,
-    /// What a replay has shown.
+    /// The costs that a replay has measured without and with the change.
     pub verified: Option<Verified>,
 }
 
@@ -89,7 +91,7 @@ fn different_budgets(all: &[Observation], leader: &Observation) -> Option<Findin
     Some(Finding::new("different_budgets", words))
 }
 
-/// The client and the prefix with the most of a habit, in words.
+/// The client and the prefix with the largest value of the counter `of`, in words.
 fn culprits(totals: &Totals, of: fn(&Tally) -> u64) -> (String, String) {
     let most = |rows: &BTreeMap<String, Tally>| {
         rows.iter().max_by_key(|(_, tally)| of(tally)).map(|(name, _)| name.clone())
@@ -129,7 +131,8 @@ fn unchanged_values(totals: &Totals) -> Option<Finding> {
 
 fn polling(totals: &Totals) -> Option<Finding> {
     let all = &totals.tally;
-    // Any client reads an unchanged key twice now and then, and so does one whose swap has failed.
+    // Any client reads an unchanged key twice now and then, and so does one whose compare-and-swap
+    // has failed.
     let polls = all.polls.saturating_sub(all.conflicts);
     if !is_habit(polls, totals) || part(polls, all.requests) < WORTHWHILE {
         return None;

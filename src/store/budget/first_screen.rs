@@ -1,4 +1,4 @@
-//! The top of the page: the verdict, three figures, one picture and the price.
+//! The top of a report's page: the verdict, three figures, one chart, and the price of the advice.
 
 use laconic_budget::Chart;
 use laconic_budget::first_screen::{BigFigure, FirstScreen, PriceTile, Tone};
@@ -81,7 +81,8 @@ fn saved_cause(finding: &Finding, start: &Total) -> &'static str {
     }
 }
 
-/// The messages of the period, and what each finding or else the what-if would make of them.
+/// The waterfall chart of the period's messages, and of how each finding, or else the user's
+/// what-if, would reduce them.
 pub fn waterfall(report: &Report) -> Option<Chart> {
     let of_cause = |cause: &Cause| {
         let rows = report.messages.iter().filter(|row| row.cause == cause.name());

@@ -1,4 +1,5 @@
-//! Which budget was in force at which time. A period is judged only by the budget that it had.
+//! Finds which resource budget was in force at which time. A period is judged only by the budget
+//! that it had.
 
 use std::borrow::Cow;
 
@@ -7,14 +8,15 @@ use laconic_history::{Evidence, MemberHistory, Period, Slice, StatedBudget};
 use laconic_mvcc::control::Resource;
 use laconic_raft::Micros;
 
-/// The budgets of one period.
+/// The budgets that were in force during one period.
 pub struct BudgetsInForce {
-    /// At least one part. The parts are in order and cover the period, and neighbours differ.
+    /// The parts of the period, each with its budget. There is at least one. They are in order and
+    /// cover the period, and adjacent parts have different budgets.
     parts: Vec<(Period, StatedBudget)>,
 }
 
 /// Whether the budget of `member` counts during its `slice`. Only the leader's budget does, but if
-/// the leader's history is missing, the first member that remembers that time stands in.
+/// the leader's history is missing, the first member with a history for that time stands in.
 fn counts(evidence: &Evidence, member: &MemberHistory, slice: &Slice) -> bool {
     // If all members have the same budget, the leader need not be known. The last slice before a
     // stop often has none.
@@ -87,7 +89,7 @@ impl BudgetsInForce {
         found
     }
 
-    /// What the members have counted in `periods`. `all` has their counts for the whole period,
+    /// The members' statistics for `periods`. `all` has their statistics for the whole period,
     /// which can be more exact than their histories.
     pub(crate) fn observations<'a>(
         &self,

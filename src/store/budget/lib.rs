@@ -1,14 +1,15 @@
-//! What a running cluster spends, for whom, and what to change.
+//! Reports which resources a running cluster uses, for which clients, and what to change.
 //!
-//! - A [`Report`] has the budget of the members' observations, and the doctor's diagnosis. `totals`
-//!   adds them up, `minimum` sets them beside what is needed, and `shares` divides them. `price`
-//!   has what the clients waited. `findings` suggests changes to the clients, and `replays` to the
-//!   settings. `advice` writes those as a profile. `document` and `diff` put it all into words, and
-//!   `first_screen` sums it up. `curve` draws a setting.
+//! - A [`Report`] has the costs in the members' observations, and the doctor's diagnosis. `totals`
+//!   adds the costs up, `minimum` compares them with the theoretical minimum, and `shares` divides
+//!   them among clients. `price` has the clients' latency. `findings` suggests changes to the
+//!   clients, and `replays` to the settings. `advice` writes those as a profile. `document` and
+//!   `diff` put it all into words, and `first_screen` sums it up. `curve` draws the effect of a
+//!   setting.
 //! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and
-//!   [`etcd_timers`] the timers that suit it.
+//!   [`etcd_timers`] the timers that suit etcd.
 //! - `clocks` aligns the members' records for a trace.
-//! - [`compliance`] says how an operator's budget was kept.
+//! - [`compliance`] says how well the cluster kept to an operator's budget.
 //! - [`console`] shows all that as a web page.
 
 mod advice;

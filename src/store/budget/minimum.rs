@@ -1,24 +1,25 @@
-//! The minimum of messages, as all reports show it. The members count its parts, which
+//! The theoretical minimum of messages, as all reports show it. The members count its parts, which
 //! [`laconic_mvcc::measure::CostLowerBound`] defines.
 //!
-//! One member can count a minimum that others pay, but each counts only what it spends. So a report
-//! must leave out the part of the minimum that its missing members may have paid.
+//! One member can count a minimum for messages that other members send, but each counts only the
+//! messages that it sends itself. So a report must leave out the part of the minimum that its
+//! missing members may have sent.
 
 use std::collections::BTreeMap;
 
 use laconic_history::counts::{Observation, Spent};
 use laconic_mvcc::measure::Purpose;
 
-/// The messages that serve one need.
+/// A category of messages in the report: those that serve one need, such as reaching a quorum.
 pub struct MessageCategory {
     pub name: &'static str,
     pub purposes: &'static [Purpose],
     pub minimum: fn(&Spent) -> u64,
-    /// What the messages above the minimum buy, if the cluster sends them by choice.
+    /// The benefit of the messages above the minimum, if the cluster sends them by choice.
     pub benefit: Option<&'static str>,
 }
 
-/// Each purpose is in exactly one of them.
+/// The categories of messages. Each purpose is in exactly one of them.
 pub const MESSAGE_CATEGORIES: [MessageCategory; 6] = [
     MessageCategory {
         name: "reaching a quorum",
@@ -77,7 +78,8 @@ pub const MESSAGE_CATEGORIES: [MessageCategory; 6] = [
     },
 ];
 
-/// The part of the first need's messages that a leader has spent on followers beyond its quorum.
+/// The messages of the first category that a leader has exchanged with more followers than its
+/// quorum needs.
 pub struct Surplus {
     pub need: MessageCategory,
     pub spent: fn(&Spent) -> u64,
@@ -114,7 +116,8 @@ pub fn min_messages(spent: &Spent) -> u64 {
 
 /// A member is missing if it was observed for less than this share of the period.
 const MIN_OBSERVED: f64 = 0.9;
-/// Members start and answer at slightly different times. Such a gap does not count.
+/// Members start and answer at slightly different times. A gap up to this length does not count as
+/// missing.
 const MAX_GAP_SECONDS: f64 = 1.0;
 
 /// The voters of a cluster, and how many of them a report lacks.
@@ -122,7 +125,7 @@ const MAX_GAP_SECONDS: f64 = 1.0;
 pub struct Coverage {
     /// How many members vote.
     pub voters: u64,
-    /// How many of them the report lacks, for all or much of its period.
+    /// How many voters the report lacks, for all or much of its period.
     pub missing: u64,
 }
 
@@ -141,8 +144,8 @@ impl Coverage {
         }
     }
 
-    /// Lowers the minimums in `spent` to what the members in the report cannot have avoided. Those
-    /// of bytes stay, because each member counts only its own.
+    /// Lowers the minimums in `spent` to what the members in the report cannot have avoided. The
+    /// minimums of bytes stay, because each member counts only its own.
     pub fn limit(self, spent: &mut Spent) {
         if self.missing == 0 {
             return;
@@ -153,11 +156,11 @@ impl Coverage {
         spent.min_syncs = spent.min_syncs / quorum * syncing;
         // Of the messages in a round, one is a follower's answer.
         spent.min_quorum_messages = spent.min_quorum_messages / quorum * (quorum - 1);
-        // Up to half of these are answers of a leader, which may be the missing member.
+        // Up to half of these messages are answers of a leader, which may be the missing member.
         spent.min_follower_messages = spent.min_follower_messages.div_ceil(2);
-        // Followers count these, but a leader sends them.
+        // Followers count the minimum of commit notices, but the leader sends the notices.
         spent.min_notice_messages = 0;
-        // Up to half of these are answers of followers.
+        // Up to half of the idle messages are answers of followers.
         spent.min_idle_messages = spent.min_idle_messages.div_ceil(2);
     }
 }

@@ -1,5 +1,5 @@
-//! What a cluster's savings cost its clients: the time of their requests, and the settings that
-//! decide how long they wait.
+//! The price of a cluster's savings for its clients: the latency of their requests, and the
+//! settings that decide how long they wait.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,16 +24,17 @@ pub struct Latency {
     pub p99_us: Option<f64>,
     /// The mean of each operation.
     pub mean_us: BTreeMap<String, f64>,
-    /// Where the slowest requests have spent their time; `None` if the members do not say.
+    /// The stages in which the slowest requests have spent their time, or `None` if the members do
+    /// not report that.
     pub slowest: Option<Slowest>,
 }
 
-/// At least the slowest hundredth of the requests.
+/// The slowest requests, which are at least 1 % of all.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Slowest {
-    /// They took at least this long.
+    /// The shortest latency among these requests.
     pub above_us: u64,
-    /// Their number, and the sum of each stage.
+    /// The number of these requests, and their total time in each stage.
     #[serde(flatten)]
     pub times: StageTimes,
 }
@@ -51,7 +52,7 @@ impl Slowest {
         None
     }
 
-    /// The stages that took a notable share of their time, the longest first.
+    /// Names the stages that took a notable share of these requests' time, the longest first.
     pub(crate) fn words(&self) -> String {
         let times = &self.times;
         let mut stages = [
@@ -108,21 +109,22 @@ fn quantile(all: &[Observation], share: f64) -> Option<f64> {
     None
 }
 
-/// The settings of the member whose settings count, which is usually the leader.
+/// The settings of the member that decides them for the cluster, which is usually the leader.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Settings {
-    /// Its controller's goals.
+    /// The goals of the member's controller.
     pub goals: Goals,
     /// A request that takes longer than this is called slow.
     #[serde(rename = "latency_goal_us")]
     pub latency_goal: Micros,
-    /// Its heartbeat interval at the end of the period.
+    /// The member's heartbeat interval at the end of the period.
     #[serde(rename = "heartbeat_us")]
     pub heartbeat: Micros,
-    /// Its election timeout then.
+    /// The member's election timeout at the end of the period.
     #[serde(rename = "election_timeout_us")]
     pub election_timeout: Micros,
-    /// The limits in its profile that are only reported. The report lists them under `limits`.
+    /// The limits in the member's profile that are only reported, and not enforced. The report
+    /// lists them under `limits`.
     #[serde(skip)]
     pub limits: Limits,
 }

@@ -1,4 +1,4 @@
-//! The budget of a cluster. As JSON it is the output of `laconic budget --format json`.
+//! The cost report of a cluster. As JSON it is the output of `laconic budget --format json`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,28 +32,29 @@ const LATEST: usize = 5;
 /// A smaller part of all messages is not explained as a trade-off.
 const MIN_TRADED: f64 = 0.05;
 
-/// The budget of a cluster.
+/// The cost report of a cluster: its messages, syncs and bytes, who causes them, and what to
+/// change.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// The names of the members that were observed.
     pub members: Vec<String>,
-    /// For how long.
+    /// For how long the members were observed.
     pub seconds: f64,
     /// The requests of clients.
     pub requests: u64,
     /// The committed writes.
     pub commits: u64,
-    /// The reads that the leader had to confirm.
+    /// The linearizable reads for which the leader had to confirm its leadership.
     pub reads: u64,
     /// Messages, syncs and bytes, each beside its minimum.
     pub costs: Costs,
     /// How long the requests took.
     pub latency: Latency,
-    /// The settings with which they were served.
+    /// The settings with which the requests were served.
     pub settings: Settings,
     /// The messages by purpose, each beside its minimum.
     pub purposes: Vec<Cost>,
-    /// What the messages above those minimums buy.
+    /// The benefits of the messages above those minimums.
     pub trade_offs: Vec<TradeOff>,
     /// The messages by type and cause.
     pub messages: Vec<Sent>,
@@ -65,18 +66,19 @@ pub struct Report {
     pub prefixes: Vec<Share>,
     /// The costs by operation.
     pub operations: Vec<Share>,
-    /// What fills the quota.
+    /// The breakdown of the storage that counts toward the quota.
     pub storage: Option<Storage>,
     /// The costs by controller of Kubernetes. It is empty if no value names one.
     pub controllers: Vec<Share>,
     /// The busiest single keys.
     pub keys: Vec<HotKey>,
-    /// What is wrong: `verdict`, `troubles`, `symptoms`, `member_states` and `levels`.
+    /// The doctor's diagnosis: `verdict`, `troubles`, `symptoms`, `member_states` and `levels`.
     #[serde(flatten)]
     pub diagnosis: Diagnosis,
-    /// What to change.
+    /// The suggested changes.
     pub findings: Vec<Finding>,
-    /// What replays have shown. Only [`Report::replay`] runs them.
+    /// The results of replaying the workload in the simulator. Only [`Report::replay`] runs the
+    /// replays.
     pub replays: Option<Replays>,
     /// The changes of leader.
     pub leader_changes: Vec<ExplainedChange>,
@@ -86,19 +88,19 @@ pub struct Report {
     pub decisions: Vec<String>,
     /// The limits in the members' profile and flags.
     pub limits: Vec<LimitRow>,
-    /// How the controller has kept its limits.
+    /// How well the controller has kept to the limits.
     pub budget: Compliance,
     /// Why the report is incomplete.
     pub problems: Vec<String>,
-    /// Set if the cluster is etcd. Only this and the diagnosis are known then.
+    /// Set if the cluster is etcd. Only this field and the diagnosis are known then.
     #[serde(skip)]
     pub etcd: Option<EtcdCosts>,
 }
 
-/// A cost, and its minimum.
+/// A measured cost, and its theoretical minimum.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Cost {
-    /// What is counted.
+    /// The name of what is counted.
     pub name: &'static str,
     /// How much was spent.
     pub spent: u64,
@@ -109,15 +111,15 @@ pub struct Cost {
 /// Messages that a cluster sends above their minimum, to answer sooner.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct TradeOff {
-    /// The name of their row in [`Report::purposes`].
+    /// The name of the messages' row in [`Report::purposes`].
     pub purpose: &'static str,
-    /// How many are above the minimum.
+    /// How many messages are above the minimum.
     pub messages: u64,
-    /// What they buy.
+    /// A sentence on the benefit of these messages.
     pub buys: &'static str,
 }
 
-/// What a cluster has spent in all. In JSON it is a list.
+/// The total costs of a cluster. In JSON they are a list.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(into = "[Cost; 4]")]
 pub struct Costs {
@@ -186,7 +188,8 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
     costs
 }
 
-/// What the cluster has got for the messages above their minimum, where that is worth a sentence.
+/// The benefits that the cluster has got for the messages above their minimum, where that is worth
+/// a sentence.
 fn trade_offs(purposes: &[Cost]) -> Vec<TradeOff> {
     let all: u64 = purposes.iter().map(|cost| cost.spent).sum();
     let trade_off = |need: &MessageCategory| {
@@ -246,7 +249,7 @@ fn reported_limits(
     rows
 }
 
-/// The words for the latest events that have any, each with its member.
+/// Describes the latest events for which `words` returns a text, each with its member.
 fn latest(
     all: &[Observation],
     words: fn(&Observation, &NotableEvent) -> Option<String>,
@@ -314,19 +317,19 @@ impl Report {
         self.findings.iter().rev().find_map(|finding| finding.goals).unwrap_or(self.settings.goals)
     }
 
-    /// The budget of the members in `all`, with what can be diagnosed without their histories.
+    /// The report for the members in `all`, with what can be diagnosed without their histories.
     pub fn of(all: &[Observation], problems: Vec<String>) -> Report {
         let mut evidence = Evidence { problems, ..Evidence::default() };
         evidence.add_observations(all);
         Report::new(all, &evidence, Period::ALWAYS)
     }
 
-    /// The budget and the diagnosis of `period`, from the members' histories.
+    /// The report and the diagnosis of `period`, from the members' histories.
     pub fn of_period(evidence: &Evidence, period: Period) -> Report {
         Report::new(&evidence.observations(period), evidence, period)
     }
 
-    /// The budget of the members in `all`, with the diagnosis of the `period` that they cover.
+    /// The report for the members in `all`, with the diagnosis of the `period` that they cover.
     pub fn new(all: &[Observation], evidence: &Evidence, period: Period) -> Report {
         let recent = Slice::sum(evidence.members.iter().flat_map(|member| member.during(period)));
         let totals = Totals::of(all);
@@ -356,7 +359,8 @@ impl Report {
             commits: totals.spent.commits.max(totals.tally.commits),
             reads: totals.tally.reads,
             costs: Costs::of(&totals, &purposes),
-            // Some messages above a lowered minimum are needed, and buy nothing.
+            // With a voter missing, the minimum is lowered. Some messages above it are then needed,
+            // and are no trade-off.
             trade_offs: if totals.lacks_voter { Vec::new() } else { trade_offs(&purposes) },
             latency,
             settings,

@@ -1,9 +1,9 @@
 //! Divides the costs among clients, prefixes and operations.
 //!
-//! Each write owns an equal part of the batch that carried it, and each read a part of its
-//! confirmation. The messages and syncs for writes and for reads are divided by these parts, and
-//! their bytes by the sizes of the writes. Heartbeats, elections and lease expiries belong to the
-//! cluster itself. So the rows of each table add up to the totals.
+//! Each write is charged an equal part of the batch that carried it, and each read a part of its
+//! leadership confirmation. The messages and syncs for writes and for reads are divided by these
+//! parts, and their bytes by the sizes of the writes. Heartbeats, elections and lease expiries
+//! belong to the cluster itself. So the rows of each table add up to the totals.
 
 use std::cmp::Reverse;
 
@@ -25,32 +25,32 @@ pub const FOR_READS: [Purpose; 2] = [Purpose::Confirm, Purpose::Ask];
 /// The costs of one client, prefix or operation.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Share {
-    /// Its name.
+    /// The name of the client, the prefix or the operation.
     pub name: String,
-    /// Its requests.
+    /// The number of requests.
     pub requests: u64,
-    /// Its commits.
+    /// The number of committed writes.
     pub commits: u64,
-    /// Its watch events.
+    /// The number of watch events.
     pub events: u64,
-    /// Its part of the messages between members.
+    /// The row's share of the messages between members.
     pub messages: f64,
-    /// Its part of the syncs.
+    /// The row's share of the syncs.
     pub syncs: f64,
-    /// Its part of the bytes sent between members.
+    /// The row's share of the bytes sent between members.
     pub bytes_sent: f64,
-    /// Its part of the bytes written to the disks.
+    /// The row's share of the bytes written to the disks.
     pub bytes_written: f64,
-    /// The bytes of its responses and events.
+    /// The bytes of the responses and events.
     pub bytes_returned: u64,
-    /// Its requests that failed.
+    /// The requests that failed.
     pub failed: u64,
-    /// Its compare-and-swaps that failed.
+    /// The compare-and-swaps that failed.
     pub conflicts: u64,
 }
 
 impl Share {
-    /// Whether it is one client, prefix or operation, and no remainder.
+    /// Whether the row is for one client, prefix or operation, and not for a remainder.
     pub(super) fn is_named(&self) -> bool {
         self.name != OTHERS && self.name != ITSELF
     }
@@ -61,15 +61,15 @@ impl Share {
 pub struct HotKey {
     /// The key.
     pub name: String,
-    /// The client or controller with the most requests for it.
+    /// The client or controller with the most requests for the key.
     pub by: String,
-    /// All requests for it.
+    /// All requests for the key.
     pub requests: u64,
-    /// Its commits.
+    /// The committed writes to the key.
     pub commits: u64,
-    /// The size of those writes.
+    /// The total size of the writes.
     pub bytes: u64,
-    /// Its compare-and-swaps that failed.
+    /// The compare-and-swaps on the key that failed.
     pub conflicts: u64,
 }
 
@@ -85,7 +85,7 @@ impl HotKey {
             }
         }
         keys.retain(|key| key.tally.requests > 1);
-        // The key of the only slow request is not busy.
+        // Failures and delays are left out, because the key of the only slow request is not busy.
         for UsageRow { tally, .. } in &mut keys {
             *tally = Tally { failed: 0, slow: 0, read_us: 0, ..*tally };
         }
@@ -132,7 +132,7 @@ impl Totals {
         }
     }
 
-    /// The largest part that `tally` has of any measure.
+    /// The largest share that `tally` has of any measure.
     fn importance(&self, tally: &Tally) -> f64 {
         let measures: [fn(&Tally) -> u64; 5] = [
             |it| it.commits,
@@ -144,7 +144,7 @@ impl Totals {
         measures.iter().map(|of| part(of(tally), of(&self.tally))).fold(0.0, f64::max)
     }
 
-    /// The prefixes that have at least a hundredth of anything.
+    /// The prefixes that have at least 1 % of any measure.
     pub fn busy_prefixes(&self) -> Vec<(String, Tally)> {
         table::longest(self.prefixes.clone(), |tally| self.importance(tally) >= 0.01)
     }

@@ -18,12 +18,12 @@ pub struct Totals {
     /// Whether a voter is missing, so that the minimums in `spent` are lower than the real ones.
     pub lacks_voter: bool,
     pub tally: Tally,
-    /// The most frequent first.
+    /// The sent messages by type and cause, the most frequent first.
     pub sent: Vec<Sent>,
     pub clients: BTreeMap<String, Tally>,
     pub prefixes: BTreeMap<String, Tally>,
     pub operations: BTreeMap<String, Tally>,
-    /// By the time that the requests took at least.
+    /// The stage times of the requests, by the lower end of their latency bucket.
     pub stage_times: BTreeMap<u64, StageTimes>,
 }
 
@@ -77,7 +77,7 @@ impl Totals {
     }
 }
 
-/// Whether `one` is of its member's last start.
+/// Whether the observation `one` belongs to its member's last start.
 pub fn is_latest(one: &Observation, all: &[Observation]) -> bool {
     all.iter().all(|other| other.rank != one.rank || other.incarnation <= one.incarnation)
 }
@@ -88,12 +88,12 @@ pub fn leader_of(all: &[Observation]) -> Option<&Observation> {
     latest.max_by_key(|one| (one.is_leader, one.started_us))
 }
 
-/// A write or a confirmed read that a member has observed.
+/// A write or a linearizable read that a member has observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObservedArrival {
     /// The time since the start of the period.
     pub at: Micros,
-    /// The index of that member's observation.
+    /// The index of the observation of the member that received the request.
     pub observer: usize,
     /// The size of a write; `None` for a read.
     pub write_bytes: Option<u32>,

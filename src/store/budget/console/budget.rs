@@ -1,4 +1,4 @@
-//! The budget of the period: the charts and the tables of `laconic budget`.
+//! The console's section on the costs in the period: the charts and the tables of `laconic budget`.
 
 use crate::{Cost, Report, advice, chart, details, etcd_timers, first_screen, spending};
 use laconic_doctor::background;
@@ -27,7 +27,7 @@ fn charts(report: &Report, names: &[&str]) -> Element {
     tag("div").class("two").with_all(charts)
 }
 
-/// The answer of `laconic budget`, and then its curves.
+/// The summary of `laconic budget`, followed by its curves.
 pub fn answer(report: &Report) -> Element {
     let screen = first_screen(report).map(|screen| Html::of_first_screen(&screen));
     let has_curves = report.replays.as_ref().is_some_and(|replays| {
@@ -72,7 +72,8 @@ pub fn load(report: &Report) -> Element {
     tables("load", &blocks)
 }
 
-/// One section for each heading of `blocks`. `name` tells their keys from those of other sections.
+/// One section for each heading of `blocks`. `name` distinguishes their keys from those of other
+/// sections.
 fn tables(name: &str, blocks: &[Block]) -> Element {
     let parts = blocks.chunk_by(|_, next| !matches!(next, Block::Heading(_)));
     // A wide table scrolls on a phone, so the keyboard must reach it.

@@ -54,7 +54,7 @@ fn batch_wait(evidence: &Evidence, grid: Grid) -> Plot {
     Plot { title: "Batch wait", unit: Unit::Micros, curves: vec![curve] }
 }
 
-/// A mark for each decision. The tooltip has its words.
+/// A mark for each decision. The tooltip describes the decision.
 fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
     let mut values = vec![String::new(); grid.count];
     for row in news(evidence, grid.period()) {
@@ -72,7 +72,7 @@ fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
     (panel, Readout { name: "decision".to_owned(), values })
 }
 
-/// The panels of the cluster's budget; none if it has none.
+/// The panels of the cluster's budget, or none if the cluster has no budget.
 pub fn panels(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Vec<Panel> {
     let in_force = BudgetsInForce::of(
         evidence,

@@ -1,4 +1,4 @@
-//! Who has the largest part of the requests and the bytes.
+//! Shows the clients with the largest share of the requests and the bytes.
 
 use laconic_history::counts::Tally;
 use laconic_history::{Evidence, Period, Slice, UsageRow};
@@ -47,7 +47,7 @@ fn row(place: usize, source: &UsageRow, sum: &Slice) -> Element {
 /// The busiest controllers or clients in `period`; `None` if there was no request.
 pub fn culprits(evidence: &Evidence, period: Period) -> Option<Element> {
     let sum = Slice::sum(slices(evidence, period));
-    // An earlier version knows only its clients.
+    // A member of an earlier version counts only by client.
     let sources = if sum.sources.is_empty() { &sum.clients } else { &sum.sources };
     let largest = |source: &UsageRow| shares(source, &sum).into_iter().fold(0.0, f64::max);
     let mut sources = Vec::from_iter(sources.iter().filter(|source| largest(source) >= MIN_SHARE));

@@ -1,4 +1,5 @@
-//! Follows a running cluster. After the first time, it asks the members only for what is new.
+//! Follows a running cluster. After the first fetch, only the new part of the members' histories is
+//! requested.
 
 use std::time::{Duration, Instant};
 
@@ -6,19 +7,21 @@ use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, MemberHistory, Period};
 use laconic_raft::Micros;
 
-/// Evidence is used again for this long, so that many pages ask the members no more than one does.
+/// Evidence is reused for this long, so that many open pages cause no more requests to the members
+/// than one does.
 const FRESH_FOR: Duration = Duration::from_millis(500);
-/// After this time all is fetched again. That drops what is too old, and takes the coarser slices.
+/// After this time the whole history is fetched again. That drops what is too old, and takes the
+/// coarser slices.
 const START_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// The last slices are fetched again, because the members' clocks are known only roughly.
 const OVERLAP: Micros = Micros::from_seconds(3);
 
-/// Whether a member also counts what fills the quota. That takes a core for a while.
+/// Whether a member also measures what fills the quota. That keeps a CPU core busy for a while.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Storage {
-    /// It does.
+    /// The member measures its storage.
     Count,
-    /// It does not.
+    /// The member skips the measurement.
     Skip,
 }
 
@@ -33,7 +36,7 @@ struct FetchTimes {
     extended_at: Instant,
 }
 
-/// The evidence of a running cluster.
+/// The evidence of a running cluster, which is kept up to date.
 pub struct LiveEvidence {
     fetch: Fetch,
     evidence: Evidence,
@@ -42,7 +45,8 @@ pub struct LiveEvidence {
 
 /// Puts the `earlier` history of a member before its `later` one, which may repeat some slices.
 pub(crate) fn join(mut earlier: MemberHistory, later: &mut MemberHistory) {
-    // Each answer is aligned by itself, and only on one clock do the slices fit together.
+    // The clock of each answer is aligned separately, and the slices fit together only on one
+    // clock.
     let shift = earlier.clock_ahead_us - later.clock_ahead_us;
     let now = Micros(earlier.now.0.saturating_add_signed(shift));
     earlier.align(Period::new(now, now));
@@ -59,7 +63,8 @@ impl LiveEvidence {
         LiveEvidence { fetch, evidence: Evidence::default(), fetched: None }
     }
 
-    /// Adds what is new. Returns false if a member has returned, whose past is then missing.
+    /// Fetches and adds the new slices. Returns false if an absent member has returned, whose
+    /// earlier history is then missing.
     fn extend(&mut self) -> Result<bool, String> {
         let known_until = self.evidence.members.iter().map(|member| member.now).min();
         let mut fresh =

@@ -9,24 +9,24 @@ use laconic_raft::Micros;
 const STEPS: [u64; 16] =
     [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 21_600, 43_200, DAY];
 const DAY: u64 = 86_400;
-/// More columns cannot be told apart.
+/// The most columns of a chart. More cannot be told apart.
 const MAX_COLUMNS: u64 = 180;
 const MAX_TICKS: u64 = 7;
 /// The end of the year 9999. No later date can be written.
 const LAST_SECOND: u64 = 253_402_300_799;
 
-/// The columns of a window.
+/// The equal columns into which a time window is divided.
 #[derive(Clone, Copy, Debug)]
 pub struct Grid {
-    /// The start of the first.
+    /// The start of the first column.
     pub from: Micros,
-    /// The length of each.
+    /// The length of each column.
     pub step: Micros,
-    /// How many there are; at least one.
+    /// The number of columns, at least one.
     pub count: usize,
 }
 
-/// The shortest round time of which `length` has at most `most`.
+/// The shortest round time step that divides `length` into at most `most` parts.
 fn step_for(length: Micros, most: u64) -> Micros {
     let needed = length.0.div_ceil(most).div_ceil(1_000_000);
     let round = STEPS.into_iter().find(|step| *step >= needed);

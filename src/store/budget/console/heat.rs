@@ -10,10 +10,10 @@ use crate::console::grid::Grid;
 use crate::console::series::{Series, Unit, rates, slices, total};
 
 const MAX_ROWS: usize = 10;
-/// A prefix with less than one part in this many counts under a shorter one.
+/// A prefix whose share is less than 1 divided by this number is counted under a shorter prefix.
 const MAX_PARTS: u64 = 200;
 
-/// What the heat map can show.
+/// A quantity that the heat map can show.
 pub struct Measure {
     pub name: &'static str,
     pub unit: Unit,
@@ -34,8 +34,8 @@ pub struct Row {
     pub rates: Series,
 }
 
-/// What is under `prefix`, but in none of the longer `rows`. `amounts` counts a key in all its
-/// prefixes.
+/// The amount under `prefix` that is in none of the longer `rows`. `amounts` counts a key in all
+/// its prefixes.
 fn own_amount(prefix: &str, rows: &[&str], amounts: impl Fn(&str) -> u64) -> u64 {
     let is_within = |inner: &str, outer: &str| inner != outer && inner.starts_with(outer);
     let inner = rows.iter().filter(|row| is_within(row, prefix));
@@ -71,7 +71,7 @@ impl Measure {
         rows
     }
 
-    /// The rows of its heat map. No request is in two of them.
+    /// The rows of this measure's heat map. No request is in two of them.
     pub fn rows(&self, evidence: &Evidence, grid: Grid) -> Vec<Row> {
         let names = self.busiest(evidence, grid);
         let amount = |slice: &Slice, name: &str| {

@@ -1,4 +1,4 @@
-//! How full everything is that can pile up or run out.
+//! Shows the fill levels of the resources that can pile up or run out.
 
 use laconic_doctor::{Diagnosis, LevelRow, about, resource_amount, resource_label};
 use laconic_history::{PrefixLimit, ResourceKind};
@@ -6,7 +6,7 @@ use laconic_util::words::{capital, count, size};
 
 use crate::console::markup::{Element, meter, tag};
 
-/// The style's name for a level that a trouble is about.
+/// The CSS class for a level that a trouble is about.
 fn tone(row: &LevelRow, diagnosis: &Diagnosis) -> Option<&'static str> {
     let blamed =
         diagnosis.troubles.iter().filter(|trouble| trouble.kind.resource_kind() == Some(row.name));

@@ -82,7 +82,8 @@ impl Element {
         self.set("class", names)
     }
 
-    /// Gives it a tooltip, which the keyboard reaches too. `key` finds it again after an update.
+    /// Gives the element a tooltip, which the keyboard reaches too. `key` identifies the element
+    /// after an update.
     pub fn with_tooltip(self, key: impl fmt::Display, words: &str) -> Element {
         self.set("tabindex", 0).set("data-key", key).set("data-tip", words)
     }
@@ -108,7 +109,7 @@ pub fn meter(share: f64, class: &str) -> Element {
     tag("span").class(format!("meter {class}")).with(tag("span").set("style", width))
 }
 
-/// A sentence of a report. What stands between backticks is code.
+/// Adds a sentence of a report to `element`. Text between backticks is shown as code.
 pub fn sentence(element: Element, words: &str) -> Element {
     let parts = words.split('`').enumerate().map(|(place, part)| {
         if place % 2 == 1 { tag("code").with(part).into() } else { Html::from(part) }

@@ -8,7 +8,7 @@ use crate::console::markup::{Element, tag};
 use crate::console::series::{Unit, ranks};
 use crate::console::verdict::tone;
 
-/// A figure with its details.
+/// A figure in the table of members, with the details for its tooltip.
 struct Chip {
     figure: String,
     details: String,
@@ -30,9 +30,10 @@ fn disk(row: &MemberRow) -> Chip {
     Chip { figure: if is_idle { "idle".to_owned() } else { short(row.longest_sync_us) }, details }
 }
 
-/// A member that `is_held_back` uses little CPU, so its longest pause says more.
+/// The cell for a member's CPU. A member that `is_held_back` uses little CPU, so its longest pause
+/// says more.
 fn processor(row: &MemberRow, is_held_back: bool) -> Chip {
-    // An earlier version does not measure it.
+    // An earlier version does not measure the CPU time.
     if row.cpu == 0.0 {
         return Chip { figure: "–".to_owned(), details: "not measured".to_owned() };
     }
@@ -76,7 +77,7 @@ struct Table<'a> {
 }
 
 impl Table<'_> {
-    /// The style's name for the worst trouble that blames a resource for which `is_own` holds.
+    /// The CSS class for the worst trouble that blames a resource for which `is_own` holds.
     fn blame(&self, is_own: impl Fn(&Resource) -> bool) -> Option<&'static str> {
         let troubles = self.diagnosis.troubles.iter();
         let blaming = troubles.filter(|trouble| trouble.resources.iter().any(&is_own));
@@ -84,7 +85,7 @@ impl Table<'_> {
     }
 
     fn cell(key: String, chip: Chip, blame: Option<&str>) -> Element {
-        // Colour alone must not carry the news.
+        // A sign marks the cell too, because colour alone must not carry the information.
         let (class, sign) =
             blame.map_or(("chip".to_owned(), ""), |it| (format!("chip blamed {it}"), "▲ "));
         let element = tag("span").class(class).with_tooltip(key, &chip.details);

@@ -7,7 +7,7 @@
 //!   builds their elements, and keeps every name as text.
 //! - `view` puts these parts together, and `page` adds the style and the script.
 //! - `site` serves the page for each `query`, and `following` keeps its evidence fresh. `timers`
-//!   keeps its slowest finding. A report is the same page, for a fixed period.
+//!   caches the finding that is slowest to compute. A report is the same page, for a fixed period.
 
 mod budget;
 mod changes;

@@ -12,7 +12,7 @@ use crate::console::view::{empty, fixed};
 
 const PAGE: &str = include_str!("assets/console.html");
 const STYLE: &str = include_str!("assets/console.css");
-/// Each script is before those that use it.
+/// The page's scripts. Each comes before the scripts that use it.
 const SCRIPTS: [&str; 3] =
     [html::HELPERS, include_str!("assets/timeline.js"), include_str!("assets/console.js")];
 
@@ -42,7 +42,7 @@ fn page(mode: &str, controls: Element, views: impl IntoIterator<Item = Html>) ->
         .replace("{{version}}", env!("CARGO_PKG_VERSION"))
         .replace("{{style}}", &(html::style() + STYLE))
         .replace("{{script}}", &script);
-    // The views come last, because a name in them may look like a slot.
+    // The views are inserted last, because a name in them may look like a placeholder.
     frame.replace("{{views}}", &String::from_iter(views.into_iter().map(|it| it.to_string())))
 }
 

@@ -17,9 +17,10 @@ const HEIGHT: f64 = 62.0;
 const ABOVE: f64 = 14.0;
 /// The height of a row of the heat map, in pixels.
 const ROW: f64 = 17.0;
-/// The style has a colour for each shade. Each stands for a third of the one above.
+/// The number of shades in the heat map. The style sheet has a colour for each, and each stands for
+/// a third of the value of the one above.
 pub const SHADES: u32 = 6;
-/// So many letters fit the margin.
+/// The number of letters that fit into the margin.
 const LABEL_LETTERS: usize = 30;
 
 /// A series as the tooltip shows it.
@@ -68,7 +69,7 @@ fn canvas(columns: usize, height: f64) -> SVG {
         .set("height", height)
 }
 
-/// Steps through the values. A gap in them is a gap in the path.
+/// The SVG path of a step chart of `series`. A gap in the values is a gap in the path.
 fn steps(series: &Series, y: impl Fn(f64) -> f64, style: Style) -> String {
     let mut path = String::new();
     let mut first = 0;
@@ -90,7 +91,8 @@ fn steps(series: &Series, y: impl Fn(f64) -> f64, style: Style) -> String {
 }
 
 impl Plot {
-    /// The scale and its labelled values. Times differ by factors, so theirs is logarithmic.
+    /// The scale and its labelled values. Durations differ by factors, so their scale is
+    /// logarithmic.
     fn scale(&self) -> (Scale, Vec<f64>) {
         let most = self.curves.iter().map(|curve| peak(&curve.series)).fold(1.0, f64::max);
         if self.unit != Unit::Micros {

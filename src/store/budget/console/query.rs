@@ -1,9 +1,10 @@
-//! What the page asks for. It is in the page's URL, so a reload shows the same.
+//! The parameters of a request for the console's page. They are in the page's URL, so a reload
+//! shows the same.
 
 use laconic_history::Period;
 use laconic_raft::Micros;
 
-/// The longest window, which is as far as members remember.
+/// The longest window, which is as long as the members keep their history.
 const WEEK: Micros = Micros::from_seconds(7 * 86_400);
 /// A window has at least this length while it follows the present.
 const MIN_FOLLOWING: Micros = Micros::from_seconds(10);
@@ -11,9 +12,9 @@ const MIN_FOLLOWING: Micros = Micros::from_seconds(10);
 /// The time on the axis, and the part of it that is selected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Query {
-    /// The length of the window; `None` for the usual one.
+    /// The length of the window, or `None` for the default.
     pub last: Option<Micros>,
-    /// Its end; `None` for the latest time that is known.
+    /// The end of the window, or `None` for the latest time that is known.
     pub until: Option<Micros>,
     pub selection: Option<Period>,
 }
@@ -22,7 +23,7 @@ impl Query {
     /// Reads `last=SECONDS&until=SECOND&from=SECOND&to=SECOND`, in Unix time. All are optional.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A message that says what is wrong with `text`.
     pub fn parse(text: &str) -> Result<Query, String> {
         let mut query = Query::default();
         let mut from = None;
@@ -47,13 +48,13 @@ impl Query {
         Ok(query)
     }
 
-    /// The window that it asks for, if the latest time is `now`.
+    /// The window that the query asks for, if the latest time is `now`.
     pub fn window(&self, now: Micros, usual: Micros) -> Period {
         let until = self.until.unwrap_or(now);
         Period::new(until.since(self.last.unwrap_or(usual).min(WEEK)), until)
     }
 
-    /// That window, without a long empty time before what is `known`.
+    /// The part of `window` to show, which leaves out a long empty time before the `known` period.
     pub fn shown(&self, window: Period, known: Period) -> Period {
         if self.until.is_some() {
             return window;

@@ -10,7 +10,7 @@ use crate::console::grid::Grid;
 /// A value for each column; `None` where nothing was measured.
 pub type Series = Vec<Option<f64>>;
 
-/// What the values of a series are.
+/// The unit of the values of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     Rate,
@@ -92,7 +92,8 @@ pub fn overdue(evidence: &Evidence, grid: Grid, goal: Micros) -> Series {
     by_column(evidence, grid).into_iter().map(of_column).collect()
 }
 
-/// The part of the minimum of messages in `slice` that the members in `evidence` had to send.
+/// The share of the theoretical minimum of messages in `slice` that the members in `evidence` had
+/// to send.
 pub fn minimum_messages(evidence: &Evidence, slice: &Slice) -> u64 {
     let peers =
         evidence.authoritative_member().into_iter().flat_map(|member| &member.state.members);

@@ -1,7 +1,7 @@
 //! Serves the console on loopback.
 //!
-//! It reads the cluster with the caller's credentials. So it answers only below a secret path,
-//! which keeps out the machine's other users, and only to its own page.
+//! The console reads the cluster with the caller's credentials. So it answers only below a secret
+//! path, which keeps out the machine's other users, and only to its own page.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -31,11 +31,11 @@ use crate::console::view::explore;
 /// The window of a running cluster, unless the page asks for another.
 const USUAL_WINDOW: Micros = Micros::from_seconds(300);
 
-/// What a console shows.
+/// The source of the evidence that a console shows.
 pub enum Source {
     /// A running cluster.
     Live(LiveEvidence),
-    /// What a file or a directory holds.
+    /// The evidence in a file or a directory.
     Saved(Evidence),
 }
 
@@ -48,7 +48,7 @@ impl Source {
                 (following.since(needed.from)?, USUAL_WINDOW)
             }
             Source::Saved(evidence) => {
-                // A file has more history than its `doctor` was asked about.
+                // A file has more history than the period that `laconic doctor` was asked about.
                 let known = evidence.period();
                 let start = evidence.asked.map_or(known.from, |asked| asked.from.max(known.from));
                 (&*evidence, known.until.since(start))
@@ -86,7 +86,7 @@ impl Console {
         })
     }
 
-    /// The link to its page. Whoever has it can read the page.
+    /// The link to the console's page. Whoever has the link can read the page.
     pub fn link(&self) -> String {
         format!("http://{}/{}/", self.address, self.secret)
     }
@@ -107,7 +107,8 @@ impl Console {
     /// The rest of `path` after the secret.
     fn below_secret<'a>(&self, path: &'a str) -> Result<&'a str, Refusal> {
         let (given, rest) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
-        // The time of comparing two digests says nothing about the secret.
+        // The digests are compared, so that the time of the comparison reveals nothing about the
+        // secret.
         let digest = |text: &str| digest(&SHA256, text.as_bytes());
         if digest(given).as_ref() != digest(&self.secret).as_ref() {
             let line = "open the whole link that `laconic console` has printed";
@@ -116,7 +117,8 @@ impl Console {
         Ok(rest)
     }
 
-    /// Asking the members blocks, so each view is made on another thread, one at a time.
+    /// Renders the view for `query`. Asking the members blocks, so each view is made on another
+    /// thread, one at a time.
     async fn view(&self, query: Query) -> Result<Html, Refusal> {
         let mut state = self.state.clone().lock_owned().await;
         let made = tokio::task::spawn_blocking(move || {

@@ -19,12 +19,12 @@ use crate::console::verdict::{title, tone};
 /// The height of a member's lane, in pixels.
 const LANE: f64 = 14.0;
 
-/// So many troubles get a lane. They are the worst.
+/// The most troubles that get a lane. The worst ones are chosen.
 const MAX_INCIDENTS: usize = 6;
-/// So many times of one trouble are marked. They are the latest.
+/// The most occurrences of one trouble that are marked. The latest ones are chosen.
 const MAX_MARKS: usize = 50;
 
-/// What the script needs to know of the axis. Times are in Unix seconds.
+/// The data about the time axis that the page's script needs. Times are in Unix seconds.
 #[derive(Serialize)]
 struct Axis {
     from: u64,
@@ -147,7 +147,8 @@ fn heat(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Element, Vec<Rea
     (map.with(key.with(measure.unit.words(most))).with(Html::of_chart(&chart)), readouts.collect())
 }
 
-/// Says which members have left only their sums, as an earlier version does.
+/// A note on the members that have reported only their totals and no history, as an earlier version
+/// does.
 fn caveat(evidence: &Evidence) -> Option<Element> {
     let without_history = evidence.members.iter().filter(|member| member.version.is_empty());
     let names = Vec::from_iter(without_history.map(|member| member.state.name())).join(", ");

@@ -1,9 +1,11 @@
-//! Keeps the finding about pinned timers from one view to the next, because it needs replays.
+//! Caches the finding about pinned timers from one view to the next, because computing it needs
+//! replays.
 
 use crate::{Finding, Report, Settings};
 use laconic_history::{Evidence, Period};
 
-/// A finding serves until an end of its period has moved by this part of the period.
+/// A cached finding is used until an end of the period has moved by the period's length divided by
+/// this number.
 const MAX_MOVE_DIVISOR: u64 = 10;
 
 /// The latest finding, and the report for which it was made.

@@ -7,16 +7,16 @@ use laconic_util::words::{capital, spaced};
 use crate::console::grid::period_words;
 use crate::console::markup::{Element, sentence, tag};
 
-/// Which period a report is of.
+/// Which period a report covers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum PeriodChoice {
-    /// All that the charts show.
+    /// The whole period that the charts show.
     Whole,
     /// A part that someone has selected.
     Selected,
 }
 
-/// The style's name for a severity.
+/// The CSS class for a severity.
 pub const fn tone(severity: Severity) -> &'static str {
     match severity {
         Severity::Hurt => "bad",

@@ -18,7 +18,7 @@ const KEYS_OF_REPORT: &str = "The cluster over time. The arrow keys read its val
 const KEYS_OF_CONSOLE: &str = "Drag to diagnose a period. Keys: ← → read the values, Shift \
                                selects, and Esc clears.";
 
-/// What a page is for, which decides what comes first.
+/// The purpose of a page, which decides what comes first.
 #[derive(Clone, Copy)]
 enum Layout {
     /// The console begins with the cluster's health.
