@@ -20,13 +20,14 @@ use crate::calls::{alarms, current_state, directory_of};
 
 /// The directory for a download. The next run deletes what a killed one has left there.
 const UNFINISHED: &str = ".unfinished-backup";
-/// A member that works answers a call within 7 s, if only to say that it has timed out.
+/// The timeout for a member's answer. A member that works answers a call within 7 s, if only to say
+/// that it has timed out.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fails unless the member has a quorum, and the store has no alarm.
 ///
 /// # Errors
-/// The reason.
+/// If the member is not healthy, with the reason.
 pub fn check_health(client: &mut Client) -> Result<(), Failure> {
     if alarms(client)?.is_empty() {
         return Ok(());
@@ -55,8 +56,8 @@ pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
     persist(file, path).map_err(|error| Failure::environment(path.display(), error))
 }
 
-/// Adds a backup to `directory`, and then deletes all but the `kept` latest. Returns what it has
-/// done.
+/// Adds a backup to `directory`, and then deletes all but the `kept` latest. Returns a description
+/// of what was done.
 ///
 /// # Errors
 /// If none of the `clients` can give a backup, or the disk fails.
@@ -88,7 +89,8 @@ pub fn rotate(
     Ok(saved + &delete_old(directory, &new, kept).map_err(failed)?)
 }
 
-/// Downloads into `directory`. The disk also has the `earlier` backups.
+/// Downloads a backup into `directory` from the first of the `clients` that can give one. The disk
+/// also has the `earlier` backups.
 fn download_from_any(
     clients: Vec<Client>,
     directory: &Path,
@@ -107,7 +109,8 @@ fn download_from_any(
     Err(Failure::Environment(causes.join("; ")))
 }
 
-/// A backup must not fill a disk, which the member may share.
+/// Fails unless the disk has room for a backup. A backup must not fill a disk, which the member may
+/// share.
 fn check_room(client: &mut Client, directory: &Path, earlier: &[PathBuf]) -> Result<(), Failure> {
     let needed = 2 * status(client)?.db_size.unsigned_abs();
     let room =
@@ -150,7 +153,7 @@ impl BackupName {
         BackupName { revision, time: time.replace(['-', ':'], "") }
     }
 
-    /// `None` for any file that this module has not named.
+    /// Parses a file name. Returns `None` for any file that this module has not named.
     fn parse(text: &str) -> Option<BackupName> {
         let (time, revision) =
             text.strip_prefix("backup-")?.strip_suffix(".db")?.split_once("-r")?;
@@ -178,7 +181,8 @@ fn backups_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(names_in(directory)?.iter().map(|name| name.path_in(directory)).collect())
 }
 
-/// Returns a line for each backup that it deletes or spares.
+/// Deletes all but the `kept` latest backups. Returns a line for each backup that is deleted or
+/// spared.
 fn delete_old(directory: &Path, new: &BackupName, kept: NonZeroUsize) -> io::Result<String> {
     let mut names = names_in(directory)?;
     names.retain(|name| name != new);
@@ -186,7 +190,8 @@ fn delete_old(directory: &Path, new: &BackupName, kept: NonZeroUsize) -> io::Res
     let (older, ahead) = names.split_at(names.partition_point(|it| it.revision <= new.revision));
     let mut lines = String::new();
     for path in ahead.iter().map(|name| name.path_in(directory)) {
-        // Under this name it also stays when the store has passed its revision again.
+        // Under this name, the backup also stays when the store has passed the backup's revision
+        // again.
         let spared = path.with_extension("kept.db");
         fs::rename(path, &spared)?;
         lines += &format!("{}: kept for good, as it is ahead of the store\n", spared.display());

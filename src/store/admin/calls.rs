@@ -1,4 +1,4 @@
-//! The calls that moves and backups share.
+//! The calls that migrations and backups share.
 
 use std::fs::File;
 use std::io::Write;
@@ -16,7 +16,8 @@ use laconic_mvcc::state::State;
 use laconic_server::for_admin::snapshot_contents;
 use tempfile::NamedTempFile;
 
-/// A member reads all its values before it sends the first part of a snapshot.
+/// The read rate from which the timeout for a snapshot is computed. A member reads all its values
+/// before it sends the first part of a snapshot.
 const SLOW_READ_BYTES_PER_SECOND: u64 = 2 << 20;
 
 pub fn members(client: &mut Client) -> Result<Vec<MemberInfo>, Failure> {
@@ -37,7 +38,8 @@ fn download(client: &mut Client, directory: &Path) -> Result<NamedTempFile, Fail
     // This call goes through the log, so the member then has every acknowledged write.
     match client.try_call::<AlarmResponse>("Maintenance/Alarm", &AlarmRequest::default()) {
         Ok(_) => {}
-        // Such a member writes no entry, but its backup may be the last chance to keep the data.
+        // A member without its directory writes no entry, but its backup may be the last chance to
+        // keep the data.
         Err(error) if Cause::of(&error) == Cause::LostDirectory => {}
         Err(error) => return Err(client.failure(&error)),
     }

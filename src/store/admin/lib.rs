@@ -1,8 +1,8 @@
-//! What an operator's commands do to a running cluster.
+//! The operator's commands that act on a running cluster.
 //!
 //! - A [`Remote`] fetches the counts and the history of all members.
-//! - [`moving`] has the steps of a move from or to etcd, and [`backup`] saves and keeps backups.
-//!   They share their `calls`.
+//! - [`moving`] has the steps of a migration from or to etcd, and [`backup`] saves and keeps
+//!   backups. They share their `calls`.
 
 pub mod backup;
 mod calls;

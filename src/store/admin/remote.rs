@@ -1,4 +1,4 @@
-//! Finds the members of a running cluster, and fetches what they have counted and remember.
+//! Finds the members of a running cluster, and fetches their statistics and histories.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,11 +16,11 @@ use laconic_server::for_admin::{HISTORY_PATH, OBSERVATION_PATH, QUORUM_PATH, REC
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
-/// Counting the storage of a large state takes a while.
+/// The timeout for a member's answer. Measuring the storage of a large state takes a while.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const OTHER_MEMBER: &str = "its client URL leads to another member; name it in --endpoints";
 
-/// The members of a running cluster.
+/// A client for all members of a running cluster.
 pub struct Remote {
     runtime: Runtime,
     access: Access,
@@ -31,17 +31,17 @@ pub struct Remote {
     foreign: Vec<String>,
     /// The endpoints that did not answer, and why.
     failed: Vec<(Url, PageError)>,
-    /// Whether the best member to count the storage leads, and its rank.
+    /// The best member to measure the storage: whether it is the leader, and its rank.
     counter: Option<(bool, u8)>,
 }
 
 struct KnownMember {
     name: String,
-    /// `None`: it has not started yet.
+    /// The member's client URL, or `None` if it has not started yet.
     url: Option<Url>,
 }
 
-/// Why a server has not given one of Laconic's pages.
+/// Why a server has not returned one of Laconic's HTTP pages.
 enum PageError {
     /// The connection or the login has failed.
     Connection(Error),
@@ -138,7 +138,7 @@ fn parse(bytes: &[u8]) -> Result<Observation, PageError> {
     parsed.filter(|it| !it.cluster.is_empty()).ok_or(PageError::Foreign)
 }
 
-/// The `failures` of these URLs in one line. A cause that several have stands once.
+/// The `failures` of these URLs in one line. A cause that several URLs share appears once.
 fn summary(failures: &[(Url, PageError)]) -> String {
     let cause = |(_, error): &(Url, PageError)| error.to_string();
     let parts = failures.chunk_by(|one, next| cause(one) == cause(next)).map(|same| {
@@ -187,7 +187,7 @@ impl Remote {
         Ok(remote)
     }
 
-    /// What the members at `endpoints` tell everyone, if that shows an outage. It needs no login.
+    /// The evidence that the members at `endpoints` give without a login, if it shows an outage.
     pub fn find_outage(endpoints: &[String], credentials: &Credentials) -> Option<Evidence> {
         let access = Access::new(&Credentials { login: None, ..credentials.clone() }).ok()?;
         let runtime = connection::runtime().ok()?;
@@ -198,7 +198,8 @@ impl Remote {
         Evidence::of_outage(&quorums, unix_now())
     }
 
-    /// For commands that have no way to show a split cluster.
+    /// Fails if the cluster is split. This is for commands that have no way to show a split
+    /// cluster.
     ///
     /// # Errors
     /// If the endpoints belong to several clusters.
@@ -224,7 +225,7 @@ impl Remote {
         }
         let own = (observation.is_leader, observation.rank);
         self.counter = Some(self.counter.map_or(own, |best| best.min(own)));
-        // What the user gave works even through a tunnel.
+        // The URL that the user gave is preferred, because it works even through a tunnel.
         let given = KnownMember { name: observation.name(), url: Some(url) };
         self.members.insert(observation.rank, given);
     }
@@ -273,8 +274,8 @@ impl Remote {
         if is_same_cluster && state.rank == rank { Ok(()) } else { Err(OTHER_MEMBER.into()) }
     }
 
-    /// What the members have counted, and a line for each that is missing. The member with the rank
-    /// `counts_storage` also counts what fills the quota.
+    /// Fetches the members' statistics, and returns a line for each member that is missing. The
+    /// member with the rank `counts_storage` also measures what fills the quota.
     pub fn observe(
         &self,
         detail: Detail,
@@ -293,8 +294,8 @@ impl Remote {
         self.ask_for_observations(path)
     }
 
-    /// The members' sums at the start of an observation. From now on they measure the round trips
-    /// of all their links, until they are observed in full detail.
+    /// Fetches the members' totals at the start of an observation. From now on the members measure
+    /// the round trips of all their links, until they are observed in full detail.
     pub fn begin_observing(&self) -> Vec<Observation> {
         self.ask_for_observations(|_| format!("{OBSERVATION_PATH}?probe")).0
     }
@@ -307,15 +308,15 @@ impl Remote {
         (all, self.problems(&absent))
     }
 
-    /// A member that has answered, and can count what fills the quota. That takes a core for a
-    /// while, so it is a follower if one was found.
+    /// A member that has answered, and can measure what fills the quota. That keeps a CPU core busy
+    /// for a while, so a follower is chosen if one was found.
     pub fn storage_counter(&self) -> Option<u8> {
         self.counter.map(|(_, rank)| rank)
     }
 
-    /// What the members remember of the time `since` then, on this machine's clock. The member
-    /// with the rank `counts_storage` also counts what fills the quota. A member of an earlier
-    /// version has no history, and gives its sums since its start instead.
+    /// Fetches the members' histories from the time `since` on, converted to this machine's clock.
+    /// The member with the rank `counts_storage` also measures what fills the quota. A member of an
+    /// earlier version has no history, and gives its totals since its start instead.
     pub fn evidence(&self, since: Micros, counts_storage: Option<u8>) -> Evidence {
         let age = unix_now().since(since).0;
         let path = |rank| {
@@ -343,7 +344,7 @@ impl Remote {
         Evidence { problems: self.problems(&absent), absent, ..evidence }
     }
 
-    /// The latest records of each member, each on its own clock.
+    /// The latest flight records of each member, each on the member's own clock.
     pub fn records(&self) -> (Vec<Vec<Record>>, Vec<String>) {
         let read = |rank, Answer { bytes, .. }| {
             let records: Option<Vec<Record>> =

@@ -1,4 +1,4 @@
-//! Finds what would go wrong in a move, while the old store still serves.
+//! Finds what would go wrong in a migration, while the old store still serves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -22,13 +22,14 @@ use super::report::Report;
 use super::{Move, Program, initial_cluster};
 use crate::calls::{alarms, current_state, members};
 
-/// What a new member needs besides its data: etcd's two log files, or Laconic's log and reserve.
+/// The disk space that a new member needs besides its data: etcd's two log files, or Laconic's log
+/// and reserve.
 const SPARE_BYTES: u64 = 128 << 20;
 /// About the time to stop a member, to start it, and to elect a leader.
 const RESTART_TIME: Duration = Duration::from_secs(8);
 
 impl Move {
-    /// Checks the running store, the settings and the disk. It changes nothing.
+    /// Checks the running store, the settings and the disk. The check changes nothing.
     ///
     /// # Errors
     /// If the settings cannot be read, or the store does not answer.
@@ -79,7 +80,8 @@ impl Move {
         Ok(())
     }
 
-    /// One member's snapshot replaces all, so they must have the same keys at `revision`.
+    /// Checks that all members have the same keys at `revision`, because one member's snapshot
+    /// replaces the data of all.
     fn check_members(
         &self,
         members: &[MemberInfo],
@@ -182,7 +184,8 @@ fn check_etcds_listen_urls(flags: &Flags, report: &mut Report) {
     }
 }
 
-/// The new cluster is founded from `--initial-cluster`, so that must have today's members.
+/// Checks that `--initial-cluster` lists the current members, because the new cluster is founded
+/// from that flag.
 fn check_list(flags: &Flags, members: &[MemberInfo], report: &mut Report) {
     let listed = match listed_members(flags) {
         Ok(listed) => Vec::from_iter(listed.current().map(|(_, member)| member.clone())),
@@ -216,7 +219,8 @@ fn check_alarms(client: &mut Client, report: &mut Report) -> Result<(), Failure>
     Ok(())
 }
 
-/// A move keeps the old data. It adds the snapshot, the new data, and a snapshot to compare.
+/// Checks the free space. A migration keeps the old data, and adds the snapshot, the new data, and
+/// a snapshot to compare.
 fn check_space(disk: &Path, free: u64, store: u64, report: &mut Report) -> bool {
     let needed = 3 * store + SPARE_BYTES;
     let line = format!("{} has {} free, and needs {}", disk.display(), size(free), size(needed));

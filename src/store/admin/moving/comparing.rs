@@ -1,7 +1,7 @@
 //! Compares a running store with its last snapshot.
 //!
-//! A closed store must equal it. An open one may have gone on, so its keys are compared as they
-//! were at the snapshot's revision, and its leases may have ended.
+//! A store that is closed to clients must equal the snapshot. An open store may have gone on, so
+//! its keys are compared as they were at the snapshot's revision, and its leases may have ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use laconic_server::for_admin::describe;
 
 use super::report::Report;
 
-/// A line names this many of the things that differ.
+/// How many examples of differences a line names.
 const EXAMPLES: usize = 3;
 
 /// Adds to `report` how the state that is `running` at `member` differs from the `saved` one.
@@ -63,7 +63,8 @@ fn of_keys(saved: &State, running: &State) -> Option<String> {
     summary("keys", keys.into_iter().map(printable))
 }
 
-/// A digest covers the value, the revisions, the version and the lease.
+/// A digest of each key at `revision`. It covers the value, the revisions, the version and the
+/// lease.
 fn digests(keys: &Keys, revision: Revision) -> BTreeMap<&[u8], u64> {
     keys.range(b"\0", b"\0", revision).map(|version| (version.key(), version.digest())).collect()
 }

@@ -1,8 +1,8 @@
 //! Finds the changes of users and roles in the log of a stopped member of etcd.
 //!
-//! The alarm that closes a store for a move does not stop such changes, and etcd's database may not
-//! have the last ones yet. The log is a directory of files `*.wal`. Each has records, and each
-//! record follows a word of 8 bytes with its length and its padding. A file ends with zeros.
+//! The alarm that closes a store for a migration does not stop such changes, and etcd's database
+//! may not have the last ones yet. The log is a directory of files `*.wal`. Each has records, and
+//! each record follows a word of 8 bytes with its length and its padding. A file ends with zeros.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
@@ -75,7 +75,8 @@ enum Request {
 }
 
 impl Request {
-    /// The change that it asks for. A new password is left empty, which differs from any old one.
+    /// The change of users or roles that the request asks for. A new password is left empty, which
+    /// differs from any old one.
     fn into_change(self) -> Option<AuthChange> {
         let user = |Name { name }| User { name, ..User::default() };
         Some(match self {
@@ -138,18 +139,19 @@ fn add(changes: &mut Option<Vec<AuthChange>>, request: Request) {
     }
 }
 
-/// Entries of etcd's first API have another format, and change no user.
+/// The request in `record`, if it has one. Entries of etcd's v2 API have another format, and change
+/// no user.
 fn request_in(record: Record) -> Option<Request> {
     let entry = Entry::decode(record.data).ok().filter(|_| record.kind == ENTRY)?;
     Envelope::decode(entry.data).ok().filter(|_| entry.kind == NORMAL)?.request
 }
 
-/// `None` at the end of the file.
+/// Reads the next record, or returns `None` at the end of the file.
 fn next_record(input: &mut impl Read) -> io::Result<Option<Record>> {
     let Some(bytes) = next_frame(input)? else { return Ok(None) };
     match Record::decode(Bytes::from(bytes)) {
         Ok(record) => Ok(Some(record)),
-        // A kill can cut the last record short. That one was never synced.
+        // A kill can cut the last record short. That record was never synced, so it can be ignored.
         Err(_) if next_frame(input)?.is_none() => Ok(None),
         Err(error) => Err(io::Error::new(ErrorKind::InvalidData, error)),
     }

@@ -1,8 +1,9 @@
-//! The steps of a move between etcd and Laconic (rule R77). `deploy/laconic-move` takes them in
-//! order.
+//! The steps of a migration (`laconic move`) between etcd and Laconic (rule R77).
+//! `deploy/laconic-move` takes them in order.
 //!
 //! An alarm *closes* the old store, so that its last snapshot has every write. The snapshot has the
-//! alarm too, so the new store starts closed. Until that is opened, the move can be undone.
+//! alarm too, so the new store starts closed. Until the new store is opened, the migration can be
+//! undone.
 //!
 //! - `checking` finds what would go wrong, before anything stops.
 //! - `comparing` finds the differences between two states.
@@ -37,22 +38,23 @@ pub use report::Report;
 pub struct Options {
     /// The program to which the store moves.
     pub target: Program,
-    /// The member whose settings count. Without one, this process's `ETCD_*` variables do.
+    /// The process of the member whose settings are used. Without one, this process's `ETCD_*`
+    /// variables are used.
     pub pid: Option<u32>,
     /// Flags of `laconic serve`, which override those settings.
     pub flags: Vec<String>,
-    /// Without any, the client URL in the settings is used.
+    /// The endpoints to call. Without any, the client URL in the settings is used.
     pub endpoints: Vec<String>,
     /// Whether to call the member with the first name, in place of the endpoints. Each member of
     /// etcd 3.4 hashes passwords with its own salt, so their snapshots differ.
     pub calls_first_member: bool,
-    /// Without certificates, those in the settings are used.
+    /// The credentials for the store. Without certificates, those in the settings are used.
     pub credentials: Credentials,
     /// How long to wait for a store that is starting.
     pub patience: Duration,
 }
 
-/// A move, seen from one member's machine.
+/// A migration between etcd and Laconic, seen from one member's machine.
 pub struct Move {
     options: Options,
     variables: Environment,
@@ -62,7 +64,7 @@ impl Move {
     /// Reads the settings. The steps write snapshots, so the caller should set a private umask.
     ///
     /// # Errors
-    /// If they are invalid, or if the member with that PID does not answer.
+    /// If the settings are invalid, or if the member with that PID does not answer.
     pub fn new(options: Options) -> Result<Move, Failure> {
         let variables = match options.pid {
             Some(pid) => variables_of(pid, options.target)?,
@@ -85,7 +87,8 @@ impl Move {
         url.ok_or_else(|| Failure::input("--first", "that member has never started"))
     }
 
-    /// A member ignores `--initial-cluster` after its first start, so that is often outdated.
+    /// Replaces `--initial-cluster` by the current members. A member ignores that flag after its
+    /// first start, so it is often outdated.
     fn list_todays_members(&mut self) -> Result<(), Failure> {
         let (flags, _) = self.flags()?;
         let mut client = self.client()?;
@@ -167,18 +170,18 @@ impl Move {
         Ok(())
     }
 
-    /// The revision that the member has. It needs no quorum.
+    /// The revision that the member has. The call needs no quorum.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// If the member does not answer.
     pub fn revision(&self) -> Result<i64, Failure> {
         Ok(status(&mut self.client()?)?.header.unwrap_or_default().revision)
     }
 
-    /// Whether the store is closed.
+    /// Whether the store is closed to clients.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// If the store does not answer.
     pub fn is_closed(&self) -> Result<bool, Failure> {
         Ok(alarms(&mut self.client()?)?.contains(&AlarmMember::CLOSED_FOR_MIGRATION))
     }
@@ -186,7 +189,7 @@ impl Move {
     /// Raises or clears the alarm `CLOSED`.
     ///
     /// # Errors
-    /// If it does not answer. The change may still have happened.
+    /// If the store does not answer. The change may still have happened.
     pub fn set_closed(&self, is_closed: bool) -> Result<(), Failure> {
         let AlarmMember { member_id, alarm } = AlarmMember::CLOSED_FOR_MIGRATION;
         let action = if is_closed { alarm_action::ACTIVATE } else { alarm_action::DEACTIVATE };
@@ -273,9 +276,9 @@ pub fn compare_stopped(
     Ok(report)
 }
 
-/// The `saved` users and roles, after the changes in the `log` of a closed etcd; `None` if that was
-/// open. The snapshot may have the first of those changes already. Repeating them can only show a
-/// difference where there is none, and the next move then succeeds.
+/// The `saved` users and roles, after the changes in the `log` of a closed etcd; `None` if that
+/// store was open. The snapshot may have the first of those changes already. Repeating them can
+/// only show a difference where there is none, and the next migration then succeeds.
 fn etcds_last_users(saved: &Auth, log: &Path) -> Result<Option<Auth>, Failure> {
     let read = etcd_log::changes_while_closed(log);
     let Some(changes) = read.map_err(|error| Failure::environment(log.display(), error))? else {

@@ -9,7 +9,7 @@ enum Kind {
     Problem,
 }
 
-/// The findings of a check or a comparison. It prints one in each line.
+/// The findings of a check or a comparison. They are displayed one per line.
 #[derive(Debug, Default)]
 pub struct Report(Vec<(Kind, String)>);
 
@@ -26,7 +26,7 @@ impl Report {
         self.0.push((Kind::Problem, text.to_string()));
     }
 
-    /// How many findings must stop a move.
+    /// The number of findings that must stop a migration.
     pub fn problems(&self) -> usize {
         self.0.iter().filter(|(kind, _)| *kind == Kind::Problem).count()
     }
