@@ -12,17 +12,18 @@ use laconic_util::text_file::{Stream, is_tar, open_text, printable};
 use tempfile::NamedTempFile;
 use zip::ZipArchive;
 
-/// The layers of gzip, tar and zip around a text, besides the gzip of the file itself.
+/// The most layers of gzip, tar and zip around a text, besides the gzip of the file itself.
 const MAX_LAYERS: usize = 6;
 const MAX_DIRECTORY_DEPTH: usize = 32;
 const MAX_FILES: u64 = 200_000;
 /// The bytes that all layers of all archives may yield.
 const MAX_UNPACKED_BYTES: u64 = 16 << 30;
-/// A zip or a text in UTF-16 needs a temporary file if it is inside an archive.
+/// The most bytes of a temporary copy. A zip or a text in UTF-16 needs such a copy if it is inside
+/// an archive.
 const MAX_COPY_BYTES: u64 = 256 << 20;
 const START_BYTES: u64 = 4_096;
 
-/// Something that was given to the doctor, and may have logs of etcd.
+/// A file or a directory that was given to the doctor, and may have logs of etcd.
 pub enum LogSource {
     /// A file or a pipe, as `open_text` has opened it.
     File(PathBuf, Stream),
@@ -34,12 +35,13 @@ pub enum LogSource {
 pub struct Text<'a> {
     /// The text's path, which leads through the archives around it.
     pub path: &'a Path,
-    /// Whether the text was given by itself.
+    /// Whether the text was given by itself, and not found in a directory or an archive.
     pub is_given: bool,
     pub content: &'a mut dyn BufRead,
 }
 
-/// Enough of `content` to tell its kind. If the content breaks off, the next read fails again.
+/// Reads enough of `content` to tell its format. If the content breaks off, the next read fails
+/// again.
 pub fn start_of(content: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     match content.take(START_BYTES).read_to_end(&mut start) {
@@ -74,7 +76,7 @@ fn temporary_copy(content: &mut dyn Read) -> io::Result<NamedTempFile> {
 pub struct Search<'a> {
     visit: &'a mut dyn FnMut(Text) -> io::Result<()>,
     given: PathBuf,
-    /// Kubernetes has several links to each log.
+    /// The files that were visited already. Kubernetes has several links to each log.
     seen: BTreeSet<PathBuf>,
     files: u64,
     unpacked_bytes: u64,
@@ -209,7 +211,7 @@ impl Search<'_> {
     }
 }
 
-/// What messages call the entry `name` of the `archive`.
+/// The path by which messages refer to the entry `name` of the `archive`.
 fn inside(archive: &Path, name: &[u8]) -> PathBuf {
     archive.join(String::from_utf8_lossy(name).trim_start_matches('/'))
 }

@@ -13,7 +13,8 @@ use crate::files::{LogSource, is_zip_of_logs, start_of};
 
 /// Where the database is, below a data directory or one of its parts.
 const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
-/// How zip, gzip, xz, zstd and bzip2 begin. One layer of gzip is gone by then.
+/// The magic bytes of zip, gzip, xz, zstd and bzip2. They are checked after one layer of gzip is
+/// removed.
 const PACKED: [&[u8]; 5] = [b"PK\x03\x04", b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"BZh"];
 
 /// A file or directory that was given to the doctor.
@@ -32,7 +33,8 @@ fn contains(bytes: &[u8], text: &str) -> bool {
     bytes.windows(text.len()).any(|part| part == text.as_bytes())
 }
 
-/// The database at `path`, unless its member runs. That would change pages while they are read.
+/// The input for the database at `path`. Fails if its member is running, because that would change
+/// pages while they are read.
 fn database_if_stopped(path: PathBuf) -> Result<Input, Failure> {
     let file = File::open(&path).map_err(|error| Failure::input(path.display(), error))?;
     if flock(&file, FlockOperation::NonBlockingLockShared) == Err(rustix::io::Errno::WOULDBLOCK) {
@@ -43,10 +45,10 @@ fn database_if_stopped(path: PathBuf) -> Result<Input, Failure> {
 }
 
 impl Input {
-    /// Looks at the start of `path`. A pipe is opened only once.
+    /// Classifies `path` by its first bytes. A pipe is opened only once.
     ///
     /// # Errors
-    /// If it cannot be read, or is the database of a running member.
+    /// If the file cannot be read, or is the database of a running member.
     pub fn of(path: &Path) -> Result<Input, Failure> {
         if path.is_dir() {
             let mut databases = DATABASES.iter().map(|name| path.join(name));
@@ -71,7 +73,7 @@ impl Input {
         if is_snapshot {
             return database_if_stopped(path.to_owned());
         }
-        // The second key comes first if a program has sorted the keys.
+        // The key `absent` comes first if a program has sorted the JSON keys.
         let is_saved = contains(&start, "\"laconic_evidence\"") || contains(&start, "\"absent\":");
         let text: Stream = Box::new(Cursor::new(start).chain(text));
         Ok(if is_saved {

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use laconic_common::client::Credentials;
 
-/// Each has a name, a directory, and the stems of the CA's file and of the client's two files.
+/// The known distributions. Each has a name, a directory, and the stems of the CA's file and of the
+/// client's two files.
 const KNOWN_INSTALLATIONS: [(&str, &str, &str, &str); 4] = [
     ("kubeadm", "/etc/kubernetes/pki/etcd", "ca", "healthcheck-client"),
     ("minikube", "/var/lib/minikube/certs/etcd", "ca", "healthcheck-client"),
@@ -16,19 +17,19 @@ const KNOWN_INSTALLATIONS: [(&str, &str, &str, &str); 4] = [
 pub struct Installation {
     /// The distribution.
     pub name: &'static str,
-    /// The directory of its certificates.
+    /// The directory of the distribution's certificates for etcd.
     pub directory: &'static str,
-    /// Those certificates.
+    /// The certificates with which a client reaches etcd.
     pub credentials: Credentials,
 }
 
 impl Installation {
-    /// Where all of them serve clients.
+    /// The URL at which the etcd of every known distribution serves clients.
     pub const ENDPOINT: &str = "https://127.0.0.1:2379";
     /// Where the distributions serve the metrics. The client port of k3s and RKE2 has only gRPC.
     pub const METRICS: &str = "http://127.0.0.1:2381";
 
-    /// The first one whose certificates this user can see.
+    /// The first known installation whose certificates this user can see.
     pub fn find() -> Option<Installation> {
         KNOWN_INSTALLATIONS.into_iter().find_map(|(name, directory, authority, client)| {
             let file = |stem: &str, ending: &str| {

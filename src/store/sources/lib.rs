@@ -3,13 +3,13 @@
 //! - `live` samples running members with a few cheap reads, and `installations` finds the
 //!   certificates of Kubernetes' machines.
 //! - `snapshot` counts what a database file holds.
-//! - `lifetime` reads what decides a member's timers.
+//! - `lifetime` reads the figures that decide which timers suit a member.
 //! - `input` tells a snapshot from logs.
 //!
 //! Logs pass three stages:
 //!
 //! 1. `files` finds the texts in directories and archives.
-//! 2. `lines` takes off what other programs have put around each line, and decodes it.
+//! 2. `lines` strips what other programs have put around each line, and decodes it.
 //! 3. `logs` finds what the lines mean, and which member has written them. `pages` does the same
 //!    for saved `metrics`.
 //!

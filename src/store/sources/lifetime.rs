@@ -1,4 +1,5 @@
-//! Reads what decides a member's timers: from its metrics, and from its command line.
+//! Reads the figures that decide which timers suit a member, from its metrics and from its command
+//! line.
 
 use laconic_history::{LifetimeMetrics, TimerFlags, Work};
 use laconic_raft::Micros;
@@ -9,9 +10,10 @@ use crate::registry::parse_id;
 const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
 const COMMITS: &str = "etcd_disk_backend_commit_duration_seconds";
 const ROUND_TRIPS: &str = "etcd_network_peer_round_trip_time_seconds";
-/// The time of Go's last garbage collection, which is the only clock on a page.
+/// The metric with the time of Go's last garbage collection, which is the only clock on a metrics
+/// page.
 pub const LAST_COLLECTION: &str = "go_memstats_last_gc_time_seconds";
-/// Go collects at least this often.
+/// Go runs a garbage collection at least this often.
 const COLLECTION_GAP: Micros = Micros::from_seconds(120);
 
 fn micros(seconds: f64) -> Micros {
@@ -25,7 +27,7 @@ fn uptime(page: &Metrics, now: Micros) -> Micros {
     page.get("process_start_time_seconds").map_or(Micros(0), |start| served.since(micros(start)))
 }
 
-/// What the member of `page` has met since its start.
+/// The metrics since the start of the member that has served `page`.
 pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> LifetimeMetrics {
     let round_trip = |(labels, seconds)| {
         let (_, count) = page.series(&format!("{ROUND_TRIPS}_count")).find(|it| it.0 == labels)?;
@@ -57,7 +59,8 @@ pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> Lifet
 
 /// The timers on the command line in the text of `/debug/vars`; `None` if it has none.
 pub fn timer_flags(variables: &str) -> Option<TimerFlags> {
-    // Each variable has a line. Those of Raft are not always valid JSON.
+    // Each variable has a line of its own. Only one line is parsed, because those of Raft are not
+    // always valid JSON.
     let line = variables.lines().find_map(|line| line.strip_prefix("\"cmdline\":"))?;
     let words: Vec<String> = serde_json::from_str(line.trim_end_matches(',')).ok()?;
 

@@ -19,7 +19,8 @@ pub fn label<'a>(labels: &'a str, name: &str) -> &'a str {
 impl Metrics {
     /// The values in the text of a `page`.
     pub fn parse(page: &str) -> Metrics {
-        // Most lines count the errors that gRPC's methods never had.
+        // Counters of gRPC with the value 0 are skipped. Most lines count errors that a method
+        // never had.
         let lines = page.lines().filter(|it| !(it.starts_with("grpc_") && it.ends_with(" 0")));
         let samples = lines.flat_map(exposition::samples).filter(|(_, value)| value.is_finite());
 
@@ -40,7 +41,7 @@ impl Metrics {
         self.0.get(name).map(|series| series.values().sum())
     }
 
-    /// The same as a whole number.
+    /// Like [`Metrics::get`], as a whole number.
     pub fn count(&self, name: &str) -> Option<u64> {
         self.get(name).map(|value| value as u64)
     }
@@ -95,7 +96,7 @@ impl Metrics {
         work
     }
 
-    /// The jobs in a histogram of seconds. The longest one took at least as long as this says.
+    /// The jobs in a histogram of seconds. The time of the longest job is only a lower bound.
     pub fn work(&self, name: &str) -> Work {
         let count = self.count(&format!("{name}_count")).unwrap_or(0);
         let time_us = (self.get(&format!("{name}_sum")).unwrap_or(0.0) * 1e6) as u64;

@@ -15,9 +15,10 @@ use crate::registry::Registry;
 
 const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
 const HAS_LEADER: &str = "etcd_server_has_leader";
-/// The lines of a real page that are kept take a tenth of this.
+/// The most bytes of a page that are kept. The relevant lines of a real page take a tenth of this.
 const MAX_PAGE_BYTES: usize = 1 << 20;
-/// etcd keeps this many files for itself, and takes no connection beyond that.
+/// etcd reserves this many file descriptors for itself, and accepts no connection that would need
+/// one of them.
 const RESERVED_FILES: u64 = 150;
 
 /// Adds the levels on the `page` of a member to `slice`.
@@ -48,7 +49,7 @@ pub fn add_levels(page: &Metrics, slice: &mut Slice) {
             difference("etcd_debugging_lease_granted_total", "etcd_debugging_lease_revoked_total"),
             None,
         ),
-        // All but a few dozen of its open files are connections.
+        // All but a few dozen of etcd's open files are connections.
         (ResourceKind::Connections, page.count("process_open_fds"), files),
         (ResourceKind::Memory, page.count("process_resident_memory_bytes"), None),
     ];
@@ -59,7 +60,7 @@ pub fn add_levels(page: &Metrics, slice: &mut Slice) {
     }
 }
 
-/// What `page` had counted when it was read `at` that time.
+/// The counters on `page`, which was read at the time `at`.
 pub fn totals(page: &Metrics, at: Micros) -> MetricTotals {
     MetricTotals {
         at,
@@ -69,7 +70,7 @@ pub fn totals(page: &Metrics, at: Micros) -> MetricTotals {
     }
 }
 
-/// Collects the pages among the lines of one text.
+/// Collects the metrics pages among the lines of one text.
 #[derive(Default)]
 pub struct PageLines(Vec<String>);
 
@@ -98,7 +99,8 @@ impl PageLines {
         true
     }
 
-    /// The pages of etcd's server. The API server has metrics whose names begin like them.
+    /// The pages of etcd's server. Kubernetes' API server has metrics whose names begin like
+    /// etcd's.
     pub fn into_pages(self) -> impl Iterator<Item = Metrics> {
         let is_of_server = |page: &String| {
             ["etcd_server_", "etcd_disk_", "etcd_mvcc_"].iter().any(|it| page.contains(it))

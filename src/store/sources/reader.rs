@@ -42,7 +42,7 @@ fn heading(line: &str) -> Option<String> {
 }
 
 impl Reader {
-    /// Keeps the memory of the finished streams and of the `open` ones within its bound.
+    /// Keeps the memory of the finished streams and of the `open` ones within the bound.
     fn downsample(&mut self, open: &mut BTreeMap<Vec<String>, Stream>) {
         let mut all = Vec::from_iter(self.streams.iter_mut().chain(open.values_mut()));
         all.sort_by_key(|stream| stream.records());
@@ -75,7 +75,7 @@ impl Reader {
 
             let text = unwrap(text);
             let decoded = decode(&text);
-            // These two report that etcd was killed.
+            // systemd and the kernel report that etcd was killed.
             let is_of_etcd = |name| matches!(name, "systemd" | "kernel") && text.contains("etcd");
             let names = [&section[..]]
                 .into_iter()
@@ -100,7 +100,7 @@ impl Reader {
             }
         });
 
-        // Any program of Go can panic, so a bare panic is etcd's only if its place says so.
+        // Any Go program can panic, so a bare panic counts as etcd's only if its origin says so.
         let is_excerpt = is_given && !open.values().any(|stream| stream.is_of_etcd);
         // Settings and other programs have etcd's name too, so the name alone is weak evidence.
         let has_log = open.values().any(|stream| stream.has_own_line);
@@ -117,7 +117,7 @@ impl Reader {
         result
     }
 
-    /// Reads `source`, and returns what is wrong with it.
+    /// Reads `source`, and returns a line for each problem with it.
     fn search(&mut self, source: LogSource) -> Vec<String> {
         let (path, cause) = match &source {
             LogSource::File(path, _) => (
@@ -162,7 +162,7 @@ pub fn add_logs(evidence: &mut Evidence, sources: Vec<LogSource>) -> Result<(), 
         add_histories(evidence, reader.streams, reader.members)?;
     }
 
-    // A page has no time of its own.
+    // A metrics page has no time of its own.
     let end = if evidence.members.is_empty() { unix_now() } else { evidence.period().until };
     let moment = Period::new(end.since(Micros::from_seconds(1)), end);
     let (origins, pages): (Vec<_>, Vec<_>) = reader.pages.into_iter().unzip();

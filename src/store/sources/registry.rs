@@ -10,7 +10,7 @@ impl Registry {
     /// Beyond this many members, all share the last rank.
     pub(crate) const MAX_MEMBERS: usize = 250;
 
-    /// The ranks that `evidence` has given already.
+    /// A registry with the ranks that `evidence` has assigned already.
     pub fn of(evidence: &Evidence) -> Registry {
         let mut ids = Vec::new();
         for (rank, peer) in evidence.members.iter().flat_map(|member| &member.state.members) {
@@ -40,7 +40,8 @@ pub fn parse_id(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok().filter(|id| *id != 0)
 }
 
-/// The member in the `text` of an alarm. Only there does etcd write an ID in decimal digits.
+/// The ID of the member in the `text` of an alarm. Only there does etcd write an ID in decimal
+/// digits.
 pub fn member_of_alarm(text: &str) -> Option<u64> {
     let digits = text.split_once("memberID:")?.1.split_whitespace().next()?;
     digits.parse().ok().filter(|id| *id != 0)

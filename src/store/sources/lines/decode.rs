@@ -29,7 +29,7 @@ const PACKAGES: [&str; 17] = [
     "fileutil",
     "netutil",
 ];
-/// The server's files in the packages whose names are common.
+/// The server's source files in the packages whose names other programs use too.
 const FILES: [&str; 7] = [
     "/raft.go",
     "/backend.go",
@@ -39,14 +39,14 @@ const FILES: [&str; 7] = [
     "/lessor.go",
     "read/read.go",
 ];
-/// k3s, the API server and etcdctl log the lines of etcd's client.
+/// The source files of etcd's client library, whose lines k3s, the API server and etcdctl log.
 const CLIENT_FILES: [&str; 5] =
     ["retry_interceptor.go", "v3_snapshot.go", "clientv3/", "client.go", "etcdutl/"];
-/// etcd logs these as warnings or errors, and then ends.
+/// The messages that etcd logs as warnings or errors just before it exits.
 const FATAL_MESSAGES: [&str; 3] =
     ["failed to start etcd", "bootstrap failed", "creating peer listener failed"];
 
-/// A line, and what stood before it.
+/// A decoded log line, and the prefix that stood before it.
 pub struct DecodedLine<'a> {
     pub prefix: Prefix<'a>,
     pub line: Line<'a>,
@@ -77,7 +77,8 @@ fn structured<'a>(prefix: &'a str, mut line: Line<'a>, caller: &str) -> DecodedL
         line.level = LogLevel::Fatal;
     }
 
-    // Of a client's errors, only this one says more than the server's own lines.
+    // Of the errors of etcd's client library, only "space exceeded" says more than the server's own
+    // lines.
     let is_of_etcd = is_of_server(caller) || line.fields.raw("local-member-id").is_some();
     let is_of_client = !is_of_etcd && CLIENT_FILES.iter().any(|file| caller.contains(file));
     if is_of_client && !line.fields.text("error").contains("space exceeded") {
@@ -169,7 +170,7 @@ fn bare_line(text: &str) -> DecodedLine<'_> {
     let (prefix, message) = Prefix::split(text);
     let is_of_etcd = prefix.program().is_some_and(|it| it.contains("etcd") && !it.contains("ctl"));
 
-    // A paste can begin with the package. Clients' errors begin with "etcdserver" too.
+    // A pasted line can begin with the package's name. Clients' errors begin with "etcdserver" too.
     let in_package = message.split_once(": ").filter(|(name, rest)| {
         ["etcdmain", "rafthttp"].contains(name)
             || (PACKAGES.contains(name) && translate(rest).is_some())

@@ -1,5 +1,6 @@
-//! The named values in a line. A pager or a paste often cuts a line off, so what is there counts.
-//! But a part of an ID, a number or a path would be another one, so those count only as a whole.
+//! The named values in a log line. A pager or a paste often truncates a line, so the remaining part
+//! of a value is used. But a part of an ID, a number or a path would be a different one, so those
+//! are used only if they are complete.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -15,9 +16,9 @@ use crate::registry::parse_id;
 #[derive(Default)]
 pub struct Fields<'a> {
     all: Vec<(&'a str, &'a str)>,
-    /// Whether the line ends before its object does.
+    /// Whether the line ends before its JSON object does.
     pub is_cut: bool,
-    /// The name of the value in which it ends.
+    /// The name of the field in whose value the line is truncated.
     cut_field: Option<&'a str>,
 }
 

@@ -1,9 +1,10 @@
-//! Joins the pieces of a line of JSON that a terminal or an author has broken.
+//! Joins the pieces of a line of JSON that a terminal or an author has wrapped.
 
 use serde::de::IgnoredAny;
 
 const START: &str = "{\"level\":";
-/// etcd's longest usual lines, with its settings or a stack, are shorter.
+/// The longest line that is joined. etcd's longest usual lines, with its settings or a stack trace,
+/// are shorter.
 const MAX_BYTES: usize = 16 << 10;
 
 /// The pieces of an unfinished line, each with a line break after it.
@@ -28,14 +29,15 @@ impl LineFragments {
         }
     }
 
-    /// A pager cuts lines off for good, so pieces belong together only if they make valid JSON.
+    /// The joined pieces, if they make valid JSON. Otherwise they do not belong together, because a
+    /// pager cuts lines off for good.
     fn joined_json(&self) -> Option<String> {
         let joined = self.0.replace('\n', "");
         serde_json::from_str::<IgnoredAny>(&joined[joined.find(START)?..]).ok()?;
         Some(joined)
     }
 
-    /// Hands on each piece as a line of its own.
+    /// Passes each piece to `visit` as a line of its own.
     pub fn flush(&mut self, visit: &mut impl FnMut(&str)) {
         self.0.lines().for_each(visit);
         self.0.clear();

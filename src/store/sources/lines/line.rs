@@ -9,12 +9,12 @@ use super::fields::{Fields, without_cut_mark};
 
 /// One line of etcd's log.
 pub struct Line<'a> {
-    /// The time that etcd has given it.
+    /// The timestamp that etcd has given the line.
     pub at: Option<Micros>,
     pub level: LogLevel,
     pub message: Cow<'a, str>,
     pub fields: Fields<'a>,
-    /// What etcd 3.4 has written, if the message and the fields are translated from that.
+    /// The original sentence of etcd 3.4, if the message and the fields are translated from that.
     pub sentence: Option<&'a str>,
 }
 

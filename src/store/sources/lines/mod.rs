@@ -1,9 +1,9 @@
-//! Gets etcd's lines out of a text.
+//! Extracts etcd's log lines from a text.
 //!
-//! `split` cuts the text into lines, `folding` joins the broken ones, and `wrapping` takes off the
-//! quotes that other programs have put around each. `decode` then makes a `line` of JSON, of the
-//! console format, or of the `text` of etcd 3.4. What stands before it is its `prefix`. They all
-//! read `fields` and `times`.
+//! `split` cuts the text into lines, `folding` joins the wrapped ones, and `wrapping` strips the
+//! quotes that other programs have put around each. `decode` then makes a `line` from JSON, from
+//! the console format, or from the `text` format of etcd 3.4. The text before a line is its
+//! `prefix`. All of these modules use `fields` and `times`.
 
 mod decode;
 mod fields;

@@ -6,7 +6,7 @@ use laconic_raft::Micros;
 
 use super::times::{is_date, month, parse_time, time_without_year};
 
-/// These words are in the prefixes of all members.
+/// The words that occur in the prefixes of all members, and so identify none.
 const MARKS: [&str; 7] = ["stderr", "stdout", "F", "P", "UTC", "AM", "PM"];
 const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 /// A prefix has at most this many words.
@@ -30,13 +30,13 @@ fn program_in(word: &str) -> Option<&str> {
 }
 
 impl<'a> Prefix<'a> {
-    /// The prefix and the rest of a line that has no mark of its own beginning.
+    /// Splits a line whose format does not mark its beginning into the prefix and the rest.
     pub fn split(text: &'a str) -> (Prefix<'a>, &'a str) {
         let (mut end, mut place) = (0, 0);
         let mut has_program = false;
         for piece in text.split_inclusive([' ', '\t']).take(4 * MAX_WORDS) {
             let word = piece.trim_end();
-            // These can be in a message too, so they count only directly after the prefix.
+            // These words can be in a message too, so they count only directly after the prefix.
             let continues = place == end
                 && (is_date(word)
                     || MARKS.contains(&word)
@@ -49,7 +49,7 @@ impl<'a> Prefix<'a> {
             }
         }
 
-        // A panic marks its beginning after all, whatever stands before it.
+        // The word `panic: ` marks the beginning of the message, whatever stands before it.
         if !has_program {
             end = text.find("panic: ").unwrap_or(end);
         }
@@ -65,7 +65,8 @@ impl<'a> Prefix<'a> {
         self.words().filter_map(program_in).last()
     }
 
-    /// The words that tell one member from another. Times, counters and process IDs do not.
+    /// The words of the prefix that distinguish one member from another. Times, counters and
+    /// process IDs do not.
     pub fn names(self) -> Vec<&'a str> {
         let name = |word: &'a str| {
             if let Some(pod) = word.strip_prefix("[pod/") {

@@ -12,7 +12,7 @@ use super::folding::LineFragments;
 
 const MAX_LINE_BYTES: usize = 1 << 20;
 
-/// Hands on the elements of an array, so that only one is in memory.
+/// Passes on the elements of a JSON array one by one, so that only one is in memory.
 struct Elements<'a>(&'a mut dyn FnMut(&str));
 
 impl<'de> Visitor<'de> for Elements<'_> {
@@ -44,7 +44,8 @@ fn for_each_unfolded_line(
             return has_line.map(drop).map_err(broken);
         }
 
-        // The strict check is several times as fast.
+        // The strict UTF-8 check is tried first, because it is several times as fast as the lossy
+        // conversion.
         let line =
             str::from_utf8(&bytes).map_or_else(|_| String::from_utf8_lossy(&bytes), Into::into);
         pieces.add(&line, visit);

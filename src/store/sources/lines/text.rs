@@ -3,7 +3,8 @@
 use super::fields::Fields;
 use crate::registry::parse_id;
 
-/// The start of each sentence with its fields in braces, and its message. The first fit decides.
+/// The start of each sentence with its fields in braces, and the matching message of the JSON
+/// format. The first match decides.
 const SENTENCES: &[(&str, &str)] = &[
     ("etcd Version: {etcd-version}", "starting an etcd server"),
     ("name = {name}", "setting"),

@@ -32,7 +32,7 @@ pub fn parse_time(text: &str) -> Option<Micros> {
     Some(if zone.starts_with('-') { local + offset } else { local.since(offset) })
 }
 
-/// The latest such time that is not in the future.
+/// The latest time with this month, day and clock time that is not in the future.
 pub fn time_without_year(month: usize, day: u8, clock: &str) -> Option<Micros> {
     static YEAR: LazyLock<u32> = LazyLock::new(|| {
         let today = humantime::format_rfc3339(SystemTime::now()).to_string();
@@ -66,6 +66,6 @@ pub fn parse_duration(text: &str) -> Option<u64> {
         micros += number.parse::<f64>().ok()? * scale;
         text = rest;
     }
-    // No sum of such times can overflow.
+    // The duration is capped, so that no sum of durations can overflow.
     Some(micros.min(1e12) as u64)
 }

@@ -1,12 +1,12 @@
-//! Takes off the quotes and the colours that other programs put around a line.
+//! Strips the quotes and the colour codes that other programs put around a line.
 
 use std::borrow::Cow;
 
 use super::fields::{Fields, unquote};
 
-/// Where Docker, journalctl, Loki and the clouds' collectors keep the line.
+/// The JSON fields in which Docker, journalctl, Loki and the clouds' collectors keep the line.
 const LINE_FIELDS: [&str; 5] = ["log", "MESSAGE", "message", "line", "textPayload"];
-/// Where they keep its time and its machine.
+/// The JSON fields in which those collectors keep the line's time and its machine.
 const ORIGIN_FIELDS: [&str; 9] = [
     "time",
     "timestamp",
@@ -20,7 +20,7 @@ const ORIGIN_FIELDS: [&str; 9] = [
 ];
 const MAX_LAYERS: usize = 3;
 
-/// The line in a collector's JSON, after a prefix with its origin.
+/// Extracts the line from a collector's JSON object, and puts a prefix with its origin before it.
 fn out_of_object(text: &str) -> Option<String> {
     let (before, json) = text.split_at(text.find("{\"")?);
     let fields = Fields::parse(json);

@@ -31,13 +31,14 @@ pub struct Cluster {
     pub(super) token: Option<String>,
     pub(super) id: u64,
     pub(super) members: Vec<MemberInfo>,
-    /// The given endpoints that answered, each with its member's ID. They work through a tunnel.
+    /// The given endpoints that answered, each with its member's ID. Unlike advertised URLs, they
+    /// also work through a tunnel.
     endpoints: Vec<(u64, Url)>,
     /// The given endpoints that did not answer, and why.
     pub(super) failed: Vec<FailedEndpoint>,
     /// The given endpoints of other clusters.
     pub(super) foreign: Vec<String>,
-    /// The members at those endpoints.
+    /// The members at the foreign endpoints.
     pub(super) foreign_sides: Vec<SplitSide>,
     /// Further URLs that may serve the metrics of some member.
     pub(super) metrics_urls: Vec<Url>,
@@ -77,7 +78,7 @@ async fn ask(access: Access, url: Url) -> Result<(MembersResponse, Option<String
     Ok((listed, connection.token()))
 }
 
-/// The side of the member at `url`, which has listed these `members`.
+/// The cluster, name and revision of the member at `url`, which has listed these `members`.
 async fn side_at(access: &Access, url: &Url, members: &[MemberInfo]) -> Result<SplitSide, Error> {
     let connection = access.connect(url, None).await?;
     let status: StatusResponse = connection.call("Maintenance/Status", &()).await?;
@@ -89,7 +90,8 @@ async fn side_at(access: &Access, url: &Url, members: &[MemberInfo]) -> Result<S
 }
 
 impl Cluster {
-    /// Finds the members from those at `endpoints`. `None` if they are an early Laconic.
+    /// Finds the members from those at `endpoints`. Returns `None` if they run an early version of
+    /// Laconic.
     ///
     /// # Errors
     /// If a URL or a file is invalid, or no member answers.
@@ -145,7 +147,8 @@ impl Cluster {
         let mut answers = tasks.join_all().await;
         answers.sort_by_key(|(place, ..)| *place);
 
-        // A wiped member founds a cluster of its own, so the side with more members comes first.
+        // A wiped member founds a cluster of its own, so the cluster with more members is
+        // preferred.
         let lists = answers.iter().filter_map(|(.., answer)| Some(&answer.as_ref().ok()?.0));
         if let Some(longest) = lists.rev().max_by_key(|listed| listed.members.len()) {
             self.id = longest.header.as_ref().map_or(0, |header| header.cluster_id);

@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 
 use laconic_history::Divergence;
 
-/// So many samples must show it, and they must be this percentage of those that could.
+/// A divergence must show in this many samples, and in this percentage of the comparable samples.
 const MIN_SAMPLES: u64 = 5;
 const MIN_PERCENT: u64 = 80;
-/// A pair forgets half of its samples after this many, so that a repair or a new fault shows.
+/// The counts of a pair of members are halved after this many samples, so that a repair or a new
+/// fault shows.
 const MAX_SAMPLES: u64 = 60;
 
-/// What one member has said in one second.
+/// The applied index and the revision that one member has reported in one second.
 #[derive(Clone, Copy)]
 pub struct Position {
     pub rank: u8,
@@ -23,9 +24,9 @@ pub struct Position {
 
 #[derive(Default)]
 struct Pair {
-    /// The samples in which the first had applied all that the second had.
+    /// The samples in which the first member had applied all entries that the second had.
     comparable: u64,
-    /// Those in which it still had a lower revision.
+    /// The comparable samples in which the first member still had a lower revision.
     lower: u64,
     revisions: (i64, i64),
 }

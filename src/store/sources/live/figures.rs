@@ -1,4 +1,4 @@
-//! Fills a slice from a member's metrics. They name no client and no key.
+//! Fills a time slice from an etcd member's metrics. The metrics name no client and no key.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use laconic_history::{AdminAction, ErrorKind, Event, Failures, Link, Operation, 
 use crate::metrics::{Metrics, label};
 use crate::registry::{Registry, parse_id};
 
-/// The page at the end of a slice, and the rise of its values in that slice.
+/// The metrics at the end of a slice, and the increase of their values during that slice.
 pub struct Pages<'a> {
     pub now: &'a Metrics,
     pub rise: &'a Metrics,
 }
 
-/// What the history calls a `method` of gRPC; `None` for the doctor's own calls.
+/// The history's operation for a gRPC `method`, or `None` for the doctor's own calls.
 fn operation(method: &str) -> Option<Operation> {
     Some(match method {
         "Check" | "Status" | "MemberList" => return None,
@@ -31,13 +31,14 @@ fn operation(method: &str) -> Option<Operation> {
         "Defragment" => Operation::Defragment,
         "Snapshot" => Operation::Backup,
         "Authenticate" => Operation::Login,
-        // That includes locks and elections, because their clients run into deadlines on purpose.
+        // Locks and elections count as maintenance too, because their clients run into deadlines on
+        // purpose.
         _ => Operation::Maintenance,
     })
 }
 
-/// The class of the gRPC `code` of an `operation`; `None` if it is no error of the cluster's. A
-/// client that gives up shows as Canceled or Unknown, and so does one that ends.
+/// The error class for the gRPC `code` of an `operation`, or `None` if the cluster is not at fault.
+/// A client that gives up shows as Canceled or Unknown, and so does one that ends.
 fn error_kind(code: &str, operation: Operation, has_no_space: bool) -> Option<ErrorKind> {
     Some(match (code, operation) {
         (
@@ -67,7 +68,7 @@ impl Pages<'_> {
         self.rise.count(name).unwrap_or(0)
     }
 
-    /// Fills `slice`. The doctor has made `own_reads` in it.
+    /// Fills `slice`. The doctor itself has made `own_reads` reads during the slice.
     pub fn fill(&self, slice: &mut Slice, own_reads: u64, registry: &mut Registry) {
         slice.syncs = self.rise.work("etcd_disk_wal_fsync_duration_seconds");
         slice.applying = self.rise.work("etcd_disk_backend_commit_duration_seconds");
@@ -80,7 +81,7 @@ impl Pages<'_> {
         slice.spent.bytes_written = self.increase_of("etcd_disk_wal_write_bytes_total");
         slice.standing.expired_leases =
             self.increase_of("etcd_debugging_server_lease_expired_total");
-        // The histogram has no exact median.
+        // The mean stands in for the median, because the histogram has no exact median.
         slice.standing.lease_ttl_us = self.now.work("etcd_debugging_lease_ttl_total").mean_us();
 
         let mut operations = self.calls(slice, own_reads);
@@ -155,14 +156,15 @@ impl Pages<'_> {
         let events = self.increase_of("etcd_debugging_mvcc_events_total");
         if events > 0 {
             let put_bytes = self.increase_of("etcd_debugging_mvcc_total_put_size_in_bytes");
-            // An event of Kubernetes has the old value too.
+            // A watch event of Kubernetes carries the old value too.
             let most = 2 * events * put_bytes / self.increase_of("etcd_mvcc_put_total").max(1);
             let tally = operations.entry(Operation::Watch).or_default();
             tally.events = events;
             tally.bytes_returned = if has_ranges { sent.min(most) } else { sent };
             sent -= tally.bytes_returned;
         }
-        // A backup is no expensive read, and nothing tells its bytes from those of the reads.
+        // A backup is not an expensive read, but nothing distinguishes its bytes from those of the
+        // reads.
         let is_backup = self.of_method(self.rise, "grpc_server_msg_sent_total", "Snapshot") > 0;
         if has_ranges && !is_backup {
             let tally = operations.entry(Operation::Range).or_default();
@@ -171,8 +173,9 @@ impl Pages<'_> {
         }
     }
 
-    /// The most that a member can have sent in `length_us` only to keep a link open. Only the
-    /// sender counts those bytes for the link, and before 3.7 they are as many as those of a vote.
+    /// The most bytes that a member can have sent in `length_us` only to keep a link open. Only the
+    /// sender counts those bytes for the link, and before etcd 3.7 they are as many as those of a
+    /// vote.
     fn idle_bytes(&self, length_us: u64) -> u64 {
         const STREAMS: u64 = 2;
         const INTERVAL_US: u64 = 1_666_000;

@@ -1,16 +1,18 @@
-//! Finds cut and long links by comparing the members' slices of one round. etcd's own gauge can
-//! call a peer active throughout a partition, and it measures a round trip only twice a minute.
+//! Finds cut links and links with a long round trip by comparing the members' slices of one
+//! sampling round. etcd's own gauge can call a peer active throughout a partition, and etcd
+//! measures a round trip only twice a minute.
 
 use std::collections::BTreeMap;
 
 use laconic_history::{Link, MemberHistory, Slice};
 
-/// An idle link carries fewer bytes in a round, and a few messages of Raft take more.
+/// An idle link carries fewer bytes than this in a round, and a few Raft messages take more.
 pub const IDLE_BYTES: u64 = 30;
-/// So many bytes cannot all fall between the moments at which two pages were read.
+/// This many bytes cannot all fall between the moments at which two members' metrics were read.
 const BUSY_BYTES: u64 = 100;
 
-/// The slice of each member that has answered in this round. Without metrics, it has no links.
+/// The slice of each member that has answered in this round. The slice of a member without metrics
+/// has no links.
 type Slices = BTreeMap<u8, Slice>;
 
 /// Whether nothing arrives of what the member `from` sends on its `link`.
@@ -38,8 +40,9 @@ fn mark_cuts(slices: &mut Slices) {
     }
 }
 
-/// A read takes the leader one round trip to a majority, and a follower one more to the leader. If
-/// all reads of a member are slow while no member waits for a disk or a CPU, that is the network.
+/// Marks the links with a long round trip. A read takes the leader one round trip to a majority,
+/// and a follower one more to the leader. If all reads of a member are slow while no member waits
+/// for a disk or a CPU, the network is the cause.
 fn mark_distances(slices: &mut Slices) {
     let fastest = |slice: &Slice| slice.latencies.first_key_value().map(|(time_us, _)| *time_us);
     let Some((leader, own)) = slices.iter().find(|(rank, it)| it.standing.leader == Some(**rank))

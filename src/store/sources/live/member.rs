@@ -17,18 +17,18 @@ use crate::metrics::Metrics;
 use crate::pages::add_levels;
 use crate::registry::Registry;
 
-/// Each new watcher is behind for a moment, so only this time of it counts.
+/// Watchers count as late only after this time, because each new watcher is behind for a moment.
 const LATE_WATCHERS: Micros = Micros::from_seconds(5);
 const START_TIME: &str = "process_start_time_seconds";
 
-/// What all members have in common in one slice.
+/// One sampling round: the facts that the slices of all members have in common.
 pub struct Round {
     pub period: Period,
     /// The current members.
     pub ranks: Vec<u8>,
-    /// The highest committed index at its start.
+    /// The highest commit index at the start of the round.
     pub committed: u64,
-    /// Whether a client has moved the leadership in it.
+    /// Whether a client has transferred the leadership during the round.
     pub has_moved_leader: bool,
 }
 
@@ -36,9 +36,10 @@ pub struct Round {
 pub struct SampledMember {
     pub rank: u8,
     pub peer: Peer,
-    /// `None`: it has no URL that can be called.
+    /// The calls to the member, or `None` if it has no URL that can be called.
     pub probes: Option<Probes>,
-    /// The URLs that may serve its metrics. Only the right one stays.
+    /// The URLs that may serve the member's metrics. Once one has served them, only that one is
+    /// kept.
     pub metrics_urls: Vec<Url>,
     /// Why the member's last page could not be read.
     pub metrics_failure: Option<String>,
@@ -46,7 +47,7 @@ pub struct SampledMember {
     pub history: History,
     /// Whether the member's connection has failed since its last slice.
     has_failed: bool,
-    /// The last leader that it knew, with the term.
+    /// The last leader that the member knew, with the term.
     leader: Option<(u8, u64)>,
     leaderless: Micros,
     /// Since when a sync, a defragmentation and the delay of some watchers have lasted.
@@ -102,13 +103,13 @@ impl SampledMember {
         }
     }
 
-    /// The member's committed index, as far as it has told.
+    /// The member's commit index, as far as it has reported that.
     pub fn committed(&self) -> u64 {
         self.status().map_or(0, |status| status.raft_index)
     }
 
-    /// The slice of `round`, if the member has answered in it. Otherwise it may be down, or
-    /// its next slice covers this time too.
+    /// The member's slice for `round`, if the member has answered in it. Otherwise the member may
+    /// be down, or its next slice covers this time too.
     pub fn end_slice(
         &mut self,
         round: &Round,
@@ -199,7 +200,7 @@ impl SampledMember {
         }
     }
 
-    /// etcd's metrics count work only when it ends. So this looks for work that should have ended.
+    /// Adds work that should have ended and has not. etcd's metrics count work only when it ends.
     fn add_unfinished_work(&mut self, slice: &mut Slice, pages: &Pages, before: &Metrics) {
         let is_set = |page: &Metrics, name| page.count(name) > Some(0);
         let holds = |name| is_set(before, name) && is_set(pages.now, name);
@@ -209,7 +210,7 @@ impl SampledMember {
         let ended = pages.rise.work("etcd_disk_backend_defrag_duration_seconds").longest_us;
         slice.applying.longest_us = slice.applying.longest_us.max(defragmenting).max(ended);
 
-        // A member that waits for its disk still takes messages, but sends none.
+        // A member that waits for its disk still receives messages, but sends none.
         let is_mute = slice.links.values().all(|link| link.sent_bytes < IDLE_BYTES);
         let is_asked = slice.links.values().any(|link| link.received_bytes >= IDLE_BYTES);
         let has_proposals =
@@ -235,7 +236,7 @@ impl SampledMember {
 
 /// Adds the requests that etcd calls slow.
 fn add_slow_requests(slice: &mut Slice, pages: &Pages) {
-    // Every member applies each write, but only one has its client.
+    // Every member applies each write, but only one member has the write's client.
     let slow =
         pages.rise.count("etcd_server_slow_apply_total").unwrap_or(0).min(slice.total.requests);
     let own: u64 = slice.slow.iter().map(|row| row.count).sum();

@@ -17,13 +17,13 @@ const PROBLEM: &str = "A member without a leader cannot check a login, so this a
                        what /metrics shows to everyone. That page has the members' IDs, but not \
                        their names";
 
-/// The other members in the series `name`, each with its value.
+/// The peers in the metric series `name`, each with its value.
 fn peers<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> + use<'a> {
     page.series(name)
         .filter_map(|(labels, value)| Some((parse_id(label(labels, "Remote"))?, value)))
 }
 
-/// What the member with this `page` reaches; `None` if the page is not etcd's.
+/// The peers that the member with this metrics `page` reaches, or `None` if the page is not etcd's.
 fn quorum_of(page: &Metrics, registry: &mut Registry) -> Option<Quorum> {
     let own = page.member_id()?;
     let known = peers(page, "etcd_network_known_peers").filter(|(_, value)| *value > 0.0);

@@ -20,7 +20,7 @@ const CHECK_PAUSE: Duration = Duration::from_millis(100);
 const READ_PAUSE: Duration = Duration::from_millis(500);
 const STATUS_PAUSE: Duration = Duration::from_secs(1);
 const CONNECT_PAUSE: Duration = Duration::from_secs(1);
-/// etcdctl waits this long too.
+/// The timeout of a call. etcdctl waits this long too.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this time without an answer, the connection may be dead.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,19 +28,19 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 const LONGEST_SILENCE_US: u64 = 3_000_000;
 /// The steps in which a wait is measured.
 const TICK: Duration = Duration::from_millis(20);
-/// A later answer than usual by less than this is chance.
+/// An answer that is later than usual by less than this does not count as a pause.
 const SHORTEST_PAUSE_US: u64 = 30_000;
-/// The client that the errors of these calls are counted for.
+/// The name of the client under which the errors of these calls are counted.
 const CALLER: &str = "the doctor";
 
-/// What the calls have shown.
+/// The results of the calls to one member.
 #[derive(Default)]
 pub struct ProbeResults {
     connection: Option<Connection>,
     token: Option<String>,
     /// Why the last health check or connection failed, if it did.
     failure: Option<String>,
-    /// The time of the fastest health check, which is that of the network.
+    /// The time of the fastest health check, which is taken as the network's round trip.
     fastest_us: Option<u64>,
     /// For how long the health check and the read in progress have waited.
     check_age_us: u64,
@@ -52,7 +52,7 @@ pub struct ProbeResults {
     recent: RecentResults,
 }
 
-/// The part of the findings since the last slice.
+/// The results of the calls since the last slice.
 #[derive(Default)]
 pub struct RecentResults {
     /// Whether the member has answered at all.
@@ -79,7 +79,8 @@ impl ProbeResults {
         self.connection.clone()
     }
 
-    /// What is new since the last call. A call that has not ended counts with its age.
+    /// Returns the results since the last call of this function. A call to the member that has not
+    /// ended counts with its age.
     pub fn take(&mut self) -> RecentResults {
         let mut recent = std::mem::take(&mut self.recent);
         let network_us = self.fastest_us.unwrap_or(0);
@@ -129,7 +130,8 @@ impl ProbeResults {
                 self.refuses_reads = true;
                 return;
             }
-            // The health check reports a broken connection, and Status an old token.
+            // Other errors are ignored here. The health check reports a broken connection, and
+            // Status an old token.
             Some(_) => return,
         };
         let (who, operation) = (CALLER.to_owned(), Operation::Range);
@@ -222,7 +224,7 @@ impl Shared {
         }
     }
 
-    /// Asks in the same moments as for all other members, counted from `start`.
+    /// Keeps calling Status, at the same moments as for all other members, counted from `start`.
     async fn keep_asking_status(self, id: u64, start: Instant) {
         let mut seconds = interval(STATUS_PAUSE);
         seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);

@@ -27,9 +27,10 @@ use crate::registry::{Registry, member_of_alarm};
 
 /// The length of a slice.
 const ROUND: Duration = Duration::from_secs(2);
-/// A page that takes longer would delay the next round.
+/// The timeout for a metrics page. A page that takes longer would delay the next round.
 const PAGE_TIMEOUT: Duration = Duration::from_millis(1_800);
-/// The first calls may be refused, and must not count as the errors of clients.
+/// The time before the first slice. The first calls may be refused, and must not count as the
+/// errors of clients.
 const WARM_UP: Duration = Duration::from_millis(300);
 const ROUNDS_PER_LIST: u32 = 15;
 
@@ -41,13 +42,13 @@ struct State {
     registry: Registry,
     members: Vec<SampledMember>,
     comparison: Comparison,
-    /// What each rank had counted before the first slice.
+    /// Each member's counters before the first slice, by rank.
     totals: BTreeMap<u8, MetricTotals>,
     /// The timers on the members' command lines, by their IDs.
     timer_flags: BTreeMap<u64, TimerFlags>,
     /// The time that the slices cover.
     sampled: Period,
-    /// The highest committed index at its end.
+    /// The highest commit index at the end of the sampled time.
     committed: u64,
     /// Whether a client moved the leadership in the last round.
     had_moved_leader: bool,
@@ -59,7 +60,7 @@ fn locked(state: &Mutex<State>) -> MutexGuard<'_, State> {
 
 type Page = Result<(Url, Metrics), String>;
 
-/// The page of each member, in their order.
+/// Fetches the metrics page of each member, in the order of the members.
 async fn fetch_pages(state: &Mutex<State>) -> Vec<Page> {
     let mut tasks = JoinSet::new();
     {
@@ -105,7 +106,7 @@ async fn run(shared: Weak<Mutex<State>>) -> Option<()> {
     locked(&*shared.upgrade()?).follow_members(start);
     tokio::spawn(read_timer_flags(shared.clone()));
     sleep(WARM_UP).await;
-    // The time of day can jump, so only the start is taken from it.
+    // The wall clock can jump, so only the start is taken from it.
     let (began, began_at) = (Instant::now(), unix_now());
     locked(&*shared.upgrade()?).take_findings();
     let pages = fetch_pages(&*shared.upgrade()?).await;
@@ -256,7 +257,7 @@ impl State {
         self.members.iter().find(|member| member.peer.id == id).map(|member| member.rank)
     }
 
-    /// The side of each member, if the cluster is split.
+    /// The cluster to which each member belongs, if the members are split into several.
     fn sides(&self) -> Vec<SplitSide> {
         let mut sides = self.cluster.foreign_sides.clone();
         sides.extend(self.members.iter().filter_map(|member| {

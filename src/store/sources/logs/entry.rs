@@ -1,4 +1,4 @@
-//! What a line of etcd's log says about its member's state and figures.
+//! Classifies a line of etcd's log by what it says about the member's state and figures.
 
 use laconic_history::counts::{printable, printable_in_full};
 use laconic_history::{
@@ -10,8 +10,9 @@ use super::request::{Request, main_step, operation_of};
 use crate::lines::Line;
 use crate::registry::{member_of_alarm, parse_id};
 
-/// The messages that show a member's progress, after the shortest start that no other message has.
-/// A failure is known by any part of its line, so a success must count when it is cut off too.
+/// The messages that show a member's progress, each after the shortest start that no other message
+/// has. A failure is recognized by any part of its line, so a success must be recognized when it is
+/// truncated too.
 const MILESTONES: [(&str, &str); 6] = [
     ("publishe", "published local member to cluster through raft"),
     ("ready t", "ready to serve client requests"),
@@ -21,7 +22,7 @@ const MILESTONES: [(&str, &str); 6] = [
     ("finished s", "finished scheduled compaction"),
 ];
 
-/// A line that matters for a diagnosis.
+/// The meaning of a log line for a diagnosis. This is not an entry of the Raft log.
 #[derive(Clone)]
 pub enum LogEvent {
     Start {
@@ -32,7 +33,7 @@ pub enum LogEvent {
     /// The last start was the first with this data directory.
     Founded,
     Ready,
-    /// A check of its health has passed, so it has a leader.
+    /// A health check has passed, so the member has a leader.
     Healthy,
     /// The member was asked to stop.
     Stop,
@@ -42,7 +43,7 @@ pub enum LogEvent {
         /// The new leader's ID and its term.
         elected: Option<(u64, u64)>,
     },
-    /// A line about the leader that is cut off, and may say that one was elected.
+    /// A truncated line about the leader, which may say that one was elected.
     MayHaveLeader,
     /// A leader has asked a follower to take over.
     Transfer,
@@ -69,7 +70,7 @@ pub enum LogEvent {
     Compacted(Option<(u64, u64)>),
     /// The alarm NOSPACE is raised, perhaps with the size of the quota.
     QuotaExceeded(Option<u64>),
-    /// That alarm is still active.
+    /// The alarm NOSPACE is still active.
     NoSpace,
     NoSpaceDisarmed,
     /// The alarm CORRUPT is active, perhaps with the member whose data differ.
@@ -87,13 +88,13 @@ pub enum LogEvent {
     /// A request that has failed, and its time if the line has it.
     Failed(Box<Failures>, u64),
     Said(Message),
-    /// A line about a request, which adds nothing to its other lines.
+    /// A line about a request that adds nothing to the request's other lines.
     Repeat,
     /// Any other line. It shows that the process was running, and no more.
     Other,
 }
 
-/// The message of `line`, with its end if that was cut off a milestone.
+/// The message of `line`. If it is a truncated one of the [`MILESTONES`], its end is restored.
 fn whole_message<'a>(line: &'a Line) -> &'a str {
     if !MILESTONES.iter().any(|(start, _)| line.message.starts_with(start)) {
         return &line.message;
@@ -136,7 +137,8 @@ fn failure(line: &Line) -> Option<LogEvent> {
     Some(LogEvent::Failed(failures.into(), line.fields.micros("took").unwrap_or(0)))
 }
 
-/// A client's connection that has failed in its handshake. One that just closes is a probe.
+/// A client's connection that has failed in its handshake. A connection that just closes is a
+/// probe, and no error.
 fn rejection(line: &Line) -> Option<LogEvent> {
     let text = error_text(&line.fields.text("error"));
     ErrorCause::of(&text)
@@ -253,7 +255,7 @@ fn of_cluster(line: &Line) -> Option<LogEvent> {
         },
         "setting" | "closing etcd server" => LogEvent::Setting(setup(line)),
         "starting local member" => LogEvent::Founded,
-        // With zap, etcd 3.4 has only the second.
+        // With the zap logger, etcd 3.4 writes only the second of these messages.
         "ready to serve client requests" | "published local member to cluster through raft" => {
             LogEvent::Ready
         }
@@ -285,7 +287,7 @@ impl LogEvent {
         of_work(line).or_else(|| of_cluster(line)).unwrap_or(LogEvent::Other)
     }
 
-    /// Whether the table of messages may know more about its line.
+    /// Whether the table of known messages may have more information about the line.
     pub fn needs_message(&self) -> bool {
         match self {
             LogEvent::Failed(failures, _) => failures.kind == ErrorKind::Tls,
@@ -297,7 +299,7 @@ impl LogEvent {
         }
     }
 
-    /// Whether the entry only makes sense as a step in the life of one known member.
+    /// Whether the event is only meaningful if the member that has logged it is known.
     pub const fn needs_writer(&self) -> bool {
         matches!(
             self,
@@ -310,7 +312,7 @@ impl LogEvent {
         )
     }
 
-    /// The member that it names.
+    /// The other member that the event names.
     pub const fn peer(&self) -> Option<u64> {
         match *self {
             LogEvent::PeerUp(id)

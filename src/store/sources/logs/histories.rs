@@ -16,16 +16,16 @@ use super::replay::Replay;
 use super::stream::Stream;
 use crate::registry::parse_id;
 
-/// The lines of one member.
+/// The log lines of one member.
 struct Log {
-    /// The name of its origin.
+    /// The name of the log's origin.
     label: String,
     setup: MemberSetup,
     period: Period,
     records: Vec<Record>,
 }
 
-/// Takes the values that `other` has.
+/// Overwrites the values in `setup` with those that `other` has.
 fn update(setup: &mut MemberSetup, other: &MemberSetup) {
     setup.name = other.name.clone().or(setup.name.take());
     setup.directory = other.directory.clone().or(setup.directory.take());
@@ -54,7 +54,7 @@ impl Log {
         names.is_some_and(|(one, other)| one == other) && self.period.until <= other.period.from
     }
 
-    /// Whether `other` is of the same member. One member does not write two files at a time.
+    /// Whether `other` belongs to the same member. One member does not write two files at a time.
     fn is_continued_by(&self, other: &Log) -> bool {
         if other.setup.id.is_some() {
             return self.setup.id == other.setup.id;
@@ -68,7 +68,7 @@ impl Log {
     }
 }
 
-/// The log of each member, by its ID. The `members` learn their names.
+/// The log of each member, by its ID. Also records the members' names in `members`.
 fn logs_by_member(streams: Vec<Stream>, members: &mut Members) -> BTreeMap<u64, Log> {
     let labels = names(&Vec::from_iter(streams.iter().map(|stream| stream.origin.clone())));
     let mut parts = Vec::new();

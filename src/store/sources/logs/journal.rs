@@ -1,4 +1,4 @@
-//! The entries of one member, in a bounded amount of memory.
+//! The log events of one member, in a bounded amount of memory.
 
 use std::mem::{Discriminant, discriminant};
 
@@ -8,11 +8,11 @@ use rustc_hash::FxHashMap;
 use super::entry::LogEvent;
 
 pub const SECOND: Micros = Micros::from_seconds(1);
-/// Beyond this many different entries in one interval, requests lose their keys and clients, and
+/// Beyond this many different events in one interval, requests lose their keys and clients, and
 /// unknown messages count as one.
 const MAX_SUBJECTS: usize = 200;
 
-/// The lines of one interval that mean the same.
+/// The log lines of one interval that have the same meaning.
 #[derive(Clone)]
 pub struct Record {
     /// The time of the first line.
@@ -53,10 +53,10 @@ impl Record {
     }
 }
 
-/// Entries with the same key can merge.
+/// The key by which events are merged: those with the same key can merge.
 type Key = (Discriminant<LogEvent>, u64, String);
 
-/// The key of `entry`. In an interval that `is_crowded`, the entry loses its details.
+/// The merge key of `entry`. In an interval that `is_crowded`, the event loses its details.
 fn key_of(entry: &mut LogEvent, is_crowded: bool) -> Key {
     let (number, text) = match &mut *entry {
         LogEvent::Slow(request) => {
@@ -108,7 +108,7 @@ fn merged(records: Vec<Record>, width: Micros) -> Vec<Record> {
     kept
 }
 
-/// The entries of one member in one stream.
+/// The log events of one member in one stream.
 #[derive(Default)]
 pub struct Journal {
     pub id: Option<u64>,
@@ -120,7 +120,7 @@ impl Journal {
     pub const UNKNOWN_WRITER: u64 = u64::MAX;
 
     pub fn add(&mut self, record: Record) {
-        // Of the other lines, one in a second is enough to show that the member ran.
+        // Of the lines without a meaning, one in a second is enough to show that the member ran.
         match (self.records.last_mut(), &record.entry) {
             (Some(last @ Record { entry: LogEvent::Other, .. }), LogEvent::Other)
                 if last.at.0 / SECOND.0 == record.at.0 / SECOND.0 =>
@@ -133,7 +133,8 @@ impl Journal {
         }
     }
 
-    /// Makes the times of all but the newest records coarser, until about a quarter is left.
+    /// Makes the times of all but the newest records coarser, until about a quarter of the records
+    /// is left.
     pub fn downsample(&mut self) {
         self.records.sort_by_key(|record| record.at.0);
         let eighth = self.records.len() / 8;

@@ -15,30 +15,32 @@ use crate::registry::{Registry, parse_id};
 /// A client is the reader of a prefix if it gets this percentage of the bytes.
 const OWN_PERCENT: u64 = 80;
 
-/// What all logs together say about the cluster.
+/// The cluster's members according to all logs together.
 #[derive(Default)]
 pub struct Members {
     pub registry: Registry,
     /// The members that any line names.
     pub ids: BTreeSet<u64>,
-    /// Those of them that were not removed, by rank.
+    /// The members that were not removed, by rank.
     pub peers: BTreeMap<u8, Peer>,
     pub removed: BTreeSet<u64>,
     names: BTreeMap<u64, String>,
     /// The peer URL of each ID, and the name of each peer URL.
     urls: BTreeMap<u64, String>,
     names_of_urls: BTreeMap<String, String>,
-    /// Those that were a learner, and those that were a voter. Each start replays old changes, but
-    /// no voter becomes a learner again, so the order of the lines does not matter.
+    /// The members that have been a learner, and those that have been a voter. Each start replays
+    /// old changes, but no voter becomes a learner again, so the order of the lines does not
+    /// matter.
     learners: BTreeSet<u64>,
     voters: BTreeSet<u64>,
-    /// Whether some log has the list of a start, and whether some start has finished its list.
+    /// Whether some log has the list of members that a start writes, and whether some start has
+    /// finished its list.
     has_list: bool,
     has_ready: bool,
     pub clusters: BTreeSet<u64>,
     /// When a leader was asked to transfer its role.
     pub transfers: Vec<Micros>,
-    /// The client that reads nearly all that was slow under each prefix.
+    /// For each prefix, the client that has sent nearly all of the slow reads under it.
     pub readers: BTreeMap<String, String>,
 }
 

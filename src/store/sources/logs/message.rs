@@ -7,10 +7,11 @@ use laconic_util::text_file::printable;
 
 use crate::lines::Line;
 
-/// A long text keeps its start and its end, because Go puts the reason of an error last.
+/// The letters that a quote keeps of the start and of the end of a long text. Go puts the reason of
+/// an error last.
 const HEAD_LETTERS: usize = 90;
 const TAIL_LETTERS: usize = 150;
-/// A request, a value or a secret can follow these.
+/// The marks at which a quote is cut, because a request, a value or a secret can follow them.
 const PRIVATE: [&str; 9] = [
     "value:",
     "value\":",
@@ -30,7 +31,7 @@ pub struct Message {
     pub row: Option<&'static Row>,
     pub level: LogLevel,
     pub quote: String,
-    /// The ID of the other member that it is about.
+    /// The ID of the other member that the message is about.
     pub peer: Option<u64>,
 }
 
@@ -75,7 +76,8 @@ impl Message {
         }
 
         let row = Row::find(&text, line.level);
-        // The rest of a line can show that it is harmless, so its start alone accuses nobody.
+        // The rest of a truncated line could show that it is harmless, so its start alone is not
+        // reported.
         let is_vague =
             row.is_none_or(|row| row.effect == MessageEffect::Hint) && line.may_lack_error();
         if is_vague && line.level < LogLevel::Fatal && Row::may_begin_harmless(&text) {
@@ -106,7 +108,8 @@ impl Message {
         self.row.is_some_and(|row| row.trouble == Some(kind))
     }
 
-    /// What the message's repetitions have in common. Their IDs, times and addresses differ.
+    /// The text that the message's repetitions have in common. Their IDs, times and addresses
+    /// differ.
     pub fn shape(&self) -> String {
         let words =
             self.quote.split(' ').filter(|word| !word.contains(|it: char| it.is_ascii_digit()));

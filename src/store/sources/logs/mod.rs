@@ -2,12 +2,12 @@
 //!
 //! `entry` says what a line means, and `request` and `message` do that for slow requests and for
 //! warnings. A `stream` has the lines of one origin, and keeps a `journal` for each member in it.
-//! `naming` and `members` find who those are. After an `overview` and a look at the operator's
-//! `plans`, `replay` makes a member's slices, and follows its `store` and its `remarks`.
-//! `histories` puts it all into the evidence.
+//! `naming` and `members` identify those members. `overview` looks at a whole log, and `plans`
+//! finds the operator's planned steps. Then `replay` makes a member's slices, and tracks its
+//! database (`store`) and its warnings (`remarks`). `histories` puts it all into the evidence.
 //!
-//! etcd logs only what is slow or fails. So these slices have no ordinary requests and no
-//! ordinary syncs.
+//! etcd logs only what is slow or fails. So these slices have no ordinary requests and no ordinary
+//! syncs.
 
 mod entry;
 mod histories;

@@ -11,7 +11,7 @@ const PLAIN_FILES: [&str; 6] = ["current", "previous", "log", "logs", "-", "stdi
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
     pub path: PathBuf,
-    /// The heading above them, and the names in their prefix.
+    /// The heading above the lines, and the names in their prefix.
     pub labels: Vec<String>,
 }
 
@@ -25,7 +25,7 @@ fn stem(path: &Path) -> Option<&str> {
 }
 
 impl Origin {
-    /// The origin's parts, the most telling first. The rotated files of one member have the same
+    /// The origin's parts, the most specific first. The rotated files of one member have the same
     /// parts.
     fn parts(&self) -> Vec<&str> {
         let labels = self.labels.iter().flat_map(|label| label.split('/'));
@@ -41,7 +41,7 @@ impl Origin {
     }
 }
 
-/// A name for each of the `origins`: the parts that tell it from the others.
+/// A name for each of the `origins`, made of the parts that distinguish it from the others.
 pub fn names(origins: &[Origin]) -> Vec<String> {
     let all = Vec::from_iter(origins.iter().map(Origin::parts));
     let name = |own: &Vec<&str>| {

@@ -1,4 +1,4 @@
-//! What only a look at a member's whole log shows, because later lines explain earlier ones.
+//! The facts that need a look at a member's whole log, because later lines explain earlier ones.
 
 use laconic_doctor::Kind;
 use laconic_history::LogLevel;
@@ -10,9 +10,9 @@ use super::journal::{Record, SECOND};
 const PREAMBLE: Micros = Micros::from_seconds(2);
 /// A clock that is merely corrected goes back by less than this.
 const MIN_CLOCK_STEP: Micros = Micros::from_seconds(10);
-/// A member without a leader or a peer complains within this time.
+/// A member without a leader or a peer logs a complaint within this time.
 const MIN_QUIET_TIME: Micros = Micros::from_seconds(10);
-/// Fewer lines may have been picked out of a log.
+/// A log with fewer lines may be a hand-picked excerpt.
 const MIN_LINES: u64 = 10;
 
 /// What a log shows of its member's health, if it shows no fault.
@@ -70,15 +70,16 @@ pub fn correct_clock_step(records: &mut Vec<Record>) {
         record.at += size;
     }
 
-    // The clock stays wrong, even if nobody tries that certificate again.
+    // The clock stays wrong, even if nobody tries the rejected certificate again.
     if !is_corrected {
         let (fault, end) = (behind[fault].clone(), behind[length - 1].at);
         records.push(Record { first: fault.at, at: end, count: 0, ..fault });
     }
 }
 
-/// Takes the lines in which a process reports its flags from the end of `records`, because they
-/// would make the process before it look alive. Returns their warnings, moved to its `start`.
+/// Removes from the end of `records` the lines in which a starting process reports its flags,
+/// because they would make the previous process look alive. Returns their warnings, moved to the
+/// new process's `start`.
 fn take_preamble(records: &mut Vec<Record>, start: Micros) -> Vec<Record> {
     let is_plain = |record: &Record| matches!(record.entry, LogEvent::Other);
     if records.len() < MIN_LINES as usize && records.iter().all(is_plain) {
@@ -94,7 +95,8 @@ fn take_preamble(records: &mut Vec<Record>, start: Micros) -> Vec<Record> {
     warnings.map(|warning| Record { first: start, at: start, ..warning }).collect()
 }
 
-/// `records` without the preambles of starts. Of the fatal lines of one ending, the best stays.
+/// `records` without the lines that precede each start. Of the fatal lines of one exit, only the
+/// most informative stays.
 pub fn without_preambles(records: Vec<Record>) -> Vec<Record> {
     let mut kept = Vec::<Record>::with_capacity(records.len());
     let mut ending = None::<usize>;

@@ -17,11 +17,12 @@ const TIME_TO_JOIN: Micros = Micros::from_seconds(180);
 pub const TIME_TO_START: Micros = Micros::from_seconds(60);
 /// Members that are stopped together may be this far apart.
 pub const TIME_TO_STOP: Micros = Micros::from_seconds(15);
-/// A leader is elected within this time after that.
+/// A leader is elected within this time after such a start or join.
 const ELECTION: Micros = Micros::from_seconds(10);
-/// A leader that is stopped closes its connections within this time after it has handed over.
+/// A leader that is stopped closes its connections within this time after its leadership transfer.
 const HANDOVER: Micros = Micros::from_seconds(3);
-/// After a crash, the election comes much later than this after the closed connections.
+/// A lower bound for the election timeout. After a crash, the election comes much later than this
+/// after the closed connections.
 const SHORTEST_TIMEOUT: Micros = Micros::from_millis(300);
 
 /// The planned steps in one member's log.
@@ -29,9 +30,10 @@ const SHORTEST_TIMEOUT: Micros = Micros::from_millis(300);
 pub struct PlannedOperations {
     /// When the member waited for the first answer of each peer.
     awaited: Vec<(u64, Period)>,
-    /// When the member had no leader for one of these reasons.
+    /// The periods in which the member had no leader because of a planned step.
     waits: Vec<Period>,
-    /// The times before its own orderly ends, in which the other members may have stopped already.
+    /// The periods before the member's own orderly stops, in which the other members may have
+    /// stopped already.
     shutdowns: Vec<Period>,
     /// The starts of this member with an empty directory.
     first_starts: BTreeSet<Micros>,
@@ -43,19 +45,21 @@ pub struct PlannedOperations {
 /// One process of the member, as far as its lines have been read.
 #[derive(Default)]
 struct Process {
-    /// `None` if it started before its log began, and had already got ready by then.
+    /// When the process started, or `None` if it started before its log began, and had already got
+    /// ready by then.
     started: Option<Micros>,
     is_first: bool,
     is_ready: bool,
     answered: BTreeSet<u64>,
     /// The peers that have gone, and are neither back nor removed.
     away: BTreeSet<u64>,
-    /// When the last of those came back.
+    /// When the last missing peer came back.
     complete_since: Micros,
 }
 
 impl Process {
-    /// The process with which `records` begin. If it gets ready, they begin during its start.
+    /// The process with which `records` begin. If they show it getting ready, they begin during its
+    /// start.
     fn first_of(records: &[Record]) -> Process {
         let mut entries = records.iter().map(|record| &record.entry);
         let step = entries.find(|it| matches!(it, LogEvent::Start { .. } | LogEvent::Ready));
@@ -64,14 +68,15 @@ impl Process {
         Process { started, is_ready: !is_starting, ..Process::default() }
     }
 
-    /// The time from its start `until` then, if other members may take that long to start too.
+    /// The time from the process's start to `until`, if other members may take that long to start
+    /// too.
     fn usual_wait(&self, until: Micros) -> Option<Period> {
         let longest = if self.is_first { TIME_TO_JOIN } else { TIME_TO_START };
         let wait = Period::new(self.started?, until + Micros(1));
         (wait.length() < longest).then_some(wait)
     }
 
-    /// Notes that the peer with this `id` is no longer missing `at` that time.
+    /// Records that the peer with this `id` is no longer missing at the time `at`.
     fn stop_missing(&mut self, id: u64, at: Micros) {
         if self.away.remove(&id) {
             self.complete_since = at;
@@ -141,29 +146,29 @@ impl PlannedOperations {
         self.first_starts.contains(&at)
     }
 
-    /// Whether the peer with this `id` is on its way `at` that time.
+    /// Whether the peer with this `id` is still expected to start or join at the time `at`.
     pub fn is_awaited(&self, id: u64, at: Micros) -> bool {
         self.awaited.iter().any(|(peer, wait)| *peer == id && (wait.from..wait.until).contains(&at))
     }
 
-    /// Whether the member is about to stop `at` that time.
+    /// Whether the member is about to stop at the time `at`.
     pub fn is_shutting_down(&self, at: Micros) -> bool {
         self.shutdowns.iter().any(|time| (time.from..time.until).contains(&at))
     }
 
-    /// Whether the member may lack a leader `at` that time.
+    /// Whether a planned step explains the lack of a leader at the time `at`.
     pub fn is_waiting(&self, at: Micros) -> bool {
         self.waits.iter().any(|wait| (wait.from..wait.until).contains(&at))
     }
 
-    /// Whether the leader with this `id` has gone only once its successor was elected `at` that
-    /// time. Only the two members themselves log such a handover.
+    /// Whether the leader with this `id` has left only when its successor was elected, at the time
+    /// `at`. Only the two members themselves log such a leadership transfer.
     pub fn has_handed_over(&self, id: u64, at: Micros) -> bool {
         let times = (id, at.since(SHORTEST_TIMEOUT))..(id, at + HANDOVER);
         self.departures.range(times).next().is_some()
     }
 
-    /// Whether the member with this `id` was removed just before an election `at` that time.
+    /// Whether the member with this `id` was removed just before an election at the time `at`.
     pub fn was_removed_before(&self, id: u64, at: Micros) -> bool {
         self.removals.range((id, at.since(ELECTION))..(id, at + HANDOVER)).next().is_some()
     }

@@ -1,4 +1,4 @@
-//! Follows the warnings and errors of one member: when each began, and what has ended it.
+//! Tracks the warnings and errors of one member: when each began, and what has ended it.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,8 @@ const MAX_RUNS: usize = 32;
 /// Beyond this many different messages, the unknown ones of each level count as one.
 const MAX_MESSAGES: usize = 200;
 
-/// The runs of one message, in order. Only the last can be open.
+/// The runs of one message, in order. A run is a series of repetitions, and only the last run can
+/// still be open.
 struct Runs {
     row: Option<&'static Row>,
     all: Vec<LoggedMessage>,
@@ -84,7 +85,8 @@ impl MessageRuns {
         }
     }
 
-    /// Ends each open run that `is_over`. It is forgotten if it was shorter than `normal`.
+    /// Ends each open run that satisfies `is_over`. A run that was shorter than `normal` is
+    /// dropped.
     fn close(&mut self, normal: Micros, is_over: impl Fn(Option<&Row>, &LoggedMessage) -> bool) {
         for Runs { row, all } in self.0.values_mut() {
             if let Some(last) = all.pop_if(|last| last.is_open && is_over(*row, last))
@@ -95,12 +97,13 @@ impl MessageRuns {
         }
     }
 
-    /// The member has a leader.
+    /// Records that the member has a leader.
     pub fn on_leader(&mut self) {
         self.close(TIME_TO_STOP, |row, _| is_leaderless(row));
     }
 
-    /// The members have changed, so the refusals of a change only made its client try again.
+    /// Records a successful change of members. Earlier refusals of a change are dropped, because
+    /// they only made its client try again.
     pub fn on_member_change(&mut self) {
         self.0.retain(|_, runs| !runs.row.is_some_and(|row| row.refuses_change));
     }
@@ -111,12 +114,13 @@ impl MessageRuns {
         self.0.values().any(|runs| is_leaderless(runs.row) && is_open(runs))
     }
 
-    /// The member serves clients.
+    /// Records that the member serves clients.
     pub fn on_service(&mut self) {
         self.close(STARTUP_TIME, is_downtime);
     }
 
-    /// The member has finished its start. Until then, health checks and new names may fail.
+    /// Records that the member has finished its start. Until then, health checks and look-ups of
+    /// new names may fail.
     pub fn on_ready(&mut self) {
         let kinds = [Kind::PeerUnreachable, Kind::FailingRequests];
         self.close(STARTUP_TIME, |row, it| {
@@ -124,14 +128,14 @@ impl MessageRuns {
         });
     }
 
-    /// The member reaches this `peer`.
+    /// Records that the member reaches this `peer`.
     pub fn on_reached(&mut self, peer: u8) {
         self.close(STARTUP_TIME, |row, it| {
             is_about(row, Kind::PeerUnreachable) && it.peer == Some(peer)
         });
     }
 
-    /// The log ends at `end`, perhaps because the member `has_stopped`.
+    /// Records that the log ends at `end`, perhaps because the member `has_stopped`.
     pub fn on_end(&mut self, end: Micros, has_stopped: bool) {
         self.close(Micros(0), |row, remark| {
             let is_brief = is_leaderless(row) && remark.period.length() < TIME_TO_STOP;

@@ -1,4 +1,4 @@
-//! Replays the entries of one member's log into slices.
+//! Replays the events in one member's log to make time slices.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use super::store::Store;
 /// Beyond this many slices, the older half becomes coarser.
 const MAX_SLICES: usize = 2_000;
 const MERGED_SLICES: usize = 12;
-/// A failed probe shows that a peer is away for this long.
+/// For how long a failed probe counts as evidence that a peer is down.
 const PROBE_VALIDITY: Micros = Micros::from_seconds(7);
 /// etcd warns of a failed probe up to this long after the peer is back.
 const STALE_PROBE: Micros = Micros::from_seconds(10);
@@ -33,7 +33,7 @@ const STALE_PROBE: Micros = Micros::from_seconds(10);
 const TRANSFER_TIME: Micros = Micros::from_seconds(3);
 /// A process that stops writes its last lines within this time.
 const SHUTDOWN_TIME: Micros = Micros::from_seconds(30);
-/// Most of those lines come within this time.
+/// Most of the last lines of a process that stops come within this time.
 const LAST_LINES: Micros = Micros::from_seconds(5);
 /// A member that is removed ends within this time, and one that starts learns of its removal.
 const REMOVAL_TIME: Micros = Micros::from_seconds(3);
@@ -42,7 +42,7 @@ const FIRST_ELECTION: Micros = Micros::from_seconds(3);
 /// A start that takes longer is a trouble.
 const LONG_START: Micros = Micros::from_seconds(10);
 
-/// What the member knows at the current line.
+/// The member's state at the current line of its log.
 pub struct Replay<'a> {
     id: u64,
     rank: u8,
@@ -50,22 +50,22 @@ pub struct Replay<'a> {
     etcd: &'a mut Etcd,
     plans: PlannedOperations,
     remarks: MessageRuns,
-    /// Whether the log would show that a peer is back. One with only warnings does not.
+    /// Whether the log would show that a peer is back. A log with only warnings would not.
     has_information: bool,
     /// The time of the last line.
     last: Micros,
     slices: Vec<Slice>,
     /// The slow requests of the last slice.
     requests: Vec<Request>,
-    /// How its last process has ended, or would have if the log ended here.
+    /// How the member's last process has ended, or would have if the log ended here.
     ending: ExitKind,
     /// Since when the member has been starting, perhaps several times, without getting ready.
     starting_since: Option<Micros>,
     /// When the member's last process logged its first line.
     running_since: Micros,
-    /// Whether that process has started within the log.
+    /// Whether the last process has started within the log.
     has_started: bool,
-    /// Whether that process has ended because the member was removed while it ran.
+    /// Whether the last process has ended because the member was removed while it ran.
     has_left: bool,
     /// Until when the member may wait for members that have never started.
     forming_until: Micros,
@@ -209,7 +209,8 @@ impl Replay<'_> {
         self.slices.last_mut().expect("each line has its slice")
     }
 
-    /// Ends the last slice at the line of the time `last`, and begins one for a start `at` then.
+    /// Ends the last slice at the line of the time `last`, and begins a slice for a start at the
+    /// time `at`.
     fn end_process(&mut self, last: Micros, at: Micros) {
         if let Some(slice) = self.slices.last_mut() {
             slice.period.until = (last + Micros(1)).min(at).max(slice.period.from);
@@ -256,7 +257,7 @@ impl Replay<'_> {
         self.slices.push(Slice { period, ..Slice::default() });
     }
 
-    /// Adds what has held throughout the last slice, and its requests.
+    /// Adds the conditions that have held throughout the last slice, and its requests.
     fn end_slice(&mut self) {
         let Some(slice) = self.slices.last_mut() else { return };
         let length = slice.period.length().0;
@@ -279,7 +280,7 @@ impl Replay<'_> {
         slice.trim();
     }
 
-    /// The member has a leader again, or perhaps has.
+    /// Records that the member has a leader again, or may have one.
     fn end_election(&mut self) {
         self.leaderless_since = None;
         self.remarks.on_leader();
@@ -320,8 +321,9 @@ impl Replay<'_> {
         !self.members.removed.contains(&id) && !self.plans.is_awaited(id, self.last)
     }
 
-    /// Whether a line that misses the peer with this `id` reports a new absence. A probe's warning
-    /// can be older than the peer's return, and a peer may go first in a shutdown.
+    /// Whether a line that reports the peer with this `id` as missing shows a new absence. A
+    /// probe's warning can be older than the peer's return, and a peer may stop first in a
+    /// shutdown.
     fn is_missed(&self, id: u64) -> bool {
         let is_back = self.up_since.get(&id).is_some_and(|since| self.last < *since + STALE_PROBE);
         self.is_expected(id) && !is_back && !self.plans.is_shutting_down(self.last)
@@ -402,7 +404,7 @@ impl Replay<'_> {
         Some(Event::Stopped { failure: message.quote.clone() })
     }
 
-    /// The member has done something that needs a leader.
+    /// Records that the member has done something that needs a leader.
     fn on_service(&mut self) -> Option<Event> {
         self.end_election();
         self.remarks.on_service();

@@ -1,4 +1,5 @@
-//! The lines about slow requests. Of a request, only the prefix of its key is kept.
+//! Parses the log lines about slow requests. Of a request's content, only the prefix of its key is
+//! kept.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::lines::{Line, parse_duration};
 /// A large response may take a microsecond longer for this many bytes, as in Laconic.
 const BYTES_PER_US: u64 = 20;
 const HUGE_READ_BYTES: u64 = 8 << 20;
-/// A part of the name of each step in etcd's traces.
+/// Maps a part of the name of each step in etcd's traces to its [`Step`].
 const STEPS: [(&str, Step); 8] = [
     ("process raft request", Step::Commit),
     ("agreement among", Step::Agreement),
@@ -28,7 +29,8 @@ const STEPS: [(&str, Step); 8] = [
 pub struct Request {
     pub operation: Operation,
     pub prefix: String,
-    /// The requests' client's address. Only the line `request stats` has it, from 300 ms on.
+    /// The address of the requests' client. Only the line `request stats` has it, which etcd writes
+    /// from 300 ms on.
     pub client: Option<String>,
     /// Whether the requests are known to have succeeded.
     pub is_served: bool,
@@ -135,8 +137,8 @@ impl Request {
     }
 }
 
-/// Adds the slow `requests`. One of over 300 ms has two lines, and only the second has its client.
-/// `readers` has the client of each prefix that has only one.
+/// Adds the slow `requests`. A request of over 300 ms has two lines, and only the second names its
+/// client. `readers` has the client of each prefix that has only one.
 pub fn add_requests(slice: &mut Slice, requests: &[Request], readers: &BTreeMap<String, String>) {
     let mut named = BTreeMap::<_, u64>::new();
     for request in requests.iter().filter(|request| request.client.is_some()) {

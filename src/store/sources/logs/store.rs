@@ -1,4 +1,4 @@
-//! Follows the size of a member's database, and its alarms. An alarm lasts until a line shows its
+//! Tracks the size of a member's database, and its alarms. An alarm lasts until a line shows its
 //! end.
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ enum Space {
     Freed,
 }
 
-/// What the lines so far say about the database.
+/// The state of the database according to the lines so far.
 #[derive(Default)]
 pub struct Store {
     levels: BTreeMap<ResourceKind, Level>,
@@ -57,7 +57,7 @@ impl Store {
             LogEvent::Corrupt(_) => self.is_corrupt = true,
             LogEvent::NoSpaceDisarmed => self.on_space_freed(),
             LogEvent::CorruptDisarmed => self.is_corrupt = false,
-            // Either alarm refuses puts.
+            // A successful put ends both alarms, because either one refuses puts.
             LogEvent::Slow(ref request)
                 if request.is_served && request.operation == Operation::Put =>
             {
@@ -68,7 +68,7 @@ impl Store {
         }
     }
 
-    /// Adds what has held in `slice`, which ends now.
+    /// Adds the levels and the alarms that have held in `slice`, which ends now.
     pub fn fill(&mut self, slice: &mut Slice) {
         slice.levels.clone_from(&self.levels);
         if std::mem::take(&mut self.has_refused) || self.space == Space::Full {

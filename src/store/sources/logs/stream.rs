@@ -12,12 +12,12 @@ use super::naming::Origin;
 use crate::lines::{DecodedLine, Line, Prefix};
 use crate::registry::{Registry, parse_id};
 
-/// So many lines after a panic show where it has happened.
+/// How many lines after a panic are searched for the place where it has happened.
 const TOP_FRAMES: u32 = 12;
 /// Time zones differ by multiples of this.
 const ZONE_STEP_US: i64 = 900_000_000;
 
-/// The best that the lines so far have said of their times.
+/// The most complete form of timestamp that the lines so far have had.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum TimestampPrecision {
     #[default]
@@ -26,7 +26,8 @@ enum TimestampPrecision {
     Full,
 }
 
-/// A sign that the following lines may be another member's. The later variants are the surer signs.
+/// A sign that the following lines may belong to another member. The later variants are the surer
+/// signs.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Boundary {
     #[default]
@@ -43,14 +44,15 @@ pub struct Stream {
     pub origin: Origin,
     /// Whether the form of some line shows that etcd has written it.
     pub is_of_etcd: bool,
-    /// Whether etcd's name before some line is not the only sign of that.
+    /// Whether some line is known to be etcd's by more than etcd's name in its prefix.
     pub has_own_line: bool,
     /// Whether some line is a panic, or names one of etcd's faults.
     pub has_fault: bool,
     /// The journal of the last line, and those of other members. A paste can have several.
     current: Journal,
     others: Vec<Journal>,
-    /// The place of a start or of a jump in time, if no line has named its writer since.
+    /// The index of the record of a start or of a jump in time, if no line has named its writer
+    /// since.
     unclaimed: Option<usize>,
     /// The surest sign since the last line that has named its writer.
     boundary: Boundary,
@@ -86,12 +88,12 @@ impl Stream {
         self.dating < TimestampPrecision::Full
     }
 
-    /// The time of its last line, if any line has a time.
+    /// The time of the stream's last line, if any line has a time.
     pub fn end(&self) -> Option<Micros> {
         (self.dating > TimestampPrecision::None).then_some(self.last)
     }
 
-    /// Moves its lines to the time `at`, if none of them has a time.
+    /// Moves the stream's lines to the time `at`, if none of them has a time.
     pub fn assume_time(&mut self, at: Micros) {
         if self.dating == TimestampPrecision::None {
             self.shift(at.0 as i64 - self.last.0 as i64);
@@ -160,7 +162,8 @@ impl Stream {
         if is_rounded { at.max(self.last) } else { at }
     }
 
-    /// Moves on to a line of the time `at`, and notes whether another log may begin there.
+    /// Moves on to a line of the time `at`, and records whether another member's log may begin
+    /// there.
     fn advance_to(&mut self, at: Micros, entry: &LogEvent) {
         let is_start = matches!(entry, LogEvent::Start { .. });
         let is_jump = at + SECOND < self.last;
@@ -206,7 +209,7 @@ impl Stream {
         }
     }
 
-    /// Adds a line. The `members` learn what it says about the cluster.
+    /// Adds a line, and records in `members` what it says about the cluster.
     pub fn add(
         &mut self,
         DecodedLine { prefix, mut line, is_of_etcd }: DecodedLine,
@@ -225,7 +228,8 @@ impl Stream {
         let message = entry.needs_message().then(|| Message::of(&line)).flatten();
         let row = message.as_ref().and_then(|message| message.row);
         if line.level == LogLevel::Unstated && !is_of_etcd {
-            // Such a line can be of any program, so it must be one that only etcd has.
+            // A line in this form can come from any program, so it counts only if its message is
+            // one that only etcd has.
             let is_telling = |row: &Row| {
                 row.effect == MessageEffect::Stop
                     || (row.effect == MessageEffect::Leaderless && self.is_of_etcd)

@@ -12,14 +12,14 @@ const MAX_NAMES: usize = 30_000;
 const MAX_KEY_BYTES: usize = 200;
 /// How many rows of each table are kept for their size, and how many for their writes.
 const ROWS: usize = 10;
-/// A prefix gets a row of its own with this part of all bytes.
+/// A prefix gets a row of its own if it has more than all bytes divided by this number.
 const MIN_SHARE: u64 = 20;
 
 /// One version, without its value.
 pub struct Version<'a> {
     pub key: &'a [u8],
     pub controller: Option<String>,
-    /// When that controller last changed it.
+    /// When the controller last changed the object.
     pub time: Option<Micros>,
     pub bytes: u64,
     pub is_live: bool,

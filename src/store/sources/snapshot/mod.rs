@@ -31,17 +31,17 @@ use writes::Writes;
 
 /// A temporary copy leaves this much free, or a tenth of a smaller file system. etcd may share it.
 const RESERVE_BYTES: u64 = 1 << 30;
-/// `etcdctl snapshot save` appends a SHA-256 to the pages, whose sizes are multiples of this.
+/// `etcdctl snapshot save` appends a SHA-256 to the database, whose size is a multiple of this.
 const BLOCK_BYTES: u64 = 512;
 const CHECKSUM_BYTES: u64 = 32;
 
-/// What a database holds.
+/// The contents of an etcd database file.
 pub struct Snapshot {
     contents: SnapshotContents,
     /// The snapshot's writes since the last compaction. There is at least one slice.
     slices: Vec<Slice>,
     alarms: Vec<i32>,
-    /// What is wrong with the file.
+    /// A description of the damage to the file, if there is any.
     damage: Option<String>,
     name: String,
     /// Whether the snapshot is in a data directory with a WAL.
@@ -163,8 +163,8 @@ fn count_versions(
     counted
 }
 
-/// Adds `snapshot` to `evidence`. Beside a running cluster or its logs, it only adds who has
-/// written what, because those know the present.
+/// Adds `snapshot` to `evidence`. If the evidence also has a running cluster or its logs, the
+/// snapshot only adds who has written what, because those sources know the present state.
 pub fn add_snapshot(evidence: &mut Evidence, snapshot: Snapshot) {
     let Snapshot { contents, mut slices, alarms, damage, name, has_wal } = snapshot;
     if evidence.members.is_empty() {

@@ -1,10 +1,10 @@
-//! Tells current versions from old ones, with eight bytes for each rewrite. A table of all keys
-//! would take several times as much.
+//! Distinguishes current versions from old ones, with eight bytes for each rewrite. A table of all
+//! keys would take several times as much.
 
 use laconic_mvcc::api::KeyValue;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// What has replaced a version. Both lists are sorted.
+/// The puts and deletions that have replaced versions. Both lists are sorted.
 pub struct Successors {
     /// The hash of each version that a put has replaced.
     replaced: Vec<u64>,
@@ -12,7 +12,8 @@ pub struct Successors {
     deletions: Vec<(u64, i64)>,
 }
 
-/// Identifies the `version` of the key of `stored`. A key counts from 1 again after a deletion.
+/// A hash that identifies the `version` of the key of `stored`. It includes the creation revision,
+/// because a key's version counts from 1 again after a deletion.
 fn hash(stored: &KeyValue, version: i64) -> u64 {
     let life = xxh3_64([stored.create_revision, version].map(i64::to_le_bytes).as_flattened());
     xxh3_64_with_seed(&stored.key, life)

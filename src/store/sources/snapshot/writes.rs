@@ -15,9 +15,10 @@ const SECOND: Micros = Micros::from_seconds(1);
 const MAX_SLICES: usize = 256;
 
 pub struct Writes {
-    /// A later time in a value is wrong.
+    /// The current time. A later time in a value is wrong.
     now: Micros,
-    /// The latest time in the versions so far. They are in the order in which they were written.
+    /// The latest time in the versions so far. The versions come in the order in which they were
+    /// written.
     clock: Option<Micros>,
     slices: Vec<Slice>,
     /// The least length of a new slice.
@@ -49,7 +50,7 @@ impl Writes {
 
     pub fn add(&mut self, stored: &KeyValue, version: &Version) {
         self.clock = self.clock.max(version.time.filter(|time| *time <= self.now));
-        // Without a time there is no rate, and the contents have the sums.
+        // Without a time there is no rate, and the snapshot's contents already have the totals.
         let Some(clock) = self.clock.filter(|_| version.is_recent) else { return };
         let from = *self.from.get_or_insert(clock);
         if clock >= from + self.step {
