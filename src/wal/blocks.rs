@@ -13,7 +13,8 @@ use std::path::Path;
 use super::error::is_damage;
 use super::pages::{PAGE_BYTES, Pages};
 
-/// A write of fewer than `SMALL_BYTES` is followed by `AHEAD_BYTES` zeros.
+/// If a write of fewer than `SMALL_BYTES` reaches an unwritten block, up to `AHEAD_BYTES` zeros are
+/// written after it.
 const SMALL_BYTES: usize = 32 << 10;
 const AHEAD_BYTES: usize = 128 << 10;
 

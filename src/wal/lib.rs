@@ -158,7 +158,7 @@ impl<F: Files> Store<F> {
     /// exceed all its earlier incarnations (rule R39).
     ///
     /// # Errors
-    /// If the files belong to another replica, are, damaged, or cannot be read or written.
+    /// If the files belong to another replica, are damaged, or cannot be read or written.
     pub fn open(
         files: F,
         owner: &Owner,

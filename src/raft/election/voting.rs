@@ -118,7 +118,8 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
 /// The members that a candidate asks for votes first. If batches go to all followers, all are
 /// asked, as in the paper. Otherwise only the f members that a quorum needs are asked, and the rest
 /// only on a retry: 2f messages instead of 2(n-1). Members known to be reachable come first, then
-/// the next in rank. `silent_leader`, the silent leader, is left out.
+/// the next in rank. A leader that has stopped replying (`silent_leader`) is left out, unless a
+/// quorum needs it.
 fn first_voters_to_ask(core: &Core, silent_leader: Option<Member>) -> MemberSet {
     if !core.tuning.fan_out.is_to_a_quorum() {
         return core.other_voters();
@@ -228,9 +229,9 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     // The inquiry has just asked the old leader. Ask it only on the last retry, when it may have
     // stepped down, or if a quorum needs it.
     if let Some(leader) = candidacy.silent_leader.filter(|_| !gave_up) {
-        let silent_leader = silent.without(MemberSet::only(leader));
-        if silent_leader.len() + candidacy.granted.len() > core.followers_for_quorum() {
-            silent = silent_leader;
+        let other_silent = silent.without(MemberSet::only(leader));
+        if other_silent.len() + candidacy.granted.len() > core.followers_for_quorum() {
+            silent = other_silent;
         }
     }
     send_vote_requests(role, context, silent, Cause::Retry);
@@ -458,8 +459,8 @@ pub(crate) fn on_pre_vote_reply(
         }
         let mut asked = candidacy.granted;
         asked.remove(context.core.me);
-        // Ask all voters: a vote needs an fsync, so a member with a stalled disk grants pre-votes
-        // but no votes (rule R54).
+        // With a stream transport, ask all voters: a vote needs an fsync, so a member with a
+        // stalled disk grants pre-votes but no votes (rule R54).
         if !context.core.tuning.fan_out.is_to_a_quorum() || context.core.policies.has_streams() {
             asked = context.core.other_voters();
         }

@@ -278,7 +278,8 @@ impl Raft {
         self.core.term_state.leader.filter(|_| !self.core.term_state.leader_timed_out)
     }
 
-    /// The healthy voters to which this leader has not yet sent its current commit index.
+    /// The healthy, nearly caught-up voters to which this leader has not yet sent its current
+    /// commit index.
     pub fn lacks_commit(&self) -> MemberSet {
         let Some(leader) = self.leadership() else { return MemberSet::EMPTY };
         let core = &self.core;

@@ -162,8 +162,8 @@ impl Leader {
             let to = quorum.len() * (chain + 1) / chains;
             let hops = &quorum[from..to];
 
-            // One append is relayed along the whole chain, so it begins where the shortest log of
-            // the chain ends.
+            // One append is relayed along the whole chain, so it begins at the lowest next index of
+            // the chain's followers.
             let start = hops.iter().map(|hop| self.progress[hop.rank()].next).min();
             let route = if everyone { None } else { Route::through(hops) };
             let what = AppendPlan {

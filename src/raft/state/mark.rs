@@ -124,7 +124,7 @@ pub enum Mark {
     /// A voter refused a pre-vote without checking on its leader first, because it would refuse in
     /// any case.
     PreVoteRefusedEarly,
-    /// A refused pre-vote named a leader, and this member contacted that leader (rule R28).
+    /// A refused pre-vote named a leader, and this member adopted that leader (rule R28).
     LeaderNamed,
     /// A pre-vote that waited was refused because the leader answered.
     PreVoteRefusedForLeader,

@@ -32,7 +32,7 @@ pub struct Latency {
 /// The slowest requests, which are at least 1 % of all.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Slowest {
-    /// The shortest latency among these requests.
+    /// A lower bound on the latency of these requests: the lower end of their first bucket.
     pub above_us: u64,
     /// The number of these requests, and their total time in each stage.
     #[serde(flatten)]

@@ -84,8 +84,8 @@ pub struct PollContext<'a> {
 /// Whether a poll may wait for values.
 #[derive(Clone, Copy)]
 pub enum WaitPolicy {
-    /// The poll must not wait. It fails with `Error::Repairing` if a value is not in memory, or if
-    /// the response would be large.
+    /// The poll must not wait. It fails with `Error::Repairing` if a value is neither in memory nor
+    /// in the page cache, or if the response would be large.
     NoWait,
     WaitForDisk,
 }

@@ -1,7 +1,7 @@
 //! Corrects one flipped bit, which needs no other copy (rule R68).
 //!
 //! A checksum only shows that something is wrong. In a few bytes, each bit can be tried. A long
-//! buffer has a [`ErrorLocator`], which points at one damaged byte. The checksum then decides.
+//! buffer has an [`ErrorLocator`], which points at one damaged byte. The checksum then decides.
 
 use std::ops::Range;
 

@@ -62,7 +62,8 @@ fn stalls(
         let most_us = surplus_us.min(own_room_us);
         let least_us = surplus_us.saturating_sub(room_us.saturating_sub(own_room_us)).min(most_us);
         let mean_us = least_us.midpoint(most_us) / count.max(1);
-        // The longest job is assumed to exceed the bound by 1.5 times the mean.
+        // The longest job is assumed to exceed the bound by 1.5 times the mean excess of the
+        // bucket's jobs.
         let width = (mean_us.saturating_mul(3) / 2).min(most_us).min(width_us(above));
         Stalls {
             member: name.to_owned(),

@@ -1,9 +1,9 @@
 //! Admission control: decides which requests a member accepts, and when. Under overload, this
 //! backpressure keeps up the throughput.
 //!
-//! A [`AdmissionGate`] admits requests up to a concurrency limit, its [`ConcurrencyLimit`]. The
-//! other requests wait in a [`FairQueue`] (rule R87). [`RateLimiter`] refuses the puts beyond a
-//! prefix's limit (rule R86). None of these types has a clock.
+//! An [`AdmissionGate`] admits requests up to its [`ConcurrencyLimit`]. The other requests wait in
+//! a [`FairQueue`] (rule R87). [`RateLimiter`] refuses the puts beyond a prefix's limit (rule R86).
+//! None of these types has a clock.
 
 mod cost;
 mod gate;

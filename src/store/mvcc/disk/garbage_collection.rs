@@ -10,7 +10,7 @@ use std::io;
 use crate::values::{FileId, ValueFiles};
 
 /// One snapshot copies at most as many bytes as this many minimal segments, or four times the state
-/// file if that is more.
+/// file if that is more. The first file that it empties may exceed this limit.
 const MAX_GC_COPY_SEGMENTS: u64 = 32;
 
 /// Why a snapshot is saved, and so how hard it tries to free space.

@@ -183,8 +183,8 @@ fn rebuild(
         return Err(StartupFailure::TermLost(cause));
     };
     // Refuse to replace a damaged store with an empty one, even if the operator accepts a loss.
-    let skips_lost_value = restart.accepts_loss && rebuilt.log().last_index() > 0;
-    if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !skips_lost_value) {
+    let may_drop_entries = restart.accepts_loss && rebuilt.log().last_index() > 0;
+    if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !may_drop_entries) {
         return Err(StartupFailure::LostOnlyCopy {
             cause,
             intact: IntactPrefix::of(state, rebuilt.log(), loss),
@@ -244,7 +244,8 @@ fn read_base(
     if trailer::restore(files, &name, &found).map_err(|source| failed(files, &name, source))? {
         return read(files);
     }
-    // A state file of version 0.2.0 has a checksum that can locate one damaged byte.
+    // A state file of version 0.2.0 ends with an error-locating code, which can find one damaged
+    // byte.
     let mut content = found.content;
     let Some(correction) = ErrorLocator::correction(&content) else { return Ok(None) };
     let mut toggle = |files: &mut Box<dyn Files>| {

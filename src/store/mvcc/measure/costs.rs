@@ -108,8 +108,8 @@ pub struct CostCounters {
 /// A lower bound on the messages, fsyncs and bytes of any protocol in which a leader commits, that
 /// tolerates f failed members, that gives each message one of these purposes, and that serves each
 /// request and watcher as soon as this cluster did. The cluster's bound is the sum over its
-/// members. A *round* here is a request that overlaps no other counted request;
-/// [`DisjointRequests`] has the proof.
+/// members. Only requests that do not overlap each other are counted: see [`DisjointRequests`] for
+/// the proof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CostLowerBound {
     /// The messages to reach a quorum: f + 1 for each non-overlapping request at the leader,

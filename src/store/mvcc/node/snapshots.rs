@@ -158,7 +158,8 @@ impl Node {
 
     /// Handles the state that `from` has sent in `term`, because of damage here.
     pub(super) fn install_repair_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
-        // A log that lacks only entries which it had committed early is not damaged (rule R93).
+        // A log that lacks only entries which this member may have committed early is not damaged
+        // (rule R93).
         let is_repair = self.raft.loss().is_none() || self.log_repair.is_reported();
 
         let mut state = snapshot.state.clone();

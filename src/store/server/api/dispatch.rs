@@ -45,7 +45,7 @@ use crate::telemetry::sensors::client_resources::ResourceGuard;
 
 /// An idle HTTP/1 connection keeps its read buffer, which must hold the headers of a request.
 const HTTP1_BUFFER_BYTES: usize = 32 << 10;
-/// How long a client that is redirected to another member may take to receive its last response.
+/// How long a client that must try another member may take to receive its last response.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
 const LEADERLESS_DELAY: Duration = Duration::from_millis(500);
@@ -72,7 +72,7 @@ pub enum PortKind {
     Metrics,
 }
 
-/// The state of a connection whose client is redirected to another member.
+/// The state of a connection whose client must try another member.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum GoAwayState {
     /// The connection has started no call that needs a quorum, so the client may repeat them all.

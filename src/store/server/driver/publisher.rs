@@ -67,7 +67,8 @@ impl ViewPublisher {
         self.wake();
     }
 
-    /// Whether this member was ready and now cannot serve, so that it redirects its clients.
+    /// Whether this member was ready and now cannot serve, so that its clients must try another
+    /// member.
     pub fn redirects_clients(&self) -> bool {
         let view = self.views.borrow();
         view.is_ready && view.availability == Availability::CannotServe

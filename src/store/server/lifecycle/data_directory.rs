@@ -229,8 +229,8 @@ fn check_writable(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Warns if the reserve file occupies no blocks. ZFS reports success when a file preallocates
-/// space, but gives it none.
+/// Warns if the reserve file occupies less than half of its length on disk. ZFS reports success
+/// when a file preallocates space, but gives it none.
 pub fn warn_if_reserve_is_empty(subdirectory: &Path) {
     let reserve = subdirectory.join(RESERVE);
     if reserve.metadata().is_ok_and(|file| file.blocks() * 512 < file.len() / 2) {

@@ -296,8 +296,8 @@ fn warn_of_refusals(state: &State, flags: &Flags) {
     }
 }
 
-/// Checks that the flags have the stored peer URLs. The other members call the stored URLs, so a
-/// change of the flags alone cuts this member off.
+/// Warns if the flags give other peer URLs than the stored ones. The other members call the stored
+/// URLs, so a change of the flags alone cuts this member off.
 fn check_peer_urls(identity: &Identity, flags: &Flags, logged: &Members) {
     let id = identity.member_id;
     let found = logged.find(id).or_else(|_| identity.known_members.find(id));

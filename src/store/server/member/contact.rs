@@ -23,8 +23,9 @@ const PAUSE_THRESHOLD: Micros = Micros::from_millis(450);
 pub enum Availability {
     /// The member has a leader, or may get one within the failover goal.
     Available,
-    /// The member cannot serve, and redirects its clients. Either it has had no responsive leader
-    /// for longer than the failover goal, or its disk has failed and the others commit without it.
+    /// The member cannot serve, so its clients must try another member. Either it has had no
+    /// responsive leader for longer than the failover goal, or its disk has failed and the others
+    /// commit without it.
     CannotServe,
     /// The member has no leader, and knows that the other members have none either.
     LastSurvivor,

@@ -79,7 +79,7 @@ impl NodeHandle {
         self.views.borrow().is_learner(self.identity.member_id)
     }
 
-    /// Whether this member cannot serve, and redirects its clients (rule R72).
+    /// Whether this member cannot serve, so that its clients must try another member (rule R72).
     pub fn cannot_serve(&self) -> bool {
         self.views.borrow().availability == Availability::CannotServe
     }

@@ -16,8 +16,8 @@ pub struct View {
     /// The highest index that this leader has allowed followers to commit early. A follower may
     /// have served it (rule R93).
     pub early_commit_index: Index,
-    /// The leader. `None` also while the leader does not answer this member. A member that
-    /// redirects its clients because of its disk still names its leader.
+    /// The leader. `None` also while the leader does not answer this member. A member that cannot
+    /// serve because of its disk still names its leader.
     pub leader: Option<Member>,
     pub availability: Availability,
     /// The core's committed configuration.
