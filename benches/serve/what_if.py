@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from disks import lab_in_memory
-from members import LACONIC, found, isolate, leader_first, move_leader, run
+from members import LACONIC, Member, found, isolate, leader_first, move_leader, run
 from network import Network
 from rpc import Watch
 from steady import steady_load
@@ -50,6 +50,11 @@ def budget(*words: object) -> Any:
     return json.loads(output.splitlines()[0])[0]["replays"]
 
 
+def spare_messages(members: list[Member]) -> float:
+    """Late answers cause these messages. On steady links, a stall of the machine causes those."""
+    return sum(member.metric("laconic_spare_messages_total") for member in members)
+
+
 def observe(change: str, *flags: object) -> Any:
     """Builds the cluster with this change, and returns what its members count."""
     isolate()
@@ -81,9 +86,11 @@ def observe(change: str, *flags: object) -> Any:
         # others, even two real runs would have different medians.
         with steady_load(with_clients, puts=30 * load, reads=3 * load, renewals=load):
             time.sleep(WARM_UP_SECONDS)
+            before = spare_messages(members)
             replays = budget(f"--endpoints={members[0].url}", f"--for={SECONDS}s", *flags)
+            spare_rate = (spare_messages(members) - before) / SECONDS
         del watches
-    return replays["observed"]
+    return replays["observed"] | {"spare_messages_per_second": spare_rate}
 
 
 def compared(predicted: Any, real: Any) -> tuple[list[str], bool]:
@@ -102,8 +109,8 @@ def compared(predicted: Any, real: Any) -> tuple[list[str], bool]:
 
 
 def main(at_once: str = "1") -> int:
-    print("| change | messages/s | log syncs/s | median, ms | p99, ms |")
-    print("| --- " * 5 + "|")
+    print("| change | messages/s | log syncs/s | median, ms | p99, ms | spare messages/s |")
+    print("| --- " * 6 + "|")
 
     are_right = True
     pool = multiprocessing.get_context("spawn").Pool(int(at_once), maxtasksperchild=1)
@@ -116,6 +123,7 @@ def main(at_once: str = "1") -> int:
         reals = pool.imap(observe, CHANGES)
         for change, predicted, real in zip(CHANGES, predictions, reals, strict=True):
             cells, is_right = compared(predicted, real)
+            cells.append(f"{real['spare_messages_per_second']:.0f}")
             row = f"| `{change}` | {' | '.join(cells)} |"
             print(row + ("" if is_right else " misses a bound"), flush=True)
             are_right &= is_right
