@@ -1,7 +1,6 @@
 //! How many of its seeds a test tries.
 //!
-//! A plain `cargo test` tries a tenth of them, and `LACONIC_TEST_SEEDS=all` tries all. A seed that
-//! once found a fault must always run, so do not pass it through this module.
+//! A plain `cargo test` tries a tenth of them, and `LACONIC_TEST_SEEDS=all` tries all.
 
 /// Whether the tests try all their seeds.
 ///
