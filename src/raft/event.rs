@@ -26,7 +26,8 @@ pub enum Input {
     },
     /// A command to replicate.
     Propose {
-        /// Comes back in [`Output::Refused`], if the put is not taken.
+        /// The caller's ID for this proposal. [`Output::Refused`] returns it if the proposal is
+        /// refused.
         ticket: Ticket,
         /// The command, not empty.
         command: Arc<[u8]>,
@@ -194,8 +195,9 @@ pub enum Event {
     BecameLeader {
         /// The term of the leadership.
         term: Term,
-        /// The highest commit index that this member knew of before its election. The new leader
-        /// replies only to puts above that index (rule R3).
+        /// The highest commit index that this member had heard of before its election. Clients have
+        /// already been answered up to that index, so the new leader replies only to later
+        /// proposals (rule R3).
         heard_commit: Index,
         /// Index of the no-op entry that starts the term (§8).
         opened: Index,

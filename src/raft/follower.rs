@@ -27,9 +27,9 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
         core.term_state.last_accepted_round = append.round;
         core.promise_not_to_vote(context.now, append.promise);
     } else {
-        // The leader's lease relies on the promise not to vote that this old round asks for, which
-        // may be longer than the newer round's promise. The old round began before the newer one
-        // arrived, so count from that arrival (rule R31).
+        // This append was overtaken by a newer one, but may ask for a longer promise not to vote,
+        // on which the leader's read lease will rely. It was sent before the newer append arrived,
+        // so the promise can safely count from that arrival (rule R31).
         core.promise_not_to_vote(core.leader_heard_at, append.promise);
     }
     if core.counts_towards_quorum() {
@@ -76,7 +76,8 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
 /// Records the leader, its timeout and its commit index. An old round does not show that the leader
 /// is alive, because the network may duplicate messages (rule R21).
 fn on_leader_heard(context: &mut Context<'_>, append: &Append) {
-    // Another member may have named this leader already. The store still needs the event.
+    // This member may already know the leader from another member's hint. The store still needs
+    // `LeaderHeard` when the leader's first append arrives.
     let is_first =
         context.core.term_state.last_received_round == 0 && context.core.policies.has_streams();
     if is_first || context.core.term_state.leader != Some(append.leader) {
@@ -152,8 +153,9 @@ fn record_chain_acks(core: &mut Core, append: &Append) {
     }
 }
 
-/// An earlier acknowledgement that covers the rest of a resend's route. Those hops accepted the
-/// same entries in a chain whose reply was lost (rule R32).
+/// The recorded acknowledgement of an earlier append, if it shows that all followers on the `rest`
+/// of this resend's chain already hold the entries. This member can then reply for them instead of
+/// relaying the resend (rule R32).
 fn repeated_ack(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
     let serves = |known: &Repeated| {
         known.through >= append.through() && rest.members().is_subset_of(known.members)
@@ -224,9 +226,10 @@ pub(super) fn reject_append(context: &mut Context<'_>, append: &Append) {
     context.send(append.leader, Message::AppendReply(reply));
 }
 
-/// Sends a stale leader the current term and nothing else (rule R7). Round numbers restart in each
-/// term. If that member leads again, it would mistake the old round for a new one and count entries
-/// that the hops may have lost (rule R13).
+/// Rejects an append from a leader of an earlier term. The reply has only the current term (rule
+/// R7), and does not echo the append's round number. Round numbers restart in each term, so if that
+/// member leads again, it could mistake the reply for a new one, and count entries that followers
+/// may have dropped since (rule R13).
 pub(super) fn refuse_lower_term(context: &mut Context<'_>, append: &Append) {
     let reply = AppendReply {
         term: context.core.term,

@@ -129,9 +129,10 @@ impl Raft {
         None
     }
 
-    /// Handles the membership part of a pre-vote from `member`. A leader readmits the sender (rule
-    /// R39) or removes a member (rule R41). Any member checks the disk of a restarted sender (rule
-    /// R43). Call this before [`Raft::step`] for the same message.
+    /// Handles the requests that a pre-vote message from `member` can carry besides a pre-vote. A
+    /// leader readmits a sender with a new disk (rule R39) or removes a member (rule R41). Any
+    /// member checks whether a restarted sender's disk is outdated (rule R43). Call this before
+    /// [`Raft::step`] for the same message.
     pub fn change_members(
         &mut self,
         now: Micros,
@@ -154,8 +155,8 @@ impl Raft {
                     incarnation,
                 );
             }
-            // Without idle heartbeats (`quiet`), only a request reveals that the leader is gone
-            // (rule R30).
+            // Without idle heartbeats (`quiet`), a follower does not notice that its leader has
+            // crashed. So a request to join makes it check on the leader (rule R30).
             (Some(PreVoteKind::Join(_)), role) if self.core.tuning.quiet => {
                 inquiry::on_leader_wanted(role, &mut Context { core: &mut self.core, now, out });
             }
@@ -378,8 +379,9 @@ fn on_wake(role: &mut Role, context: &mut Context<'_>) {
         if context.now < lost_at {
             return leader.on_wake(context, lost_at);
         }
-        // The followers may still hear this leader. Without a last append they would keep trusting
-        // it for another timeout (rule R38).
+        // This leader hears no quorum, but the followers may still hear it. A last append tells
+        // them that it steps down, so that they need not wait for another election timeout (rule
+        // R38).
         if context.core.tuning.inquiries > 0 {
             leader.transfer_leadership(context, context.core.other_voters());
         }

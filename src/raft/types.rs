@@ -68,7 +68,8 @@ impl fmt::Display for Micros {
 pub type Term = u64;
 /// Index of an entry in the log, from 1; 0 is "before the first entry".
 pub type Index = u64;
-/// Number of a leader's round of appends within its term (rule R9), from 1.
+/// The sequence number of a round, which is one sending of an append by the leader. Rounds count
+/// from 1 in each term, and replies echo the number (rule R9).
 pub type Round = u64;
 
 /// A replica, by its rank in the sorted list of all member IDs. The rank is the same at every

@@ -18,8 +18,9 @@ pub struct SafetyChecks {
     votes: BTreeMap<(Term, Member, u32), Member>,
     /// For each member, the latest time until which it has promised not to vote, by its own clock.
     promised_until: Vec<Micros>,
-    /// Each member's promise not to vote, term and newest round at its last complete fsync. Later
-    /// state may never have reached another member, because messages wait for the sync (rule R34).
+    /// For each member, the end of its promise not to vote, its term and its newest accepted round
+    /// of appends, as of its last complete fsync. No other member may have seen any later state,
+    /// because replies wait for the fsync (rule R34).
     synced_states: Vec<(Micros, Term, Round)>,
     /// The newest round of each term that each member had accepted before a restart.
     accepted_rounds: BTreeMap<(Member, Term), Round>,
@@ -110,7 +111,8 @@ impl SafetyChecks {
                 self.promised_until[member.rank()] = now;
                 Ok(())
             }
-            // The promise may have been released. If not, `after_step` records the promise again.
+            // A leadership transfer may have released this follower from its promise not to vote.
+            // If the promise still holds, `after_step` records it again.
             Event::LeaderGivenUp { term, .. } if self.transferred_terms.contains(&term) => {
                 self.promised_until[member.rank()] = now;
                 Ok(())
@@ -154,7 +156,8 @@ impl SafetyChecks {
         };
         let voters = leader.voters();
         let others = voters.iter().filter(|member| *member != leader.member());
-        // A member that lost its promise with its disk may not vote, so it is bound too.
+        // A member that lost its disk has forgotten its promise not to vote. It still counts as
+        // bound by the promise, because it may not vote before it is readmitted.
         let is_bound = |raft: &Raft| raft.must_not_vote(now);
         let others_bound = others.filter_map(other).filter(|raft| is_bound(raft)).count();
         let bound = others_bound + usize::from(is_bound(leader));
@@ -202,7 +205,9 @@ impl SafetyChecks {
         other: impl Fn(Member) -> Option<&'a Raft>,
     ) -> Result<(), Broken> {
         for (member, matched, round) in leader.follower_progress() {
-            // A member with an outdated disk is stopped soon (rule R43).
+            // A member that restarted from an outdated copy of its disk may lack entries that it
+            // acknowledged. That is no violation, because its peers will detect the copy and make
+            // it stop (rule R43).
             let is_stopped_soon = self.with_outdated_disk.contains(member);
             let is_counted = |other: &&Raft| {
                 let asks = is_stopped_soon && other.is_disk_unconfirmed();

@@ -5,9 +5,9 @@ use crate::event::Event;
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
 
-/// Handles the closing of the connection to the leader. The leader may be alive, and reconnecting
-/// takes longer than a liveness check (an inquiry). So the follower supports no election for the
-/// duration of one promise not to vote.
+/// Handles the closing of the connection to the leader. The leader may still be alive, and
+/// reconnecting takes longer than the usual check that it is. So the follower refuses to vote or
+/// campaign for up to `promise_us`, which gives the leader time to reconnect.
 pub(crate) fn on_connection_closed(context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     // The election timeout is never extended, so the failover time stays within its goal however
@@ -17,8 +17,9 @@ pub(crate) fn on_connection_closed(context: &mut Context<'_>) {
     inquiry::begin_leader_check(context);
 }
 
-/// The machine of `leader` has refused a new connection, so its process has probably ended. A lease
-/// may rely on this member's promises until `leased_until`.
+/// Handles a refused connection to `leader`, which means that its process has probably ended, by
+/// bringing the next election forward. This member still does not vote before `leased_until`,
+/// because the leader's read lease may rely on that.
 pub(crate) fn on_connection_refused(
     context: &mut Context<'_>,
     leader: Member,
@@ -27,7 +28,8 @@ pub(crate) fn on_connection_refused(
     let Context { core, now, .. } = context;
     core.no_vote_until = core.no_vote_until.min(leased_until.max(*now));
 
-    // If another member waits for the result of the inquiry, that member campaigns first.
+    // Another member has already asked for a pre-vote, and was waiting for this member to check on
+    // the leader. End that check now, so that the other member's attempt is handled first.
     let inquiries = core.leader_check_attempts();
     if let Some(inquiry) = &mut core.term_state.leader_check
         && (!inquiry.deferred_pre_votes.is_empty() || inquiry.outdated_pre_candidate.is_some())
@@ -37,7 +39,8 @@ pub(crate) fn on_connection_refused(
         return;
     }
 
-    // All followers get their refusals at the same moment. They take turns, or votes would split.
+    // All followers see the leader refuse their connections at the same moment. They campaign one
+    // after the other, to avoid a split vote.
     let wait = Micros(core.voters_ahead(leader) * core.candidate_spacing().0);
     core.term_state.leader_check = None;
     core.election_at = core.election_at.min(core.vote_blocked_until().max(*now) + wait);
@@ -58,14 +61,16 @@ impl Core {
             return place(self.me) as u64;
         }
 
-        // In the store, most ranks are unused, so count only the ranks that have a member.
+        // A member's rank is its index in a table of fixed size. In the store most ranks are
+        // unused, so count only those that have a member.
         let followers =
             self.other_voters().iter().filter(|member| Some(*member) != self.term_state.leader);
         followers.filter(|member| place(*member) < place(self.me)).count() as u64
     }
 
-    /// The time between two turns to campaign: two or three round trips on a fast network, so that
-    /// each member hears the previous one in time.
+    /// The delay between the campaigns of two followers that take turns. It is two or three round
+    /// trips on a fast network, so that each follower receives the previous one's request before it
+    /// starts its own election.
     pub fn candidate_spacing(&self) -> Micros {
         Micros(self.tuning.resend_timeout_us / 4).max(self.usual_round_trip)
     }

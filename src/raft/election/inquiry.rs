@@ -29,15 +29,17 @@ pub(crate) fn on_pre_vote(
     if let Some(PreVoteKind::Started(new)) = request.asks()
         && new != core.incarnations.of(from)
     {
-        // An earlier reply has told the sender that its disk is an outdated copy (rule R43). A
-        // second reply would look like an approval.
+        // `check_disk_of` has already replied that the sender's disk is an outdated copy (rule
+        // R43). The sender would mistake a second, ordinary reply for a confirmation that its disk
+        // is up to date.
         return Disposition::Rejected;
     }
     let leader_is_asked_first = core.leader_check_attempts() > 0;
     // A removed member gets no appends, so only an answer tells it of its removal (rule R41).
     let is_outside = core.is_non_member(from);
-    // If probes are rare, an unresponsive follower that now campaigns must be answered at once, and
-    // not wait for the leader's next probe (rule R16).
+    // The leader may probe an unresponsive follower only rarely (rule R16). If such a follower asks
+    // for a pre-vote, the leader replies at once, so that the follower need not wait for the next
+    // probe to learn that the leader is alive.
     let awaits_probe = core.tuning.probe_interval_us > 0
         && matches!(role, Role::Leader(leader) if leader.progress[from.rank()].is_suspected);
     if let Role::Leader(leader) = role
@@ -52,8 +54,8 @@ pub(crate) fn on_pre_vote(
     voting::on_pre_vote(role, context, from, request)
 }
 
-/// Whether the request challenges a leader that this member still trusts or has promised to
-/// support.
+/// Whether this follower must check that its leader is alive before it answers the pre-vote. That
+/// is so while it still believes the leader to be alive, or is not yet allowed to vote.
 fn must_check_leader_first(
     role: &Role,
     context: &Context<'_>,
@@ -90,7 +92,8 @@ fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> 
 /// none.
 pub(crate) fn begin_leader_check<'a>(context: &'a mut Context<'_>) -> &'a mut LeaderCheck {
     let Context { core, now, .. } = context;
-    // After giving up on the leader, only wait for the promise to expire.
+    // If the leader has already failed a check, it is not asked again. The new check then only
+    // waits until this member is allowed to vote.
     let (asked, next_at) = if core.term_state.leader_timed_out {
         (core.leader_check_attempts(), core.vote_blocked_until())
     } else {
@@ -114,9 +117,10 @@ pub(crate) fn on_leader_hint(context: &mut Context<'_>, refusal: PreVoteReply) {
     }
 }
 
-/// Adopts the leader that another member named, if none is known in this term. An inquiry then
-/// fetches the missing entries. A wrong name is harmless: it only affects inquiries and redirects.
-/// Without inquiries, the leader counts as just heard.
+/// Adopts the leader that another member named, if no leader is known in this term. This member
+/// then asks that leader whether it is alive, and the reply brings the missing entries. If such
+/// checks are off, the leader counts as just heard. A wrong name is harmless, because it only
+/// affects these checks and the redirects of clients.
 pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
     let Context { core, now, .. } = context;
     if core.term_state.leader.is_some() || !core.peers().contains(leader) {
@@ -149,9 +153,10 @@ fn can_check_leader(role: &Role, core: &Core) -> bool {
         && !core.term_state.leader_timed_out
 }
 
-/// Handles an election timeout: starts an inquiry, or an election if there is no leader to ask.
-/// Before each further election the old leader is asked once more. The partition may have healed,
-/// and one question is cheaper than an election.
+/// Handles an election timeout. A follower first checks whether its leader is alive, and starts an
+/// election at once only if it cannot check. After a failed election it asks the old leader once
+/// more before it tries again: a partition may have healed, and one message is cheaper than an
+/// election.
 pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     let core = &mut context.core;
     if can_check_leader(role, core) {
@@ -214,7 +219,8 @@ pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
         return context.send(leader, message);
     }
     if core.term_state.advised_timeout > core.tuning.election_timeout_min() {
-        // The old leader's timeout no longer applies.
+        // The leader is presumed dead, so drop the long election timeout that it told this follower
+        // to use.
         core.term_state.advised_timeout = Micros(0);
     }
     if !std::mem::replace(&mut core.term_state.leader_timed_out, true) {
@@ -238,7 +244,8 @@ pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
     if let Some(other) =
         inquiry.outdated_pre_candidate.filter(|_| inquiry.deferred_pre_votes.is_empty())
     {
-        // No waiting pre-candidate can win, so this member starts the election instead (rule R18).
+        // The only members that asked for a pre-vote have logs that are too short to win, so this
+        // member starts an election itself (rule R18).
         context.mark(Mark::StoodForOthers);
         return voting::campaign_soon(role, context, other);
     }
@@ -253,8 +260,9 @@ pub(crate) fn on_leader_alive(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
     core.term_state.leader_timed_out = false;
     core.term_state.reachable = None;
-    // A reply that arrives after the follower gave up is still a round-trip sample. The sample
-    // makes the next inquiry wait longer.
+    // The leader's reply to a liveness check gives a round-trip sample, even if it arrives after
+    // this follower has presumed the leader dead. Such a late sample makes the next check wait
+    // longer.
     let place = (question as usize).checked_sub(1);
     if let Some(began) =
         place.and_then(|place| core.term_state.leader_checks_sent_at.get(place).copied())
@@ -295,9 +303,9 @@ pub(crate) fn on_refusal(
 }
 
 impl Core {
-    /// How many times a follower asks its silent leader whether it is alive: this member's setting
-    /// or the leader's, whichever is higher. With the setting 0, a member asks once if the idle
-    /// leader sends it no heartbeats on purpose, and otherwise not at all.
+    /// How many times a follower asks its silent leader whether it is alive: the higher of this
+    /// member's setting and the number that the leader advised. A setting of 0 turns the checks
+    /// off, except that a follower which the leader sends no idle heartbeats still asks once.
     pub fn leader_check_attempts(&self) -> u64 {
         match self.tuning.inquiries {
             0 => u64::from(self.term_state.advised_timeout >= NO_HEARTBEAT_ELECTION_TIMEOUT),
@@ -342,8 +350,9 @@ impl Core {
             .unwrap_or_default()
     }
 
-    /// How long this leader keeps asking all followers before it steps down. If it sets no number
-    /// of inquiries, it waits as long as their inquiry would take.
+    /// How long this leader keeps asking all followers for a reply before it steps down
+    /// (check-quorum). If it advises its followers no number of liveness checks, it waits as long
+    /// as a follower's check on the leader would take.
     pub fn quorum_check_duration(&self) -> Micros {
         match self.leader_checks_to_advise() {
             0 => self.longest_leader_check(),

@@ -25,8 +25,9 @@ const MAX_RETRIES: u8 = 4;
 /// alive, in resend timeouts.
 const MAX_LEADER_CHECK_RESEND_TIMEOUTS: u64 = 4;
 
-/// Postpones the election until this member's promise (rule R7) and startup silence have ended.
-/// Returns whether it was postponed.
+/// Postpones the election until this member is allowed to campaign: its promise not to vote (rule
+/// R7), the check of its disk and the quiet period after its start must all have ended. Returns
+/// whether the election was postponed.
 fn postpone_election(core: &mut Core, now: Micros) -> bool {
     let earliest = core.vote_blocked_until().max(core.startup_silence_until);
     if now < earliest {
@@ -50,7 +51,9 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
         // is readmitted (rule R39).
         core.reset_election(*now);
         if core.is_removed(core.me) {
-            // This member was removed, but does not know whether that is committed (rule R41).
+            // This member's log contains its own removal, but the member does not know whether that
+            // entry is committed. Repeating the request makes the leader send the outcome (rule
+            // R41).
             let question = PreVoteKind::Remove(core.me);
             request_membership_change(context, question);
         } else {
@@ -62,7 +65,8 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
     if postpone_election(core, *now) {
         return;
     }
-    // The old leader's timeout no longer applies to the next attempt.
+    // If this election fails, the next one uses this member's own election timeout, and not a
+    // longer one that the old leader advised.
     core.marks.add_if(in_turn, Mark::StoodInTurn);
     if core.term_state.advised_timeout > core.tuning.election_timeout_min() {
         core.marks.add(Mark::StatedTimeoutDropped);
@@ -70,18 +74,21 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
     }
     core.reset_election(*now);
     if core.is_only_voter() {
-        // With a slow disk, a new term at each timeout would never be stored in time.
+        // A sole voter that is already a candidate keeps its term. It leads only once its vote is
+        // synced, and on a slow disk a new term at each timeout would restart that wait for ever.
         if !matches!(role, Role::Candidate(_)) {
             become_candidate(role, context, MemberSet::EMPTY);
         }
         return lead_if_only_voter(role, context);
     }
-    // Too few members replied in the last election, so ask the others first.
+    // If too few members replied in the last election, this election first asks those that did not
+    // reply.
     let reachable_before =
         core.term_state.reachable.filter(|reachable| reachable.len() < core.followers_for_quorum());
     let silent_leader = core.term_state.leader.filter(|leader| !core.is_reachable(*leader));
-    // Without pre-votes, it is unknown which members are reachable. If this term had no leader, its
-    // candidate may have lost time on a crashed member.
+    // Without pre-votes, this member does not know which members are reachable. If the current term
+    // had no leader, its candidate may have failed by asking a crashed member, so all voters are
+    // asked.
     let knows_no_peer = !core.tuning.pre_vote && core.term > 0 && core.term_state.leader.is_none();
     let asked = match reachable_before {
         Some(reachable) => unreached_voters(core, reachable, silent_leader),
@@ -92,12 +99,13 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
         core.term_state.reachable = Some(reachable_before.unwrap_or_default());
         let suspect = core.term_state.leader.filter(|_| core.term_state.leader_timed_out);
         let new = new_candidacy(core, *now, asked);
-        // The voters check on the old leader first (rule R28). Estimate that time from this
-        // member's own link.
+        // The voters reply only after they have checked that the old leader is gone (rule R28).
+        // Allow for that delay, estimated from this member's own round trip to the leader.
         let most = Micros(core.usual_timeout().0 * MAX_LEADER_CHECK_RESEND_TIMEOUTS);
         let inquiry =
             suspect.map_or(Micros(0), |leader| core.leader_check_duration(leader).min(most));
-        // Retry before the next election, which would ask the same members first.
+        // The retry asks the remaining voters. It must come before the next election timeout,
+        // because a new election would begin with the same voters as this one.
         let latest = *now + Micros(core.election_at.since(*now).0 / 2);
         let retry_at = new.retry_at.map(|at| (at + inquiry).min(latest));
         *role = Role::PreCandidate(Candidacy {
@@ -135,8 +143,9 @@ fn first_voters_to_ask(core: &Core, silent_leader: Option<Member>) -> MemberSet 
     if asked.len() < core.followers_for_quorum() { core.other_voters() } else { asked }
 }
 
-/// The members to ask first after a failed election: those that did not reply. The silent leader is
-/// left out, because the inquiry has just asked it (rule R28).
+/// The voters to ask first after a failed election: those that did not reply in it. The
+/// unresponsive old leader is left out if there are others, because this member has just checked
+/// whether it is alive (rule R28).
 fn unreached_voters(core: &Core, reachable: MemberSet, silent_leader: Option<Member>) -> MemberSet {
     let unreached = core.other_voters().without(reachable);
     let alive = unreached.without(silent_leader.map_or(MemberSet::EMPTY, MemberSet::only));
@@ -187,7 +196,9 @@ fn send_vote_requests(role: &Role, context: &mut Context<'_>, asked: MemberSet, 
     asked.iter().for_each(|member| context.send(member, message.clone()));
 }
 
-/// The number of retries: as many as the last reported loss can explain, and at least one.
+/// How often a candidate repeats its vote request: as often as the message loss rate that the last
+/// leader reported can explain a missing reply, and at least once. `is_silent` means that no voter
+/// has replied yet.
 fn max_retries(core: &Core, is_silent: bool) -> u8 {
     let most = if is_silent { MAX_RETRIES_WITHOUT_REPLY } else { MAX_RETRIES };
     let by_loss = |loss_ppm| {
@@ -226,8 +237,9 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     candidacy.retry_at = (!is_last).then_some(next);
     let gave_up = candidacy.retry_at.is_none();
     let mut silent = core.other_voters().without(candidacy.replied);
-    // The inquiry has just asked the old leader. Ask it only on the last retry, when it may have
-    // stepped down, or if a quorum needs it.
+    // The old leader has just failed to answer a liveness check, so retries skip it. It is asked
+    // only if a quorum needs its vote, or on the last retry, by which time it may have stepped
+    // down.
     if let Some(leader) = candidacy.silent_leader.filter(|_| !gave_up) {
         let other_silent = silent.without(MemberSet::only(leader));
         if other_silent.len() + candidacy.granted.len() > core.followers_for_quorum() {
@@ -246,14 +258,17 @@ pub(crate) fn on_pre_vote(
     request: PreVote,
 ) -> Disposition {
     let seems_not_to_know = request.takes_in().is_none() && context.core.is_non_member(from);
-    // Two removed members would otherwise report each other without end.
+    // A pre-vote message can also carry a request to remove another member. The sender of such a
+    // request is not reported to the leader, or two removed members would report each other without
+    // end.
     let is_report = request.takes_out().is_some_and(|member| member != from);
     // If the caller manages the membership, the caller also notifies the removed members.
     let can_ask_leader =
         context.core.term_state.leader.is_some() && !context.core.policies.caller_decides_members();
     if seems_not_to_know && !is_report && can_ask_leader {
-        // Only the leader can notify a removed member, which may never ask the leader itself (rule
-        // R41).
+        // The sender was removed from the cluster, but seems not to know. Only the leader can tell
+        // it, and the sender may never contact the leader, so this member asks the leader to do so
+        // (rule R41).
         request_membership_change(context, PreVoteKind::Remove(from));
     }
     let core = &mut context.core;
@@ -265,8 +280,9 @@ pub(crate) fn on_pre_vote(
     let up_to_date = !is_behind(core, request.last);
     let is_election = !matches!(role, Role::Leader(_)) && request.cause != Cause::Inquiry;
     if is_election && !core.may_answer_candidate(request.last) {
-        // Stay silent (rules R39, R67). A refusal would suggest that a leader or a better candidate
-        // exists.
+        // This member may not vote for the candidate, because its own disk is new or has lost
+        // entries (rules R39, R67). It sends no reply, since a refusal would suggest that a leader
+        // or a better candidate exists.
         return Disposition::Stale;
     }
     let may = is_election && !promised;
@@ -345,14 +361,15 @@ fn yield_to_candidate(role: &mut Role, context: &mut Context<'_>, other: Member)
         context.mark(Mark::PreCandidateYielded);
         *role = Role::Follower;
     }
-    // Cancel an inquiry that no other member waits for, or it would start an election here.
+    // Cancel this member's check on the leader, unless a deferred pre-vote waits for its result.
+    // Otherwise the check would time out and start a competing election.
     context.core.term_state.leader_check.take_if(|inquiry| inquiry.deferred_pre_votes.is_empty());
     context.core.defer_election(context.now);
 }
 
-/// Schedules an early election, because the log of the pre-candidate `from` is too short to win and
-/// no promise forbids voting (rule R18). Members with longer logs campaign in the order of their
-/// ranks, to avoid split votes (rule R25).
+/// Schedules an early election, after this member has refused a pre-vote only because the log of
+/// `from` is too short to win (rule R18). Several members may do so at once, so they campaign in
+/// the order of their ranks, to avoid split votes (rule R25).
 pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Member) {
     let is_free = match role {
         Role::Follower => true,
@@ -373,9 +390,9 @@ pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Me
     core.early_candidacy_at = Some(earlier);
 }
 
-/// Remembers a candidate that is not a member, so that it learns of its removal (rule R41). Without
-/// pre-votes its term may be higher. Its reply then deposes this leader, and the next leader
-/// notifies it.
+/// Remembers a candidate that is no longer a member, so that a leader tells it of its removal (rule
+/// R41). Without pre-votes, the candidate may have a higher term than this leader. Its reply to the
+/// notice then deposes this leader, and the next leader sends the notice instead.
 pub(crate) fn note_removed_candidate(role: &mut Role, core: &mut Core, from: Member) {
     if !core.is_non_member(from) {
         return;
@@ -386,7 +403,8 @@ pub(crate) fn note_removed_candidate(role: &mut Role, core: &mut Core, from: Mem
     }
 }
 
-/// RequestVote (§5.2, §5.4.1). The promise and the term have been checked.
+/// Handles RequestVote (§5.2, §5.4.1). The caller has checked that the request is of the current
+/// term, and that this member has not promised a leader to withhold its vote.
 pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) -> Disposition {
     let core = &mut context.core;
     if !core.may_answer_candidate(request.last) {
@@ -400,7 +418,8 @@ pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
     let heard_commit = core.highest_known_commit;
     if core.term_state.voted_for.is_none() {
         core.term_state.voted_for = Some(from);
-        // Only the first request renews the timer, or copies could delay an election (rule R21).
+        // Only the first request resets the election timer. Otherwise duplicates of the request
+        // could keep delaying this member's own election (rule R21).
         core.reset_election(context.now);
         context.emit(Event::Voted { candidate: from, term });
     }
@@ -441,18 +460,21 @@ pub(crate) fn on_pre_vote_reply(
         candidacy.retry_at = None;
     }
     if reply.granted && candidacy.reachable_before.is_some() && candidacy.retries == 0 {
-        // This member may complete a quorum with those that replied last time, so ask them too.
+        // This voter was silent in the last election. With the voters that did reply then, it may
+        // complete a quorum, so ask those again now.
         candidacy.retry_at = Some(context.now);
     } else if reply.granted && is_new && candidacy.retry_at.is_none() {
-        // The grant was late because a promise had to expire. The other promises may have expired
-        // too.
+        // The grant arrived after the last retry, because the voter had to wait until its promise
+        // not to vote expired. The other voters' promises may have expired too, so ask them once
+        // more.
         context.mark(Mark::AskedAgainAfterLateYes);
         candidacy.retries = MAX_RETRIES - 1;
         candidacy.retry_at = Some(context.now + context.core.usual_timeout());
     }
     if candidacy.granted.len() > context.core.followers_for_quorum() {
-        // An append of an old round may have arrived meanwhile. Such an append ends no candidacy
-        // (rule R21), but this member has promised its sender not to campaign (rule R7).
+        // A delayed append of the old leader may have arrived during the pre-vote. It does not end
+        // the pre-vote (rule R21), but by accepting it this member has promised not to campaign for
+        // a while (rule R7).
         if postpone_election(context.core, context.now) {
             *role = Role::Follower;
             return Disposition::Accepted;
@@ -483,7 +505,8 @@ pub(crate) fn on_vote_reply(
     record_vote_reply(context, candidacy, from, reply.granted, reply.cause);
     let core = &mut context.core;
     core.highest_known_commit = core.highest_known_commit.max(reply.heard_commit);
-    // A stream transport loses no request, so a former leader that has stayed silent will not vote.
+    // Count the unresponsive former leader as a refusal. A stream transport loses no request, so
+    // its silence means that it will not vote.
     let is_one_gone = core.policies.has_streams()
         && candidacy.suspected_leader.is_some_and(|leader| core.other_voters().contains(leader));
     let refused = candidacy.replied.without(candidacy.granted).len() + usize::from(is_one_gone);
@@ -517,8 +540,9 @@ fn record_vote_reply(
     if cause == Cause::Campaign && !candidacy.replied.contains(from) {
         let core = &mut context.core;
         core.round_trips[from.rank()].sample(candidacy.began_at, context.now, 2);
-        // Before the first leader no member has promised not to vote, so no voter delayed its
-        // reply.
+        // Before the cluster's first leader, voters reply without delay, because none has promised
+        // to withhold its vote. A slow reply then shows a slow network, so its round trip becomes
+        // the default for unmeasured links.
         let trip = context.now.since(candidacy.began_at);
         let is_new = core.reported_loss_ppm.is_none() && trip > core.usual_timeout();
         if is_new && core.tuning.resend_from == ResendFrom::RoundTrip {
@@ -543,8 +567,9 @@ fn retry_after_split_vote(role: &mut Role, context: &mut Context<'_>) {
     *role = Role::Follower;
 }
 
-/// The only voter leads once its vote is stored. Before that, a power loss would let it vote again
-/// in this term, for a member that it had promoted (rule R35).
+/// Makes the cluster's only voter the leader, once its vote for itself is synced. If it led
+/// earlier, it could promote another member, forget its vote in a power loss, and vote for that
+/// member in the same term (rule R35).
 pub(crate) fn lead_if_only_voter(role: &mut Role, context: &mut Context<'_>) {
     let Core { persistence, term, term_state, .. } = &*context.core;
     let is_stored = persistence.as_ref().is_none_or(|it| it.has_state(*term, term_state.voted_for));

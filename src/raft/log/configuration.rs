@@ -21,8 +21,8 @@ pub struct Configuration {
     pub learner: Option<Member>,
     /// The removed members (rule R41).
     pub gone: MemberSet,
-    /// The first valid incarnation of each member, by rank. Messages from earlier incarnations are
-    /// ignored.
+    /// For each member, by rank, the first incarnation (numbered start of its process) whose
+    /// messages are accepted. Earlier incarnations ran on a disk that the member has lost.
     pub since: Vec<u32>,
 }
 
@@ -87,14 +87,15 @@ impl Configuration {
         self.voters.contains(member) || self.learner == Some(member)
     }
 
-    /// Whether `member` has been removed from the cluster with its present disk, which it first
-    /// used in incarnation `joined_in` (0 for its first disk). With a newer disk it may join again.
+    /// Whether `member` has been removed from the cluster and still has the disk that it had then.
+    /// `joined_in` is the incarnation (numbered start) in which it first used its present disk, or
+    /// 0 for its first disk. With a newer disk it may join again.
     pub fn has_let_go(&self, member: Member, joined_in: u32) -> bool {
         self.gone.contains(member) && (joined_in == 0 || self.since(member) == joined_in)
     }
 
-    /// The next configuration, in which `member` is the learner and its incarnations before
-    /// `incarnation` are invalid.
+    /// The next configuration, in which `member` is the learner. Messages that it sent before its
+    /// start number `incarnation` are then ignored.
     pub fn taking_in(&self, member: Member, incarnation: u32) -> Configuration {
         let mut next = Configuration { learner: Some(member), ..self.clone() };
         next.voters.remove(member);

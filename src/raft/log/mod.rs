@@ -116,7 +116,8 @@ impl Log {
             + self.partial_row_bytes(first)
     }
 
-    /// The encoded bytes of all entries up to `index`. A cleaned row counts at its first index.
+    /// The encoded size of all entries up to `index`. A run of compacted entries is stored as one,
+    /// and its whole size counts from its first index on.
     fn encoded_bytes_through(&self, index: Index) -> u64 {
         if index == 0 { 0 } else { self.bytes_through[self.offset_of(index)] }
     }

@@ -1,8 +1,9 @@
 //! Lets a follower of three voters commit before its leader does (rule R93).
 //!
-//! The leader and one follower are a majority. So the leader *announces* how far its own log is
-//! synced, and the follower counts the two copies itself. The caller carries the announced index
-//! beside the append, and must make its reads wait for that index.
+//! With three voters, the leader and one follower are a majority. So the leader *announces* to a
+//! follower how far the leader's log is synced, and the follower commits the entries that both have
+//! synced. The caller sends the announced index with the append, and must make the leader's reads
+//! wait for that index.
 
 use crate::event::Output;
 use crate::node::Raft;
@@ -29,14 +30,16 @@ impl Raft {
     /// that they can commit before it does.
     #[doc(hidden)]
     pub fn may_announce(&self) -> bool {
-        // A read under a lease would have to wait for the announced entries, and so be slower.
+        // Reads must wait for the announced entries, because a follower may already have served
+        // them. That would slow down lease reads, so early commits are used only with ReadIndex
+        // reads.
         let confirms_reads = self.core.tuning.reads == Reads::Confirm;
         self.core.voters().len() == VOTERS && confirms_reads && self.leads_healthy_cluster()
     }
 
     /// Sets whether this leader sends each batch to all healthy followers, and not only to a
-    /// quorum. Each follower then syncs the entries while the leader does, so an entry that one
-    /// follower has served early has a third copy.
+    /// quorum. Both followers then sync the entries while the leader does. So an entry that one
+    /// follower commits before the leader (rule R93) is also on the third member's disk.
     #[doc(hidden)]
     pub fn set_third_copy(&mut self, is_sent: bool) {
         if let Some(leader) = self.leadership_mut() {
@@ -83,7 +86,8 @@ impl Raft {
         let Some(synced) = self.synced_through() else { return };
         let held_by_both = announced.min(synced);
 
-        // The term shows that the entry is the leader's. Older entries never commit by counting.
+        // An entry of the current term must have come from this leader, so both hold the same
+        // entry. Entries of earlier terms are never committed by counting copies (§5.4.2).
         let is_of_term = self.core.log.term_at(held_by_both) == Some(self.core.term);
         if is_of_term && self.is_healthy_voter() {
             Context { core: &mut self.core, now, out }.commit_through(held_by_both);

@@ -23,13 +23,14 @@ use crate::tuning::policy::Policies;
 use crate::types::{Index, Member, MemberSet, Micros, Term};
 
 impl Raft {
-    /// Puts a restored member under its caller's management. Call this before the first step, and
-    /// after [`Raft::check_disk`].
+    /// Switches a restored member to the store's mode, in which the caller provides reliable
+    /// streams, sends snapshots and decides on membership changes. Call this before the first step,
+    /// and after [`Raft::check_disk`].
     pub fn manage(&mut self) {
         let core = &mut self.core;
         core.policies = Policies::MANAGED;
-        // Only ranks that have a member can answer the check whether this member's disk is
-        // outdated.
+        // At its start, a member asks its peers whether its disk is outdated. Wait only for the
+        // current voters, because the other ranks (member indices) may be unused.
         core.incarnations.unasked = core.incarnations.unconfirmed.without(core.other_voters());
         core.incarnations.unconfirmed =
             MemberSet(core.incarnations.unconfirmed.0 & core.other_voters().0);
@@ -65,8 +66,9 @@ impl Raft {
         self.core.incarnations.ignored_members(now)
     }
 
-    /// Tells a managed member that its log has lost entries. Call this before the first step, and
-    /// store the position in [`Raft::loss`] with each write.
+    /// Tells this member that its log has lost entries through disk damage. Call this after
+    /// [`Raft::manage`] and before the first step, and store the position in [`Raft::loss`] with
+    /// each write.
     #[doc(hidden)]
     pub fn recover_from(&mut self, loss: Loss) {
         self.core.begin_recovery(loss);
@@ -151,7 +153,8 @@ impl Raft {
             return false;
         }
         *role = Role::Follower;
-        // Entries after a matching one may have been acknowledged, so they must stay.
+        // If the log already holds the snapshot's last entry, keep the log: this member may have
+        // acknowledged the entries after that one.
         let replaces = !context.core.log.holds(last);
         if replaces {
             let core = &mut context.core;
@@ -290,7 +293,8 @@ impl Raft {
         leader.healthy_followers(core).iter().filter(lacks).collect()
     }
 
-    /// How far this leader has let `member` commit; 0 if this member does not lead.
+    /// The highest index that `member` can commit with the messages that this leader has sent it; 0
+    /// if this member does not lead.
     #[doc(hidden)]
     pub fn commit_sent_to(&self, member: Member) -> Index {
         self.leadership().map_or(0, |leader| {
@@ -328,9 +332,9 @@ impl Raft {
         is_settled && is_quorum && term == core.term
     }
 
-    /// Makes `member`, whose first incarnation is `since`, the learner. It becomes a voter when it
-    /// has caught up, if `promotes` is set. Repeat the call until the configuration shows the
-    /// result.
+    /// Adds `member` as the learner, and ignores its messages from before its start number `since`.
+    /// If `promotes` is set, it becomes a voter when it has caught up. Repeat the call until the
+    /// configuration shows the result.
     pub fn admit(
         &mut self,
         now: Micros,

@@ -16,8 +16,9 @@ use crate::types::{Index, Member, MemberSet, Micros};
 const MAX_LEARNER_TIMEOUTS: u8 = 5;
 
 impl Leader {
-    /// Makes `member`, which got a new disk in incarnation `joined_in`, the learner. There is one
-    /// learner at a time, so a member repeats its request until it knows that it is a voter.
+    /// Makes `member` the learner. It has a new disk since its start number `joined_in`. The
+    /// request may be ignored, because there is only one learner at a time, so a member repeats it
+    /// until it knows that it is a voter.
     pub fn add_learner(&mut self, context: &mut Context<'_>, member: Member, joined_in: u32) {
         let Some((_, members)) = self.committed_configuration(context.core) else {
             return;
@@ -37,15 +38,17 @@ impl Leader {
         self.progress[member.rank()].forget_log(self.batched_through + 1, self.rounds.newest + 1);
     }
 
-    /// Answers a `member` that has lost entries with the last entry that it can have had from this
-    /// leader.
+    /// Handles a follower's report that its disk has lost entries. The leader forgets that
+    /// follower's acknowledgements, and replies with the last entry that it has sent to any
+    /// follower, which bounds what was lost.
     pub fn on_loss_report(
         &mut self,
         context: &mut Context<'_>,
         member: Member,
         report: LossReport,
     ) -> Disposition {
-        // The rank may still belong to the sender's predecessor, for which it must not count.
+        // The configuration may still list an earlier member under the sender's rank. The sender
+        // must not be counted in that member's place.
         let (_, members) = context.core.configuration(Index::MAX);
         if members.since(member) != report.joined_in {
             return Disposition::Stale;
@@ -83,7 +86,8 @@ impl Leader {
         let core = &context.core;
         self.heartbeat_receivers =
             core.other_voters().iter().take(core.followers_for_quorum()).collect();
-        // The promise of a former voter no longer supports the lease.
+        // The change may have removed a voter. The read lease must no longer rely on that member's
+        // promise not to vote.
         self.limit_lease(core);
     }
 
@@ -108,8 +112,8 @@ impl Leader {
         if is_new { Disposition::Accepted } else { Disposition::Duplicate }
     }
 
-    /// The non-voter that needs the log, and when: the learner or a removed member. Its
-    /// configuration entry and the term's first entry must be committed first (rule R40).
+    /// The learner or removed member that the leader must send an append to next, and when. There
+    /// is none until the latest configuration and the term's first entry are committed (rule R40).
     fn next_non_voter(&self, core: &Core) -> Option<(Micros, Member)> {
         let (index, found) = core.log.configuration(Index::MAX)?;
         let removed_member = self.removed_member.filter(|member| !found.has(*member));
@@ -164,11 +168,13 @@ impl Leader {
         if !is_learner {
             return self.send_removal_notice(context, member, index);
         }
-        // A voter must be able to vote, which requires knowing that its readmission is committed.
+        // Promote the learner only after it was sent the commit of the entry that admitted it.
+        // Until it knows of that commit, it refuses to vote.
         let lag = context.core.tuning.lag_most_entries;
         let is_ready =
             progress.knows_commit_of(index) && progress.matched + lag >= self.batched_through;
-        // Only the learner's reply shows that it has persisted that commit index (rule R40).
+        // The learner must also have acknowledged that commit index, which shows that it will still
+        // know it after a restart (rule R40).
         let is_admitted = progress.stream.known_commit >= index;
         if is_ready && is_admitted && context.core.may_promote(member, found) {
             self.promote(context, &found.taken_in());
@@ -204,8 +210,9 @@ impl Leader {
     }
 
     /// Appends a configuration without `member`, or notifies the member again if it is already
-    /// removed. The requester's log ends at `known`, which exposes a duplicate of an old request
-    /// that arrives after the member has rejoined.
+    /// removed. `known` is the end of the requester's log. A request from a log that lacks the
+    /// latest configuration removes no member, because it may be a delayed duplicate from before
+    /// the member rejoined.
     pub fn remove_member(&mut self, context: &mut Context<'_>, member: Member, known: Position) {
         let core = &context.core;
         let Some((index, members)) = self.committed_configuration(core) else {
@@ -229,8 +236,9 @@ impl Leader {
         self.progress[member.rank()].sent_commit = 0;
     }
 
-    /// Sends `member` the log up to its removal at `index`. A member that does not reply is
-    /// notified when it next asks.
+    /// Sends the removed `member` the log up to its removal at `index`, unless it already knows
+    /// that the removal is committed. If the member does not reply, it is notified when it next
+    /// asks for a vote.
     pub fn send_removal_notice(&mut self, context: &mut Context<'_>, member: Member, index: Index) {
         if self.progress[member.rank()].knows_commit_of(index) {
             self.removed_member = None;
@@ -247,7 +255,8 @@ impl Leader {
         let Some(successor) = members.iter().max_by_key(matched) else {
             return false;
         };
-        // The successor gets its append last, when the others are free to vote.
+        // The successor gets its append last, so that the other followers are already released from
+        // their promises not to vote when it campaigns.
         let last = context.core.log.last_index();
         let lacks_from = matched(&successor) + 1;
         for member in context.core.other_voters().without(MemberSet::only(successor)).iter() {

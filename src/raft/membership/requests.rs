@@ -60,7 +60,8 @@ pub(crate) fn send_join_request(context: &mut Context<'_>) {
     core.join_request_at =
         *now + Micros(core.tuning.election_timeout_min_us / REQUESTS_PER_TIMEOUT);
     if core.policies.caller_decides_members() && core.may_vote() {
-        // This member may stay a learner for good, so it asks again only after an election timeout.
+        // The caller decides when this learner is promoted, which may be never. So the learner
+        // repeats its request only after an election timeout.
         core.join_request_at = Micros::NEVER;
     }
     let question = PreVoteKind::Join(core.joined_in);

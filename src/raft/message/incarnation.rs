@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use crate::types::{Index, Member, MemberSet, Micros, Term};
 
-/// The offset of [`StaleDiskEvidence::IncarnationReused`] in a term field. No real term is this
-/// high. The incarnation is added from bit 30 on, and the mark below that.
+/// The base value that encodes [`StaleDiskEvidence::IncarnationReused`] in a message's term field.
+/// No real term is this high. The incarnation's number is added from bit 30 on, and the request's
+/// random mark in the lower bits.
 const REUSED_TERM_OFFSET: Term = 1 << 62;
 /// The offset of [`StaleDiskEvidence::LacksAcknowledged`] in a term field.
 const HELD_TERM_OFFSET: Term = 1 << 61;
@@ -26,18 +27,19 @@ pub struct Incarnation {
 /// Evidence that a member's disk is outdated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StaleDiskEvidence {
-    /// The member has used this incarnation already. `asked` is the random mark in the request,
-    /// because the request may be a delayed message of an earlier process.
+    /// The member has started with this incarnation number before, so its disk must be an old copy.
+    /// The evidence echoes the request's random mark, so that the member can ignore a reply to a
+    /// delayed request of an earlier process.
     IncarnationReused {
         /// The incarnation.
         incarnation: u32,
         /// The random mark in the request.
         request_mark: u32,
     },
-    /// The member acknowledged the log up to this committed index.
+    /// The member's log no longer reaches this index, although the member has acknowledged it.
     LacksAcknowledged(Index),
-    /// The member has all entries that it acknowledged, but may have committed further entries
-    /// early, up to this index (rule R93).
+    /// The member has all entries that it acknowledged, but lacks later ones up to this index,
+    /// which the leader had allowed it to commit before the leader did (rule R93).
     LacksEarlyCommit(Index),
 }
 
@@ -75,9 +77,11 @@ impl StaleDiskEvidence {
 pub struct Incarnations {
     /// The incarnation that this member announces; the number is 0 without a disk.
     pub own: Incarnation,
-    /// The incarnation of this process. A managed member may announce an earlier one (rule R80).
+    /// The incarnation (numbered start) of this process. A member of the store may announce an
+    /// earlier one to a peer that has not confirmed the earlier one yet (rule R80).
     pub process: Incarnation,
-    /// The incarnation that a managed member announces to each peer in place of `own`, by rank.
+    /// The incarnation that this member announces to each peer in place of `own`, by the peer's
+    /// rank. Only members of the store keep one for each peer.
     pub announced: Vec<Incarnation>,
     /// The members whose latest start showed an outdated disk, and until when their messages are
     /// ignored.
@@ -85,23 +89,26 @@ pub struct Incarnations {
     ignored_until: Micros,
     /// The latest known incarnation of each member, by rank.
     pub known: Arc<[Incarnation]>,
-    /// The members that have not confirmed this incarnation yet.
+    /// The peers that have not yet confirmed that this member started from an up-to-date disk.
     pub unconfirmed: MemberSet,
-    /// The ranks that had no voter when this member started. A member of such a rank is asked to
-    /// confirm this incarnation when its first message arrives.
+    /// The ranks (member indices) that belonged to no voter when this member started. If a message
+    /// arrives from such a rank, its sender is asked to confirm that this member's disk is up to
+    /// date.
     pub unasked: MemberSet,
     /// How many times the peers were asked to confirm this incarnation, and when they were last
     /// asked.
     pub times_asked: u8,
     pub asked_at: Micros,
-    /// When this member may vote even without all confirmations.
+    /// When this member stops waiting for its peers to confirm that its disk is up to date, and may
+    /// vote anyway.
     may_vote_at: Micros,
     /// The member that found this disk outdated, and the latest incarnation that it knows.
     pub outdated_by: Option<(Member, u32)>,
 }
 
 impl Incarnations {
-    /// Starts the incarnation `own`. The `others` are asked to confirm it at `asked_at`.
+    /// Creates the state for a process that starts as incarnation `own`. At `asked_at`, it will ask
+    /// the `others` to confirm that its disk is up to date.
     pub fn begin(
         own: Incarnation,
         known: Arc<[Incarnation]>,

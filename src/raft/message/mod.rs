@@ -252,11 +252,12 @@ pub struct Append {
     /// How many times at least the receiver should ask a silent leader whether it is alive, before
     /// it starts an election (rule R29). Zero means the receiver's own setting.
     pub inquiries: u64,
-    /// The loss that the leader measures, in parts per million. It is 0 unless the network counts
-    /// as lossy (rule R29).
+    /// The message loss rate that the leader measures, in parts per million. It is 0 unless the
+    /// rate exceeds `silence_is_loss_above_per_mille` (rule R29).
     pub loss_ppm: u64,
-    /// The longest round trip from the leader to a healthy follower. It is zero if every resend
-    /// timeout covers it (rule R29).
+    /// The longest round trip from the leader to a healthy follower, from which followers derive
+    /// their timeouts for an election. It is zero if the round trip is below the minimum resend
+    /// timeout (rule R29).
     pub round_trip: Micros,
     /// The number of the follower's liveness check that this append answers (rule R28), counted
     /// from 1. 0 if it answers none.
@@ -325,7 +326,8 @@ pub struct Refusal {
 /// have been lost (rule R32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Repeated {
-    /// The acknowledged round. It is older than the resend, unless it has overtaken the resend.
+    /// The number of the append that was acknowledged. It is usually an earlier append than the
+    /// resend that is being answered, but may be a later one that overtook the resend.
     pub round: Round,
     /// The last index of the acknowledged append.
     pub through: Index,
@@ -350,8 +352,9 @@ pub struct AppendReply {
     /// Set if the sender rejected the append. `members` then lists the followers before it in the
     /// chain.
     pub refusal: Option<Refusal>,
-    /// The acknowledgement of another round, if that shows that the rest of the route holds the
-    /// entries already (rule R32).
+    /// An acknowledgement of another append, which shows that the remaining followers of the chain
+    /// already hold the entries. The sender then replies for them instead of relaying the append
+    /// (rule R32).
     pub repeated: Option<Repeated>,
 }
 
@@ -366,7 +369,8 @@ pub struct PreVote {
     /// [`Cause::Campaign`], [`Cause::Retry`] or, from a follower to its silent leader,
     /// [`Cause::Inquiry`].
     pub cause: Cause,
-    /// The encoded [`PreVoteKind`]. The leader's reply repeats it (rule R28).
+    /// What the sender asks for, as an encoded [`PreVoteKind`]. A leader echoes the value in its
+    /// reply, so that the sender can match the reply to its request (rule R28).
     pub question: u64,
 }
 
@@ -399,7 +403,8 @@ pub struct PreVoteReply {
     pub granted: bool,
     /// Cause of the request.
     pub cause: Cause,
-    /// The sender's leader. The datagram names it.
+    /// The leader that the sender knows, if any. On the wire, this is the `leader` key that every
+    /// datagram has.
     pub leader: Option<Member>,
 }
 
@@ -421,8 +426,8 @@ pub struct VoteReply {
     pub term: Term,
     /// Whether the vote was given.
     pub granted: bool,
-    /// Highest commit index that the sender has heard of. Puts up to it have been answered, so the
-    /// new leader does not answer them again (rule R3).
+    /// The highest commit index that the sender has heard of. Clients have been answered up to that
+    /// index, so the new leader does not answer them again (rule R3).
     pub heard_commit: Index,
     /// Cause of the request.
     pub cause: Cause,

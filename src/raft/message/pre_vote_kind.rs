@@ -1,7 +1,8 @@
 //! The requests that a pre-vote message can carry.
 //!
-//! Released replicas read them from ranges of one number, the `question` field. Only this file
-//! knows those ranges. They must stay, so that a cluster can be upgraded one replica at a time.
+//! On the wire, each kind of request is a range of values of one number, the `question` field. Only
+//! this file knows those ranges. They must not change, so that a cluster can be upgraded one
+//! replica at a time.
 
 use super::incarnation::Incarnation;
 use crate::types::{MAX_RANKS, Member};
@@ -73,7 +74,8 @@ impl PreVoteKind {
 /// must not get new variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LossReport {
-    /// The incarnation in which the sender joined.
+    /// The incarnation (numbered start) in which the sender joined the cluster with its present
+    /// disk.
     pub joined_in: u32,
     /// A random number that distinguishes the leader's answer from an answer to an earlier process.
     mark: u64,

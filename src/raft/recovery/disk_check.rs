@@ -2,12 +2,14 @@
 //! incarnation and the end of its log. A member that knows a later state objects, and the starting
 //! member must stop.
 //!
-//! A managed member announces an incarnation to each peer separately (rule R80). The number for a
-//! peer rises only after that peer has confirmed the last one. So a directory that a peer would
-//! refuse stays refused, however often the member starts, and whoever else accepts it.
+//! A member of the store keeps a separate incarnation number for each peer, and raises it only
+//! after that peer has confirmed the previous number (rule R80). Otherwise an outdated copy could
+//! be restarted until its number passed the one that the peer knows. So a peer that would refuse a
+//! data directory keeps refusing it, even if other peers accept it.
 //!
-//! The announcements are stored in the list of the others' incarnations. This member's own slot has
-//! its first one. Behind the last rank follow the later ones, by the rank of their receiver.
+//! These numbers are persisted in the same list as the peers' incarnations. The element at this
+//! member's own rank holds the first number that it announced. The later numbers follow after the
+//! last rank, ordered by the rank of their receiver.
 
 use crate::event::{Output, To};
 use crate::message::incarnation::{Incarnation, Incarnations, StaleDiskEvidence};
@@ -18,8 +20,9 @@ use crate::state::loss::Loss;
 use crate::state::{Context, Core};
 use crate::types::{Index, Member, Micros, Term};
 
-/// How often the others are asked during one minimum election timeout. After that time this member
-/// may vote. A member that has not replied is asked again when it sends something.
+/// How many times a starting member asks its peers whether its disk is outdated, within one minimum
+/// election timeout. After that time the member may vote. A peer that has not replied is asked
+/// again when a message from it arrives.
 const REQUESTS_PER_TIMEOUT: u8 = 4;
 
 /// The value that replaces the random mark of an announced incarnation once the peer has confirmed
@@ -52,15 +55,17 @@ impl Core {
     pub fn choose_announcements(&mut self) {
         let Incarnation { mark, .. } = self.incarnations.process;
         let first = self.incarnations.of(self.me);
-        // An empty list tells a later repair that this member has always been alone.
+        // A founding member without peers stores no incarnation. A later repair of its data
+        // directory concludes from the empty list that the member has never had a peer.
         let is_lone_founder = self.joined_in == 0 && self.other_voters().is_empty();
         if is_lone_founder && self.incarnations.known.is_empty() {
             self.incarnations.own = Incarnation { number: 1, mark };
             return;
         }
         if first.number == 0 {
-            // The directory is new, repaired, or of an earlier version. No announcement has
-            // exceeded its incarnation.
+            // No announcement is stored, because the data directory is new, repaired, or written by
+            // an earlier version. The process's own incarnation is then at least as high as any
+            // announced before, so all peers get that one.
             let known = &mut self.incarnations.known;
             *known = known.iter().take(self.member_count).copied().collect();
             return self.store_first_announcement();
@@ -87,10 +92,10 @@ impl Core {
         self.store_announcement(self.me, self.incarnations.own);
     }
 
-    /// Records that `member` has confirmed this start, so the next start announces a higher
-    /// incarnation to it. Returns whether a higher incarnation must be announced now. That is so if
-    /// the confirmed one was a repeat, which cannot distinguish this start from that of an earlier
-    /// copy of the data directory.
+    /// Records that `member` has confirmed this start, so that the next start announces a higher
+    /// incarnation to it. Returns true if a higher incarnation must be announced right now. That
+    /// happens if the confirmed incarnation was left over from an earlier start: an old copy of the
+    /// data directory could have announced it too.
     pub fn on_start_confirmed(&mut self, member: Member) -> bool {
         let Incarnation { mark, .. } = self.incarnations.process;
         let mut announced = self.incarnations.announced_to(member);
@@ -216,8 +221,9 @@ pub(crate) fn on_stale_disk_evidence(
     }
 }
 
-/// The leader of `term` relies on this managed member's log up to `held`. If the member lacks that,
-/// it recovers as it does after damage (rule R67).
+/// Starts log recovery, as after disk damage (rule R67), if this member lacks entries that it has
+/// acknowledged. The leader of `term` has reported that it counts on this member's log up to
+/// `held`.
 fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
     let last = core.log.last();
     // The leader's report may answer a check that this member sent before it acknowledged those

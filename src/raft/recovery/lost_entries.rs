@@ -1,9 +1,9 @@
 //! A member whose disk has lost entries that it may have acknowledged (rule R67).
 //!
 //! This follows protocol-aware recovery (Alagappan et al., FAST 2018). The member still knows its
-//! term, and a position that its log did not exceed. It votes as if its log reached that position,
-//! so every leader still has all that was committed with its help. It does not lead, because it
-//! cannot supply those entries.
+//! term, and an upper bound on where its log ended. It votes as if its log reached that bound, so
+//! any leader that it helps to elect has every entry that was committed with its acknowledgement.
+//! It does not campaign, because it could not send the lost entries.
 //!
 //! A leader sends it the entries again. Without a leader, another member's snapshot can close the
 //! gap before the entries that are still readable.
@@ -40,8 +40,10 @@ impl Core {
         self.may_vote() && self.loss().is_none_or(|loss| last >= loss.through)
     }
 
-    /// Whether this member's acknowledgements count. Its log may have lost the entry that admitted
-    /// it (rule R39), but a leader answers a report only if that entry exists.
+    /// Whether this member's acknowledgements count towards a quorum. They do if it may vote, which
+    /// requires the entry that admitted it (rule R39). Disk damage may have destroyed that entry,
+    /// so they also count once the leader has answered this member's report of the damage: a leader
+    /// answers only admitted members.
     pub fn counts_towards_quorum(&self) -> bool {
         let is_answered = matches!(
             self.integrity,
@@ -84,8 +86,8 @@ pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
     }
 }
 
-/// Records whether the leader's log, which an append has shown up to `through`, has all that is
-/// committed here (rule R81).
+/// Records whether the leader's log conflicts with entries that this member has committed (rule
+/// R81). `disposition` is the result of an append that ended at `through`.
 pub(crate) fn check_divergence(core: &mut Core, through: Index, disposition: Disposition) {
     match disposition {
         Disposition::Implausible => core.has_diverged = core.policies.has_snapshots(),
@@ -113,8 +115,9 @@ pub(crate) fn on_log_grown(context: &mut Context<'_>) {
     }
 }
 
-/// Appends what `fragment` has beyond the log, if it continues the log. An undamaged member would
-/// still have these entries too.
+/// Appends the entries of `fragment` (a readable part of the damaged log) that come after the end
+/// of the log, if they are known to continue it. That is safe, because the member would still hold
+/// these entries without the damage.
 fn append_fragment(context: &mut Context<'_>, fragment: &Fragment) {
     let core = &mut context.core;
     let Some(rest) = fragment.entries_after(&core.log, core.commit) else { return };

@@ -15,9 +15,10 @@ use crate::tuning::Tuning;
 use crate::types::{Entry, Index, Member, Micros};
 
 impl Raft {
-    /// Restores a member from `stored`, which is empty for a new disk. The caller must write what
-    /// [`Raft::take_unstored`] returns. Until it calls [`Raft::on_stored`], it may send only this
-    /// member's own appends.
+    /// Restores a member from `stored`, which is empty for a new disk. The caller must write to
+    /// disk what [`Raft::take_unstored`] returns. Until it reports the sync with
+    /// [`Raft::on_stored`], it must hold back all messages except the appends that this member
+    /// sends as the leader.
     ///
     /// The member may have crashed right after its longest promise not to vote. It waits that long
     /// before it votes or starts an election (rule R36).
@@ -43,7 +44,8 @@ impl Raft {
         // Members that restart together must not start elections at the same moment.
         let spread = core.election_at.since(core.startup_silence_until);
         if term > 0 {
-            // The others are running already.
+            // This is a restart, so the other members are already running. The quiet period that
+            // lets a new cluster's members start is not needed.
             core.startup_silence_until = now;
         }
         core.election_at = core.startup_silence_until.max(core.no_vote_until) + spread;
@@ -162,14 +164,16 @@ impl Raft {
             _ => (0, 0),
         };
 
-        // Only a later leader can have replaced acknowledged entries, and only uncommitted ones.
+        // The member should still have the entries that it acknowledged to this leader. Only a
+        // leader of a later term can have replaced any of them, and then only uncommitted ones.
         let must_have_all = core.policies.has_snapshots() && asked.term <= core.term + 1;
         let held = if must_have_all { matched } else { matched.min(core.commit) };
         let has_older_log = must_have_all && asked.last < core.log.position(held);
         let lacks_held = asked.last.index < held || has_older_log;
 
-        // Until this leader commits an entry that the member may have committed early (rule R93),
-        // the member's copy may be one of the two that made the majority.
+        // This leader may have let the member commit entries first (rule R93). Until the leader
+        // commits them too, their majority may consist of only the leader's copy and the member's,
+        // so the member must still have them.
         let is_relied_on = must_have_all && announced > core.commit;
         let lacks_announced = is_relied_on && asked.last < core.log.position(announced);
 
@@ -185,8 +189,8 @@ impl Raft {
             })
         } else {
             core.incarnations.record(member, incarnation);
-            // A new cluster has nothing to lose yet. First incarnations are synced with the first
-            // entries.
+            // A peer's first start needs no fsync of its own, because a new cluster has no data to
+            // lose yet. It is persisted with the first entries.
             let is_first = incarnation.number == 1;
             core.persistence.iter_mut().for_each(|persistence| persistence.is_dirty |= !is_first);
             None

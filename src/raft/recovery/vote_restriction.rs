@@ -1,10 +1,11 @@
-//! Restricts the votes of a managed member from its start until it has caught up with a leader
+//! Restricts the votes of a member of the store from its start until it has caught up with a leader
 //! (rules R79 and R80).
 //!
-//! Its directory may have forgotten entries without showing it: the disk has lost a write, or the
-//! directory is an old copy. Raft's election is then no longer safe. But the members tell each
-//! other where their logs end when they start (rule R43). So this member supports only the longest
-//! log that it has heard of, and only members that have had the chance to object to its directory.
+//! The member may have lost entries without knowing it, because its disk dropped a write or its
+//! data directory is an old copy. Raft's usual voting rule is then unsafe. But starting members
+//! tell each other where their logs end (rule R43). So this member votes only for the longest log
+//! that it has heard of, and only for members that have checked its data directory for being
+//! outdated.
 
 use super::disk_check;
 use crate::message::pre_vote_kind::PreVoteKind;
@@ -14,10 +15,12 @@ use crate::state::loss::{LostEarlyCommit, VoteRestriction};
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
 
-/// How many election timeouts the member with the longest log gets to win. That member may have
-/// crashed since.
+/// For this many election timeouts, a restarted member votes only for the longest log that it has
+/// heard of. The wait is limited because the member with that log may have crashed since.
 const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
-/// How long a member that has dropped a torn write waits for the next voter to appear.
+/// How long a member waits for the next absent voter to report its log, before it votes without
+/// that report. This applies if the member discarded a torn write at its start, which it may have
+/// acknowledged.
 const MAX_WAIT_AFTER_TORN_WRITE: Micros = Micros::from_seconds(10);
 
 impl Core {
@@ -40,19 +43,22 @@ impl Core {
         }
     }
 
-    /// Makes this member wait before it supports a shorter log, because it may have committed
-    /// entries up to `through` early and then lost them (rule R93).
+    /// Makes this member wait before it votes for a log that ends before `through`. The leader had
+    /// allowed it to commit up to there ahead of the leader (rule R93), so it may have served those
+    /// entries and then lost them.
     ///
-    /// An ordinary restart leaves the same log, and the leader's copy may never return. So the wait
-    /// must end, or two healthy members would be without a leader for ever.
+    /// The wait is limited, because the entries may simply not have been synced before an ordinary
+    /// restart, and the leader that has them may never return. Two healthy members would then be
+    /// without a leader for ever.
     pub fn wait_for_early_commits(&mut self, now: Micros, through: Position) {
         if through.term >= self.term {
             self.lost_early_commit = Some(LostEarlyCommit { through, since: now });
         }
     }
 
-    /// Whether a log that ends at `last` lacks entries that may have been committed early, and the
-    /// leader that has them may still return.
+    /// Whether this member still refuses to vote for a log that ends at `last`, because that log
+    /// lacks entries that this member may have committed ahead of the leader and then lost. It
+    /// refuses for one election timeout, in case the leader that has them returns.
     fn awaits_early_commits(&self, now: Micros, last: Position) -> bool {
         let Some(LostEarlyCommit { through, since }) = self.lost_early_commit else {
             return false;
@@ -66,8 +72,8 @@ impl Core {
         self.vote_restriction.is_none() || !self.incarnations.unconfirmed.contains(other)
     }
 
-    /// Whether the vote restriction lets this member help to elect a log that ends at `last`,
-    /// together with the member `other`.
+    /// Whether this recently restarted member may vote for `other`, or count the vote of `other`
+    /// for itself. `last` is the end of the candidate's log.
     fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
         if self.awaits_early_commits(now, last) {
             return false;
@@ -91,7 +97,8 @@ impl Core {
             max_wait = max_wait.max(MAX_WAIT_AFTER_TORN_WRITE);
         }
         let waits_for_longer_log = last < longest && now < progress_at + max_wait;
-        // A log that grows after the wait for the absent voters must not begin that wait again.
+        // After discarding a torn write, wait for the voters that have not confirmed this start.
+        // The wait counts from the last confirmation, so news of a longer log does not restart it.
         let lacks_answer = self.other_voters().iter().any(|voter| silent.contains(voter));
         let waits_for_voter = is_in_doubt && lacks_answer && now < answered_at + max_wait;
         !waits_for_longer_log && !waits_for_voter
@@ -111,14 +118,17 @@ pub(crate) fn accepts_message(
         return true;
     }
     if context.core.incarnations.ignored_members(context.now).contains(from) {
-        // The sender is about to stop, and may have another history with the same terms.
+        // The sender's disk seems to be an outdated copy, so its log may differ despite equal
+        // terms. It will stop soon.
         return false;
     }
     let own = context.core.log.last();
     if let Message::PreVote(request) = message {
         record_log_end(context, from, request.last);
         if matches!(request.asks(), Some(PreVoteKind::Started(_))) && request.last < own {
-            // The confirmation that follows has no field for this member's last log position.
+            // The sender has just started, and must learn that this member has a longer log. The
+            // reply to its request has no field for a log position, so this member also sends its
+            // own start announcement, which has one.
             context.send(from, disk_check::start_announcement(context.core, from));
         }
     }

@@ -63,8 +63,8 @@ impl Leader {
             }
         }
 
-        // The pipeline is full, or all entries are sent. An answer, or the next proposal, sets the
-        // time again.
+        // The pipeline is full, or all entries are sent. The next acknowledgement or proposal
+        // schedules the next batch.
         self.flush_at = None;
         self.lingering.clear();
     }
@@ -99,8 +99,8 @@ impl Leader {
         true
     }
 
-    /// How many followers must get each batch so that an entry that is committed early has a third
-    /// copy (rule R93). 0 if third copies are off.
+    /// How many followers must get each batch if followers may commit ahead of the leader (rule
+    /// R93): all of them, so that such an entry is on a third disk too. 0 if that is not requested.
     fn receivers_for_third_copy(&self, core: &Core) -> usize {
         if *self.sends_third_copy { core.other_voters().len() } else { 0 }
     }
@@ -110,10 +110,10 @@ impl Leader {
         self.choose_receivers(core, responsive, end, self.batch_receivers(core))
     }
 
-    /// Chooses the receivers of the batch up to `end`. These are the next `wanted` followers in the
-    /// rotation, `responsive` ones first (rules R17, R26). With `star` and `broadcast` they are all
-    /// healthy followers. A follower that lacks more than one append is left out until it has
-    /// caught up.
+    /// Chooses the receivers of the batch up to `end`: the next `wanted` followers in the rotation,
+    /// `responsive` ones first (rules R17, R26). With the fan-outs `star` and `broadcast`, all
+    /// healthy followers are chosen. A follower is skipped if its missing entries and the batch do
+    /// not fit into one append.
     fn choose_receivers(
         &self,
         core: &Core,
@@ -208,8 +208,9 @@ impl Leader {
             self.without_sent_entries(context.core, what);
         let Context { core, now, out } = context;
 
-        // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
-        // leader then lost that entry in a crash, two members could never elect another.
+        // A removed member gets only committed entries. If it held its own uncommitted removal, it
+        // could neither campaign nor vote for a shorter log. If the leader then lost that entry in
+        // a crash, a cluster of two could never elect a leader again.
         let is_outside = route.first().is_some_and(|to| core.is_non_member(to));
         let gets_only_committed = is_outside && core.policies.caller_decides_members();
         let last = if gets_only_committed { last.min(core.commit) } else { last };
@@ -227,7 +228,8 @@ impl Leader {
 
         let members = if route.is_empty() { core.other_voters() } else { route.members() };
         let hops = route.len().max(1);
-        // Resent entries also count as load.
+        // Appends that carry a new batch or resend entries ask for the shorter promise not to vote,
+        // which is meant for a busy cluster (`promise_under_load_us`).
         let is_load = cause == Cause::Replicate || (cause == Cause::Resend && first <= last);
         let promise =
             if is_load { core.tuning.promise_under_load() } else { core.tuning.promise() };
@@ -271,7 +273,8 @@ impl Leader {
         // (rule R7).
         core.promise_not_to_vote(*now, promise);
 
-        // Only the leader can measure the network, so it advises its followers (rule R29).
+        // Only the leader exchanges enough messages to measure loss and round trips, so each append
+        // passes its measurements on to the followers (rule R29).
         let loss_ppm = self.reported_loss_ppm(core);
         core.reported_loss_ppm = Some(loss_ppm);
         let round_trip = self.round_trip_to_report(core);
@@ -305,9 +308,9 @@ impl Leader {
         if self.is_lossy(core) { self.loss.long_term_ppm().min(MAX_REPORTED_LOSS) } else { 0 }
     }
 
-    /// The round trip that appends report: the longest to a healthy follower, or zero if every
-    /// resend timeout covers it (rule R29). Followers need it for an election, because they have
-    /// not measured the links between them.
+    /// The round trip that appends report to followers: the longest from this leader to a healthy
+    /// follower, or zero if that is below the minimum resend timeout (rule R29). Followers need it
+    /// for the timeouts of an election, because they have not measured the links among themselves.
     pub fn round_trip_to_report(&self, core: &Core) -> Micros {
         let mut longest = Micros(0);
         for member in core.other_voters().iter() {
@@ -323,9 +326,10 @@ impl Leader {
         if is_told { longest } else { Micros(0) }
     }
 
-    /// Records that the followers in `asked` must reply to the rounds from `first` on. The leader
-    /// expects a quorum's reply only if enough of them for a quorum are `responsive`, because the
-    /// silence of slow followers proves nothing (rule R23).
+    /// Starts the wait for a quorum's reply to the appends from round `first` on, which went to the
+    /// followers in `asked`. The wait starts only if enough of those followers are `responsive` to
+    /// form a quorum, because a slow follower's silence does not show that contact is lost (rule
+    /// R23).
     pub fn expect_replies(
         &mut self,
         context: &Context<'_>,
@@ -387,8 +391,9 @@ impl Leader {
         }
     }
 
-    /// Sends entries to the followers outside the quorums that lag too far: one append at a time,
-    /// or as many as a stream's window takes.
+    /// Sends catch-up entries to the followers that lag too far because they were left out of
+    /// recent batches. Each gets one append at a time, or on a stream as many as its flow-control
+    /// window allows.
     pub fn maybe_catch_up(&mut self, context: &mut Context<'_>) {
         if context.core.policies.has_streams() {
             for member in context.core.other_voters().iter() {

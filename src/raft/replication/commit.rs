@@ -23,7 +23,9 @@ impl Leader {
         from: Member,
         reply: &AppendReply,
     ) -> Disposition {
-        // A distant follower may be thousands of rounds behind, and no resend replaces its answers.
+        // The leader remembers only its latest rounds of appends, but a distant follower may be
+        // thousands of rounds behind. On a stream nothing is resent, so such a follower's replies
+        // must count anyway.
         let is_stream = context.core.policies.has_streams() && reply.members.len() <= 1;
         let round = match self.rounds.get(reply.round) {
             Some(round) => Some(*round),
@@ -51,8 +53,8 @@ impl Leader {
             }
         }
 
-        // Such a reply comes from a learner, which has the entries but does not count towards a
-        // quorum (rule R39).
+        // A reply that names no accepting member and is no rejection comes from a learner. The
+        // learner has the entries, but does not count towards a quorum (rule R39).
         if reply.members.is_empty() && reply.refusal.is_none() {
             return self.on_non_voter_ack(context, from, &round, reply.through);
         }
@@ -61,7 +63,8 @@ impl Leader {
         let was_suspect = self.progress[from.rank()].is_suspected;
         let mut moved = self.record_ack(context, &round, reply.members, reply.through);
         if let Some((repeated, Some(original))) = repeated {
-            // Each member is credited only with the round that it has accepted (rule R32).
+            // The reply also repeats other followers' acknowledgement of another append. Credit
+            // them with that append's round, because they never received this one (rule R32).
             let Repeated { members, through, .. } = repeated;
             moved |= self.record_ack(context, &original, members, through);
             self.apply_repeated_ack(&round, reply.through);
@@ -111,7 +114,8 @@ impl Leader {
         let mut expected = 0;
         for member in members.iter() {
             let progress = &mut self.progress[member.rank()];
-            // A round from before the member lost its disk never counts (rule R39).
+            // Ignore an acknowledgement of an append from before the member lost its disk, because
+            // the member no longer has those entries (rule R39).
             if round.number < progress.first_valid_round {
                 continue;
             }
@@ -160,7 +164,8 @@ impl Leader {
         self.maybe_flush(context);
     }
 
-    /// Updates commit index, lease and reads after an answer. Reads are released last (rule R2).
+    /// Updates the read lease and the commit index after an acknowledgement, and then releases the
+    /// waiting reads. Reads come last, so that they see the newly committed entries (rule R2).
     fn advance_quorum(&mut self, context: &mut Context<'_>) {
         let core = &context.core;
         let round = core.reached_by_quorum(|m| self.progress[m.rank()].acked_round);
@@ -318,8 +323,9 @@ impl Leader {
         let responsive = self.responsive_followers(context.core);
         let asked = self.choose_quorum(context.core, responsive, self.batched_through);
 
-        // A leader without contact to a quorum asks all followers, including suspects. For a read
-        // alone, followers that already owe a reply are skipped, because a later round also serves.
+        // A leader that has lost contact with its quorum asks all followers, even those suspected
+        // to be down. If only a read is waiting, it skips the followers that already owe a reply,
+        // because a later round can confirm the read too.
         if self.needs_quorum_contact || asked.len() < context.core.followers_for_quorum() {
             context.mark(Mark::RoundWithoutQuorum);
             if self.needs_quorum_contact

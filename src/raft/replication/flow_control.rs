@@ -40,9 +40,12 @@ pub struct InflightWindow {
     pub heard_at: Micros,
     /// The commit index that the follower has confirmed.
     pub known_commit: Index,
-    /// An unanswered round, and the commit index that it carried.
+    /// The round of an append that the follower has not acknowledged yet, and the commit index in
+    /// that append. The acknowledgement will raise `known_commit`.
     pub unconfirmed_commit: Option<(Round, Index)>,
-    /// The follower may commit up to here as soon as it has synced that far (rule R93).
+    /// The index that the leader has reported to this follower as synced on the leader's disk. With
+    /// three voters, the follower may commit up to it as soon as it has synced that far itself
+    /// (rule R93).
     pub early_commit_index: Index,
 }
 

@@ -13,8 +13,8 @@ use crate::types::{Index, Member, MemberSet, Micros};
 /// this many times.
 const SUSPECT_BACKOFF_DOUBLINGS: u8 = 5;
 
-/// A leader that sends no idle heartbeats (`quiet`) keeps probing a silent follower for this many
-/// probe intervals after the last put.
+/// A leader that sends no idle heartbeats (`quiet`) keeps probing an unresponsive follower for this
+/// many probe intervals after the last proposal.
 const PROBES_AFTER_LAST_PUT: u64 = 5;
 
 /// After this many heartbeats, another follower takes a turn at receiving the idle leader's
@@ -46,7 +46,8 @@ impl Leader {
             self.needs_any_reply(core)
         };
         if is_needed && progress.pending_reply.is_some() {
-            // The follower is asked already, and `overdue_at` says when to ask again.
+            // A reply from this follower is already outstanding, and the resend timer
+            // (`overdue_at`) decides when to send again.
             return Micros::NEVER;
         }
         if is_needed {
@@ -57,9 +58,9 @@ impl Leader {
             return progress.last_sent_at + Micros(soon);
         }
 
-        // This follower expects no heartbeats, but is probed if it has stopped replying. With
-        // `quiet`, the leader probes only for a while after its last put, because the follower may
-        // have clients to redirect (rule R1).
+        // This follower expects no heartbeats, but is probed if it has stopped replying. A leader
+        // that sends nothing while idle (`quiet`) still probes for a while after the last proposal,
+        // because the follower may have clients to redirect to the leader (rule R1).
         if progress.is_healthy() {
             return Micros::NEVER;
         }
@@ -148,7 +149,8 @@ impl Leader {
         if core.tuning.inquiries == 0 {
             Micros(0)
         } else if self.removed_member == Some(member) {
-            // A removed member must ask again if it misses the notice.
+            // A removed member gets the short timeout. If it misses the notice of its removal, it
+            // then soon contacts the leader again.
             core.tuning.election_timeout_min()
         } else if core.tuning.quiet
             || (!self.is_heartbeat_receiver(core, member) && self.are_heartbeat_receivers_ready())
@@ -230,8 +232,9 @@ impl Leader {
         }
     }
 
-    /// Whether all followers that get idle heartbeats have confirmed that role and are replying.
-    /// Only then may the other followers stop expecting heartbeats, or a crash could go unnoticed.
+    /// Whether all followers that were chosen to get idle heartbeats have acknowledged that choice
+    /// and reply in time. Only then may the other followers stop expecting heartbeats, or a crash
+    /// of the leader could go unnoticed.
     pub fn are_heartbeat_receivers_ready(&self) -> bool {
         self.heartbeat_receivers.iter().all(|watcher| {
             let progress = &self.progress[watcher.rank()];
@@ -281,10 +284,12 @@ impl Leader {
         let progress = &mut self.progress[member.rank()];
         let is_healthy = progress.is_healthy();
 
-        // The entries of one term begin at the same index in each log. So if this log has an entry
-        // of that term at `last.index` or before, the member holds it too.
+        // Treat the follower's last position as a conflict hint. The entries of one term begin at
+        // the same index in every log. So if this log has an entry of that term at or before
+        // `last.index`, the follower holds that entry too.
         let row = Hint { term: last.term, first: 1, last: last.index };
-        // On a stream, the rest may still be on its way.
+        // Resend only to an unresponsive follower, and never on a stream, where the entries that it
+        // lacks may still be in flight.
         let may_repeat = !is_healthy && !context.core.policies.has_streams();
         let is_new = |index: &Index| may_repeat && progress.matched <= *index;
         let agreement = context.core.log.agreement(row).filter(is_new);
@@ -302,8 +307,9 @@ impl Leader {
         self.send_append(context, AppendPlan { route, first, last, cause, wants_answer, question });
     }
 
-    /// Whether a quorum replied within two resend timeouts, or no reply is pending (rule R6). Every
-    /// put calls this, so the fixed timeout is checked first. Measured timeouts are never shorter.
+    /// Whether this leader is in contact with a quorum: no quorum's reply has been outstanding for
+    /// two resend timeouts (rule R6). Every proposal calls this, so the configured timeout is
+    /// checked first as a fast path. Measured timeouts are never shorter.
     pub fn has_quorum_contact(&self, core: &Core, now: Micros) -> bool {
         let fixed = core.tuning.resend_timeout_us;
         if self.lease.has_quorum_contact(now, Micros(fixed * 2)) || core.is_only_voter() {
@@ -349,9 +355,10 @@ impl Leader {
     /// When to ask all followers again, so that lost replies alone do not depose this leader at
     /// `lost_at` (rule R28).
     ///
-    /// If some followers get no idle heartbeats, the leader starts half an election timeout before
-    /// `lost_at`, or earlier if its requests take longer. Otherwise it starts when the heartbeats
-    /// have failed to reach a quorum.
+    /// If only some followers get idle heartbeats, the leader starts asking half an election
+    /// timeout before `lost_at`, or earlier if its repeated requests need more time than that. If
+    /// all followers get heartbeats, it starts when no quorum has replied for nearly an election
+    /// timeout.
     pub fn quorum_check_at(&self, core: &Core, lost_at: Micros) -> Micros {
         let QuorumCheck { is_requested: wanted, attempts: times, asked_at } = self.quorum_check;
         let is_enough = wanted || times >= core.quorum_check_attempts();
@@ -378,8 +385,8 @@ impl Leader {
         }
     }
 
-    /// Starts to ask a quorum until it answers, if it is time for that. `lost_at` is when this
-    /// leader would step down.
+    /// Starts asking all followers for a reply, if check-quorum would otherwise soon make this
+    /// leader step down, at `lost_at`.
     pub fn maybe_check_quorum(&mut self, core: &Core, now: Micros, lost_at: Micros) {
         if now >= self.quorum_check_at(core, lost_at) {
             self.needs_quorum_contact = true;

@@ -56,13 +56,15 @@ pub(crate) struct Leader {
     pub reads: VecDeque<(Ticket, Round)>,
     /// Whether a read waits for a round that has not begun.
     pub needs_read_index_round: bool,
-    /// Message loss between this leader and its live followers (rule R16). The model checker can
-    /// ignore it: there `silence_is_loss_above_per_mille` is 1,000 and few messages are lost.
+    /// The estimated message loss rate between this leader and its live followers (rule R16). It is
+    /// left out of the model checker's state hash, because the model checker's settings never treat
+    /// the network as lossy.
     pub loss: Unhashed<Loss>,
     /// When the leader last began to suspect that a follower is down, or zero if it never has. This
     /// matters only on a lossy network (rule R16).
     pub suspected_at: Unhashed<Micros>,
-    /// Time of the next tick of `heartbeat_always`.
+    /// When the next heartbeats are due, if they are sent at a fixed interval even under load
+    /// (`heartbeat_always`).
     pub tick_at: Micros,
     /// Whether a client is waiting because this leader has lost contact with its quorum (rule R6).
     /// The leader then keeps asking until a quorum has answered.
@@ -76,7 +78,8 @@ pub(crate) struct Leader {
     pub waiting_since: Option<Micros>,
     /// The followers that get heartbeats with `heartbeat_to = "watchers"`, longest-serving first.
     pub heartbeat_receivers: VecDeque<Member>,
-    /// Heartbeats sent since the watchers last rotated.
+    /// The number of idle heartbeats since a follower in `heartbeat_receivers` was last rotated
+    /// out.
     pub heartbeats_since_rotation: u32,
     /// A removed member that may not know of its removal yet (rule R41).
     pub removed_member: Option<Member>,
@@ -84,7 +87,8 @@ pub(crate) struct Leader {
     pub commit_unannounced: bool,
     /// Whether this leader's own write is overdue, so that commits must do without it (rule R54).
     pub is_own_sync_late: bool,
-    /// Whether both followers of three voters get each batch (rule R93).
+    /// Whether each batch goes to both followers of a cluster of three, and not only to the one
+    /// that a quorum needs (rule R93).
     pub sends_third_copy: Unhashed<bool>,
 }
 
@@ -134,8 +138,9 @@ impl Leader {
         }
     }
 
-    /// Starts a term with an empty entry. No follower has replied yet, so each gets it directly
-    /// (rule R15). The exception is `suspect`, the previous leader that fell silent (rule R16).
+    /// Starts a term by appending the no-op entry. Every follower gets that entry directly and not
+    /// along a chain, because none has replied yet (rule R15). `suspect` is the previous leader if
+    /// it stopped replying. It is treated as down from the start (rule R16).
     pub fn begin_term(context: &mut Context<'_>, suspect: Option<Member>) -> Leader {
         append(context, Arc::default());
         let mut leader = Leader::new(context.core, context.now);
@@ -143,8 +148,8 @@ impl Leader {
             leader.mark_suspected(context, member);
             leader.suspected_at = Unhashed::default();
             if context.core.policies.has_streams() {
-                // The previous leader may only have transferred leadership, and its clients wait
-                // until it knows its successor.
+                // Probe the previous leader anyway. It may be alive and have only transferred
+                // leadership, and its clients wait until it learns who the new leader is.
                 leader.probe(context, member, Cause::Probe);
             }
         }
@@ -224,9 +229,9 @@ impl Leader {
             .collect()
     }
 
-    /// The healthy followers that are not slow (rule R26). The limit follows from the round trip of
-    /// the f-th fastest follower, where f followers make a quorum with the leader. So if f
-    /// followers are healthy, at least f are responsive.
+    /// The healthy followers that are not slow (rule R26). A follower is slow if its round trip is
+    /// well above that of the f-th fastest follower, where f followers make a quorum with the
+    /// leader. So the result has enough followers for a quorum whenever enough are healthy.
     pub fn responsive_followers(&self, core: &Core) -> MemberSet {
         let healthy = self.healthy_followers(core);
         let trip = |member: Member| core.round_trips[member.rank()].smoothed();
@@ -250,10 +255,11 @@ impl Leader {
         healthy.iter().filter(|member| trip(*member).is_none_or(|trip| trip <= most)).collect()
     }
 
-    /// The sort key for choosing which followers get the next batch: responsive followers first and
-    /// stalled ones last, then the follower that was sent to longest ago. On streams, all followers
-    /// get commit notices. There the follower with the oldest unsynced entries goes first, so that
-    /// it needs no extra fsync for them (rule R47).
+    /// The sort key for choosing which followers get the next batch. Responsive followers come
+    /// first and those with a stalled disk last. Among equals, the follower whose last append is
+    /// oldest comes first. On streams, every follower gets entries with the commit index but does
+    /// not sync them at once. There the follower with the oldest unsynced entries comes first, so
+    /// that the batch's fsync covers those too (rule R47).
     pub fn rotation_key(&self, responsive: MemberSet, member: Member) -> impl Ord + use<> {
         let Progress { stream, last_sent_at: addressed_at, .. } = &self.progress[member.rank()];
         let fitness = (stream.is_stalled, !responsive.contains(member));
@@ -273,9 +279,9 @@ impl Leader {
     }
 }
 
-/// The longest round trip at which a follower still counts as responsive, given a `typical` round
-/// trip. A round trip in a chain depends on the other followers, so only the direct connections of
-/// streams can be compared closely.
+/// The longest round trip at which a follower does not count as slow, given a `typical` round trip.
+/// The margin is wider with datagrams, because an append relayed along a chain also includes other
+/// followers' delays. Streams connect directly, so their round trips can be compared closely.
 fn max_responsive_round_trip(core: &Core, typical: Micros) -> Micros {
     let excess_us = if core.policies.has_streams() { typical.0 / 4 } else { typical.0 };
     let slack_us = core.tuning.resend_timeout_us / 20;

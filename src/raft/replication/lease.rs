@@ -15,7 +15,8 @@ pub(crate) struct Lease {
     /// When the lease expires: the end of a quorum's promise not to elect another leader, minus the
     /// safety margin. Zero before the first replies.
     expires_at: Micros,
-    /// The first round whose replies satisfy the leader's latest request to a quorum.
+    /// The first round of appends that was sent for the leader's latest request to a quorum. A
+    /// quorum's reply to this or a later round ends the wait.
     asked_round: Round,
     /// Since when a quorum's reply is pending. `None` means that none is pending.
     pending_since: Option<Micros>,
@@ -46,8 +47,8 @@ impl Lease {
         is_new
     }
 
-    /// Records that a quorum has promised not to elect another before `until` (rules R7 to R9,
-    /// R31).
+    /// Extends the read lease to `until`, because a quorum has promised not to elect another leader
+    /// before then (rules R7 to R9, R31).
     pub fn extend(&mut self, until: Micros) {
         self.expires_at = self.expires_at.max(until);
     }
@@ -72,7 +73,7 @@ impl Lease {
         round <= self.round
     }
 
-    /// Whether a quorum was asked in a round after `newest`.
+    /// Whether the leader has asked a quorum for a reply in a round of appends later than `newest`.
     pub const fn has_asked_since(&self, newest: Round) -> bool {
         self.asked_round > newest
     }

@@ -52,14 +52,15 @@ pub struct Lingering {
     count: u64,
     /// The sum of the waiting entries' arrival times, in microseconds.
     arrival_times_sum_us: u64,
-    /// When the newest entry of the burst came. Only counted while the rule has a limit for bursts.
+    /// When the newest entry of the current burst arrived. It is updated only if
+    /// `LingerRule::burst_entries` is set.
     newest_at: Micros,
-    /// How many entries of the burst have come, sent ones too.
+    /// How many entries of the current burst have arrived, including those already sent.
     burst_entries: u64,
 }
 
 impl Lingering {
-    /// Records that an entry came. Returns when the batch goes, if no more come.
+    /// Records the arrival of an entry. Returns when the batch is due if no further entry arrives.
     ///
     /// The limit on the total wait comes from dynamic TCP acknowledgement (Dooly, Goldman, Scott
     /// 1998): send a batch when waiting has cost as much as sending.

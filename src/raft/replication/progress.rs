@@ -18,11 +18,11 @@ pub struct PendingReply {
     pub hop_index: usize,
     /// When the wait began, or was started again.
     pub waiting_since: Micros,
-    /// Consecutive timeouts. Only a reply to the latest resend or a later round resets the count.
-    /// An older reply shows that the member is alive, but not that it is responsive (rule R26,
-    /// Karn's rule).
+    /// The number of consecutive timeouts. Only a reply to the latest resend or a later append
+    /// resets it. A reply to an earlier append shows that the follower is alive, but not that it
+    /// replies in time (rule R26, Karn's rule).
     pub attempts: u8,
-    /// How many of these timeouts were in a chain.
+    /// How many of these timeouts were of appends that were relayed along a chain of followers.
     pub chain_timeouts: u8,
     /// The round of the latest resend; 0 before the first.
     pub resend_round: Round,
@@ -54,15 +54,16 @@ pub struct Progress {
     /// The newest round that the follower has accepted or rejected. A reply to an older round
     /// contains nothing new.
     pub last_replied_round: Round,
-    /// Replies to earlier rounds are from before the follower lost its disk (rule R39). They do not
-    /// count, even inside the acknowledgement of a chain.
+    /// The first round of appends whose acknowledgement counts for this follower. Earlier rounds
+    /// were sent before it lost its disk (rule R39), so they are ignored even if another follower
+    /// of a chain reports them.
     pub first_valid_round: Round,
     /// Newest round that the follower accepted.
     pub acked_round: Round,
     /// When `acked_round` was sent, by the leader's clock (rule R9).
     pub acked_round_sent_at: Micros,
-    /// Until when the follower has promised not to elect another, by the leader's clock and less
-    /// the margin (rule R31).
+    /// Until when the leader's read lease may rely on this follower's promise not to vote. The time
+    /// is by the leader's clock, with the safety margin subtracted (rule R31).
     pub lease_until: Micros,
     /// When the leader last sent an append that should have reached the follower. This time orders
     /// the followers for the next batch (rule R17), and determines the next heartbeat.
@@ -78,8 +79,9 @@ pub struct Progress {
     /// Rejections of rounds before this one are ignored, because the leader has already reacted to
     /// them.
     pub ignore_rejections_before: Round,
-    /// The election timeout that the follower uses since the last append (rule R29). Retuning the
-    /// leader does not change it. Zero: no append was sent.
+    /// The election timeout that the leader's last append told this follower to use (rule R29). It
+    /// stays when the leader's settings change, because the follower keeps using it. Zero if no
+    /// append was sent.
     pub advised_timeout: Micros,
     /// The round that told this follower to expect idle heartbeats again, or 0 if there is none.
     pub heartbeat_role_round: Round,
@@ -135,7 +137,8 @@ impl Progress {
         self.has_replied && !self.is_suspected && !self.probing
     }
 
-    /// Whether the follower holds the entry at `index` and was sent its commit.
+    /// Whether the follower is healthy, holds the entry at `index`, and was sent a commit index
+    /// that covers it.
     pub fn knows_commit_of(&self, index: Index) -> bool {
         self.is_healthy() && self.matched.min(self.sent_commit) >= index
     }
@@ -162,8 +165,9 @@ impl Progress {
         rose
     }
 
-    /// Records that the follower refused `round` and agrees up to `agreement`, or at most up to
-    /// `guess`. The next append starts there.
+    /// Records that the follower rejected the append of `round`. `agreement` is an index at which
+    /// the logs are known to match. Without one, the leader probes at `guess`. The next append
+    /// starts after that index.
     pub fn record_rejection(
         &mut self,
         round: Round,
@@ -293,8 +297,8 @@ impl RoundHistory {
         self.ring.get(place).filter(|round| round.number == number)
     }
 
-    /// A stand-in for a direct round to `member` that is too old to be remembered. It is dated like
-    /// the oldest remembered round, and gives no lease.
+    /// A substitute record for an append to `member` that is too old to be in the history. It has
+    /// the send time of the oldest remembered round, and does not extend the read lease.
     pub fn placeholder_for_old_round(&self, number: Round, member: Member) -> Option<SentRound> {
         let oldest = self.ring.get(self.newest as usize % ROUND_HISTORY_LENGTH)?;
         let at = oldest.sent_at;

@@ -15,8 +15,8 @@ use crate::types::{Member, Micros};
 /// probability, in parts per million.
 const FALSE_SUSPICION_CHANCE: u64 = 50_000;
 
-/// A chain is resent as a chain while loss explains its failures with more than this probability,
-/// in parts per million.
+/// An append that timed out in a chain of followers is resent along the chain while random message
+/// loss would cause that many timeouts with more than this probability, in parts per million.
 const MIN_CHAIN_LOSS_PPM: u64 = 25_000;
 
 /// For this many resend timeouts after one follower is suspected to be down, others are suspected
@@ -35,8 +35,9 @@ enum RetryAction {
 
 impl Leader {
     /// When the reply of `member` is overdue. The timeout doubles with each attempt, up to the
-    /// probe interval. A leader with too few healthy followers, or one on a lossy network, does not
-    /// back off at first: a few timeouts suggest loss, and only many suggest a partition.
+    /// probe interval. If the network is lossy or the leader has too few healthy followers, the
+    /// doubling starts only after more timeouts than random message loss can explain, because only
+    /// then is a partition likely.
     pub fn overdue_at(&self, core: &Core, member: Member, needs_any_reply: bool) -> Option<Micros> {
         let pending = self.progress[member.rank()].pending_reply?;
         let timeout = core.resend_timeout(member, pending.hops).0;
@@ -51,9 +52,9 @@ impl Leader {
         Some(pending.waiting_since + Micros(backoff))
     }
 
-    /// How many consecutive failures of an exchange of `messages` loss can explain. More suggest a
-    /// partition or a crash. This uses the long-term loss, because the failures themselves raise
-    /// the short-term estimate.
+    /// How many times in a row an exchange of `messages` messages can plausibly fail from random
+    /// loss alone. More failures suggest a partition or a crash. This uses the long-term loss rate,
+    /// because the failures themselves raise the short-term estimate.
     pub fn timeouts_explained_by_loss(&self, messages: usize) -> u8 {
         timeouts_explained_by_loss(
             self.loss.long_term_delivery_ppm(messages),
@@ -100,9 +101,9 @@ impl Leader {
         self.maybe_add_receivers(context);
     }
 
-    /// The followers to ask again now. A leader with too few healthy followers asks only as many
-    /// unresponsive followers as its quorum lacks, in rotation. The others count an attempt and
-    /// wait for their turn.
+    /// The followers whose replies are overdue and that get a resend now. A leader with too few
+    /// healthy followers retries only as many suspected followers as its quorum lacks, in rotation.
+    /// For the other suspected followers it counts an attempt and restarts the timer.
     fn take_overdue(&mut self, context: &mut Context<'_>) -> Vec<Member> {
         let core = &*context.core;
         let needs_any_reply = self.needs_any_reply(core);
@@ -255,8 +256,9 @@ impl Leader {
         );
     }
 
-    /// How often a batch is sent as a chain on a lossy network: as often as loss can explain the
-    /// failures.
+    /// How many times a batch is sent along a chain of followers on a lossy network, before the
+    /// leader sends to each directly: as many times as random message loss can plausibly make the
+    /// chain fail.
     fn chain_attempts(&self, core: &Core) -> u8 {
         let delivery_ppm = self.loss.long_term_delivery_ppm(self.chain_length(core) + 1);
         timeouts_explained_by_loss(delivery_ppm, MIN_CHAIN_LOSS_PPM)
@@ -265,9 +267,11 @@ impl Leader {
     /// Whether `timeouts` consecutive timeouts show a crash. At least one direct message must have
     /// timed out (rule R16). On a lossy network, losing all of them must also be unlikely.
     ///
-    /// This uses the lower of the two loss estimates, because the timeouts themselves raise both.
-    /// The leader assumes that the first timeouts were all chains. Soon after another suspicion a
-    /// crash is more likely, so it uses the real number, `in_chains`.
+    /// The probability uses the lower of the short-term and long-term loss rates, because the
+    /// timeouts themselves raise both. It normally assumes that the first attempts all went along
+    /// chains, which fail more often than direct messages. If another follower was suspected
+    /// recently, a crash is more likely, so it uses `in_chains`, the real number of attempts along
+    /// chains.
     fn seems_crashed(&self, context: &mut Context<'_>, timeouts: u8, in_chains: u8) -> bool {
         let core = &*context.core;
         let is_lossy = self.is_lossy(core);
@@ -296,9 +300,9 @@ impl Leader {
         if !std::mem::replace(&mut self.progress[member.rank()].is_suspected, true) {
             context.emit(Event::Suspected { member });
             *self.suspected_at = context.now;
-            // The pending confirmation by a quorum may depend on this member's reply, so start a
-            // new one. On streams, nothing else would ask another member before the next request
-            // (rule R90).
+            // The leader may be waiting for this member's reply to confirm its leadership, so start
+            // a new ReadIndex round. On streams, no other follower would be asked before the next
+            // client request (rule R90).
             self.needs_read_index_round |=
                 context.core.policies.has_streams() && self.lease.is_reply_pending();
         }

@@ -26,7 +26,9 @@ impl Leader {
         let is_stream = core.policies.has_streams() && what.route.len() == 1;
         let Some(member) = what.route.first().filter(|_| is_stream) else { return what };
         let progress = &self.progress[member.rank()];
-        // An empty append may name an acknowledged entry: see `request_read_confirmation`.
+        // An append normally starts at the follower's next index. The exception is an empty append
+        // for a read, which follows the last acknowledged entry so that the reply needs no fsync
+        // (see `request_read_confirmation`).
         let is_empty = what.first > what.last;
         let names_acknowledged_entry = is_empty && what.last == progress.matched;
         if !names_acknowledged_entry {
@@ -61,8 +63,9 @@ impl Leader {
         }
     }
 
-    /// Asks `member` to confirm this leader for a read. An idle follower is asked only about the
-    /// entries that it has acknowledged, so that its answer needs no sync.
+    /// Sends `member` an append whose reply confirms this leader for a read (ReadIndex). On a
+    /// stream, an idle follower gets an empty append after its last acknowledged entry, so that it
+    /// can reply without an fsync.
     pub fn request_read_confirmation(&mut self, context: &mut Context<'_>, member: Member) {
         let core = &context.core;
         let progress = &self.progress[member.rank()];
@@ -95,7 +98,8 @@ impl Leader {
         let progress = &self.progress[member.rank()];
         let is_asked = progress.pending_reply.is_some() && !progress.stream.is_stalled;
         let was_sent = progress.next > index;
-        // On a stream, a commit notice carries entries without asking for an answer.
+        // On a stream, the entry may have been sent with a commit index in an append that asks for
+        // no reply. So having sent the entry is not enough there.
         let is_reply_due = is_asked || !core.policies.has_streams();
         progress.is_healthy() && was_sent && is_reply_due
     }
@@ -105,7 +109,8 @@ impl Leader {
         let progress = &self.progress[member.rank()];
         let can_send = progress.next <= index && self.has_window_space(core, member);
         let can_ask = progress.pending_reply.is_none();
-        // Without streams, any append may have been lost.
+        // With datagrams, sending again can always help, because any earlier append may have been
+        // lost.
         !core.policies.has_streams() || can_send || can_ask
     }
 
@@ -122,8 +127,9 @@ impl Leader {
     /// When the leader must next ask a quorum for a reply, if that time is after `from` and before
     /// `to`.
     ///
-    /// An append that wants no reply postpones a heartbeat, but not check-quorum. So such appends
-    /// may use up only a third of the time that a quorum has for its reply (rule R15).
+    /// An append that asks for no reply postpones the next heartbeat, but does not postpone
+    /// check-quorum. So such appends may delay the request by only a third of the time between a
+    /// regular heartbeat and the election timeout (rule R15).
     pub fn lease_renewal_between(&self, core: &Core, from: Micros, to: Micros) -> Option<Micros> {
         if !core.policies.has_streams() {
             return None;

@@ -42,7 +42,8 @@ impl RoundTrip {
             return;
         }
         let took_us = now.since(began).0;
-        // Most answers are direct, and a division takes long.
+        // Scale a sample from a chain of followers to one round trip. Most replies are direct, and
+        // skip the slow division.
         let took_us = if hops == 2 { took_us } else { took_us * 2 / hops.max(1) as u64 };
         let took = Micros(took_us.max(1));
         self.sampled_at = now;
@@ -95,16 +96,20 @@ const SHORT_WINDOW: u64 = 64;
 /// The window of the long-term loss estimate, in messages.
 const LONG_WINDOW_MESSAGES: u64 = 1_024;
 
-/// The weight of the previous leader's loss estimate, in messages.
+/// A new leader starts from its predecessor's loss estimate, and weights it like this many observed
+/// messages.
 const REPORTED_LOSS_WEIGHT: u64 = 200;
 
-/// The most consecutive timeouts that loss can explain.
+/// The most consecutive timeouts that are ever attributed to random message loss rather than to a
+/// crash or a partition.
 const MAX_TIMEOUTS_BY_LOSS: u8 = 10;
 
-/// Loss explains a series of timeouts while its probability is above this, in parts per million.
+/// A series of timeouts is attributed to random message loss, and not to a crash, while loss would
+/// cause it with more than this probability, in parts per million.
 pub const MIN_LOSS_PROBABILITY_PPM: u64 = 10_000;
 
-/// The largest loss that a leader tells its followers, in parts per million (rule R29).
+/// The cap on the message loss rate that a leader reports in its appends, in parts per million
+/// (rule R29).
 pub const MAX_REPORTED_LOSS: u64 = 500_000;
 
 /// The message loss rate, as exponential averages over about 64 and about 1,024 messages.
@@ -154,9 +159,9 @@ impl Loss {
         }
     }
 
-    /// An upper estimate of the loss, in parts per million. It is the long-term average plus two
-    /// standard deviations, and at least the short-term average minus two. It is high while there
-    /// are few observations.
+    /// An upper estimate of the message loss rate, in parts per million. It is the higher of two
+    /// values: the long-term average plus two standard deviations, and the short-term average minus
+    /// two. It is high while there are few observations.
     pub fn upper_bound_ppm(&self) -> u64 {
         let known = self.sample_count.max(SHORT_WINDOW);
         let average = self.long_term_ppm.min(1_000_000);
@@ -176,8 +181,9 @@ impl Loss {
         delivery_ppm(self.long_term_ppm(), messages)
     }
 
-    /// The long-term loss, in parts per million. An ongoing silence changes it little. Missing
-    /// observations count as delivered messages.
+    /// The long-term message loss rate, in parts per million. One follower's current silence
+    /// changes it little. Until 64 messages have been observed, the missing ones count as
+    /// delivered.
     pub fn long_term_ppm(&self) -> u64 {
         (self.long_term_ppm * self.sample_count / self.sample_count.max(SHORT_WINDOW))
             .min(1_000_000)
@@ -203,8 +209,9 @@ fn per_message_loss(counted_ppm: u64) -> u64 {
     1_000_000 - square.isqrt()
 }
 
-/// How many consecutive timeouts loss explains with a probability above `chance_ppm`.
-/// `all_arrive_ppm` is the probability that one exchange succeeds.
+/// How many consecutive timeouts it takes until random message loss would cause them with a
+/// probability of at most `chance_ppm`. `all_arrive_ppm` is the probability that one request and
+/// its reply both arrive.
 pub fn timeouts_explained_by_loss(all_arrive_ppm: u64, chance_ppm: u64) -> u8 {
     let silence = 1_000_000 - all_arrive_ppm;
     let mut all = silence;

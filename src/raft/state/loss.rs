@@ -27,9 +27,9 @@ impl Fragment {
         self.entries.truncate(self.commit.saturating_sub(self.after) as usize);
     }
 
-    /// The fragment's entries after the end of `log`, which is committed up to `commit`. `None`
-    /// unless the two certainly agree up to there: both have the same entry, or both have a
-    /// committed one.
+    /// The fragment's entries after the end of `log`, which is committed up to `commit`. Returns
+    /// `None` unless the fragment certainly continues `log`: it contains the log's last entry, or
+    /// that index is committed in both.
     pub fn entries_after(&self, log: &Log, commit: Index) -> Option<&[Entry]> {
         let last = log.last();
         let known = last.index.checked_sub(self.after)? as usize;
@@ -83,14 +83,15 @@ pub(crate) struct VoteRestriction {
     pub has_dropped_torn_write: bool,
     /// The end of the longest log of another voter.
     pub longest_log_end: Position,
-    /// When the member has last heard of another member or of a longer log.
+    /// When a peer last confirmed this member's start or reported a longer log. The wait for the
+    /// member with the longest log counts from this time.
     pub progress_at: Micros,
-    /// When another member last confirmed this start.
+    /// When a peer last confirmed that this member's disk is up to date.
     pub confirmed_at: Micros,
 }
 
-/// Entries that a leader allowed a member to commit early (rule R93), and that the member lacked at
-/// its next start.
+/// Entries that a leader allowed this member to commit ahead of the leader (rule R93), and that
+/// were missing from this member's log at its next start.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct LostEarlyCommit {
     pub through: Position,

@@ -27,7 +27,8 @@ pub enum Mark {
     /// A member postponed its election because it had promised its leader not to campaign
     /// (rule R7).
     CandidacyPutOffByPromise,
-    /// A candidacy dropped the long election timeout that its leader had advised (rule R29).
+    /// A member that started an election went back to its own election timeout, from the longer one
+    /// that its leader had advised (rule R29).
     StatedTimeoutDropped,
     /// A new term shortened the long election timeout of a follower that got no idle heartbeats
     /// (rule R30).
@@ -73,7 +74,7 @@ pub enum Mark {
     PreCandidateWaited,
     /// An answer to a candidacy that is over was dropped.
     AnswerToOldCampaign,
-    /// A vote carried a higher commit index than the candidate knew (rule R3).
+    /// A vote reply carried a higher commit index than the candidate knew (rule R3).
     VoteHintUsed,
     /// After a refused vote the others were asked at once.
     OthersAskedForVotes,
@@ -169,7 +170,8 @@ pub enum Mark {
     // A leader and its followers.
     /// A leader committed entries of earlier terms by committing an entry of its own term (§5.4.2).
     OldTermCommitted,
-    /// A quorum holds entries of an earlier term alone, which are not counted (figure 8).
+    /// A quorum held uncommitted entries of an earlier term only, so the leader could not commit
+    /// them yet (figure 8).
     OldTermNotCounted,
     /// A reply to an append was dropped because the receiver no longer leads.
     AnswerToOldLeadership,
@@ -177,7 +179,8 @@ pub enum Mark {
     HintShowedAgreement,
     /// A follower's conflict hint showed no match, so the leader probed further back.
     HintShowedNone,
-    /// A refusal that was not new was ignored (rule R13).
+    /// The leader ignored a rejected append, because it had already handled that conflict (rule
+    /// R13).
     OldRefusalIgnored,
     /// A reply was overdue, so the leader resent.
     AnswerOverdue,
@@ -195,14 +198,15 @@ pub enum Mark {
     SilenceAccepted,
     /// A batch went to one more follower in place of a silent one.
     SubstituteSent,
-    /// A batch went to others because its quorum had shrunk.
+    /// A batch was sent to further followers, because too few of its first receivers still replied.
     QuorumWidened,
     /// The oldest batch was sent again because too few followers are healthy.
     OldestResent,
     /// A leader without a quorum probed only some of the unresponsive followers that were due
     /// (rule R16).
     SuspectsAskedInTurn,
-    /// A member was suspected sooner because another one had just been (rule R16).
+    /// A follower was suspected to be down after fewer timeouts than usual, because another
+    /// follower had just been suspected (rule R16).
     SuspicionsCameTogether,
     /// A timeout was treated as loss, not as a crash.
     SilenceTakenForLoss,

@@ -25,7 +25,7 @@ use crate::types::{Index, Member, MemberSet, Micros, RecentRounds, Round, Term};
 /// State that outlives a change of role.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Core {
-    /// This replica's rank.
+    /// This replica's rank: its index in the list of members.
     pub me: Member,
     /// Number of members that this one knows, itself included.
     pub member_count: usize,
@@ -55,24 +55,25 @@ pub(crate) struct Core {
     pub no_vote_until: Micros,
     /// When to start an election, unless a leader is heard first.
     pub election_at: Micros,
-    /// An earlier time to start an election, because a member with a shorter log has tried (rule
-    /// R18). It is cancelled if another member starts first.
+    /// A time before the election timeout at which this member campaigns, because it has refused a
+    /// pre-vote from a member with a shorter log (rule R18). It is cancelled if another member
+    /// campaigns first.
     pub early_candidacy_at: Option<Micros>,
     /// After its start, this member begins no election before this time.
     pub startup_silence_until: Micros,
-    /// The loss that the newest append of any term reported, in parts per million (rule R29).
-    /// `None` means that no leader was heard yet.
+    /// The message loss rate that the leader reported in the newest append of any term, in parts
+    /// per million (rule R29). `None` if no leader was heard yet.
     pub reported_loss_ppm: Option<u64>,
     /// The round trip to assume for links that this member has not measured. It comes from the
-    /// newest append (rule R29) or, before the first append, from this member's own election. Zero:
-    /// the resend timeout is long enough.
+    /// leader's newest append (rule R29) or, before the first append, from this member's own
+    /// election. It is zero if the configured resend timeout already exceeds it.
     pub usual_round_trip: Micros,
     /// Round trip to each other member, by rank, measured in every role.
     pub round_trips: Vec<RoundTrip>,
     /// How much of this state is on disk. `None` means that this member has no disk (rule R20).
     pub persistence: Option<Persistence>,
-    /// The incarnation in which this member joined with a new disk (rule R39). 0 means that it is
-    /// an initial member.
+    /// The incarnation (numbered start of this member) in which it joined with a new disk (rule
+    /// R39). 0 means that it is an initial member.
     pub joined_in: u32,
     /// When to send the next request to join.
     pub join_request_at: Micros,
@@ -80,8 +81,9 @@ pub(crate) struct Core {
     pub incarnations: Incarnations,
     /// Whether the log has lost entries to damage (rule R67).
     pub integrity: LogIntegrity,
-    /// The limits on this member's votes after a restart (rule R79). `None` once a managed member
-    /// has caught up with a leader, and always for other members.
+    /// The state that limits whom this member votes for after a restart, in case its disk has lost
+    /// entries unnoticed (rule R79). `None` once the member has caught up with a leader. Only
+    /// members of the store use it; for all others it is always `None`.
     pub vote_restriction: Option<VoteRestriction>,
     pub lost_early_commit: Option<LostEarlyCommit>,
     /// Whether the leader lacks entries that are committed here (rule R81).
@@ -91,7 +93,8 @@ pub(crate) struct Core {
     pub removed_candidate: Option<Member>,
     /// How messages travel, how followers catch up, and who decides about members.
     pub policies: Policies,
-    /// The learner, with its first incarnation, that the caller allows to become a voter.
+    /// The learner that the caller allows to become a voter, with the incarnation (numbered start)
+    /// in which that learner joined.
     pub promotable_learner: Option<(Member, u32)>,
     /// Coverage marks of the rare branches taken so far.
     pub marks: Unhashed<Marks>,
@@ -106,8 +109,9 @@ pub(crate) struct TermState {
     pub leader: Option<Member>,
     /// Newest round received in this term. Only a newer one resets the election timer (rule R21).
     pub last_received_round: Round,
-    /// The newest round of appends that this member has accepted in this term. It has given the
-    /// promises not to vote that this round and all earlier ones asked for.
+    /// The newest round (the sequence number of an append) that this member has accepted in this
+    /// term. Each append asks its receiver not to vote for a while, and this member has promised
+    /// that for all rounds up to this one.
     pub last_accepted_round: Round,
     /// The rounds that this member relayed along a chain (rule R14). The model checker
     /// ignores them, because the network may duplicate any message anyway.
@@ -117,8 +121,8 @@ pub(crate) struct TermState {
     /// The entries that earlier followers in a chain are known to hold, from the newest relayed
     /// append that this member accepted in this term (rule R32).
     pub chain_ack: Option<Repeated>,
-    /// The election timeout that the newest append advised, within this member's own bounds; zero:
-    /// none (rule R29).
+    /// The election timeout that the leader's newest append told this follower to use, clamped to
+    /// this member's own bounds (rule R29). Zero if the append named none.
     pub advised_timeout: Micros,
     /// How many times the leader's newest append told this follower to check on a silent leader
     /// (rule R29). Zero if it gave no number.
@@ -131,8 +135,10 @@ pub(crate) struct TermState {
     /// Whether the leader has failed to answer this follower's liveness checks since it was last
     /// heard.
     pub leader_timed_out: bool,
-    /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
-    /// `None` means that neither has happened in this term since a leader was last heard.
+    /// The members that this member has heard from while the cluster lacked a leader. The next
+    /// election uses them to choose whom to ask first (rule R28). Tracking starts when an election
+    /// is attempted or this member steps down for lack of a quorum. The value is `None` before
+    /// that, and again after a new term or an append from the leader.
     pub reachable: Option<MemberSet>,
     /// The latest pre-vote that this member refused because it has a leader. Kept only with a
     /// stream transport, to be handled again after a leadership transfer (rule R38).
@@ -209,8 +215,8 @@ impl Core {
         self.policies.caller_decides_members() && self.voters() == MemberSet::only(self.me)
     }
 
-    /// The last index that only a snapshot can bring to a follower, or 0 if there is none
-    /// (rule R45).
+    /// The last compacted index, if a follower that lacks it needs a snapshot (rule R45). 0 if
+    /// nothing is compacted or the caller uses no snapshots.
     pub fn snapshot_through(&self) -> Index {
         if self.policies.has_snapshots() { self.log.cleaned_through() } else { 0 }
     }
@@ -381,8 +387,9 @@ pub(crate) struct LeaderCheck {
     /// Pre-vote requests that arrived meanwhile, one for each sender. They are answered when the
     /// inquiry ends.
     pub deferred_pre_votes: Vec<(Member, PreVote)>,
-    /// The first pre-candidate with a shorter log. It was refused at once, and this member starts
-    /// an election instead when the inquiry ends (rule R18).
+    /// The first member that asked for a pre-vote during this check with a log too short to win. It
+    /// was refused at once. If the leader does not reply, this member starts an election in its
+    /// place (rule R18).
     pub outdated_pre_candidate: Option<Member>,
 }
 
@@ -436,9 +443,10 @@ impl Context<'_> {
         let was_joining = !self.core.may_vote();
         self.core.commit = through;
         if was_joining && self.core.may_vote() {
-            // The learner's reply lets the leader promote it. A voter that forgot its admission in
-            // a restart would never vote, and no leader could be elected to tell it again (rule
-            // R40).
+            // This learner has just learned that its admission is committed, and must persist that
+            // before it replies, because the reply lets the leader promote it. A voter that forgot
+            // its admission in a restart would never vote, and the cluster might be unable to elect
+            // a leader that could tell it again (rule R40).
             self.core.persistence.iter_mut().for_each(|persistence| persistence.is_dirty = true);
         }
         self.core.highest_known_commit = self.core.highest_known_commit.max(through);

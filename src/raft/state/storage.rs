@@ -81,7 +81,8 @@ pub(crate) struct Persistence {
     write_in_flight_through: Option<Index>,
     /// The last log index that is synced to disk.
     synced_through: Index,
-    /// Whether a snapshot, an admission or another member's new incarnation is not written yet.
+    /// Whether a write is needed although the term, vote and entries are unchanged: for a snapshot,
+    /// this member's admission, or a peer's new incarnation.
     pub is_dirty: bool,
     /// Whether the write in progress changes more than the log.
     writes_state: Unhashed<bool>,

@@ -92,7 +92,8 @@ fn is_plausible_reply(core: &Core, reply: &AppendReply, reachable: Index) -> boo
     });
     let is_repeat = reply.repeated.is_none_or(|repeated| {
         repeated.members.is_subset_of(core.peers())
-            // The repeated round is the newer one if its chain has overtaken the resend (rule R32).
+            // The repeated acknowledgement is of another append than the one answered. That append
+            // may be the newer one, if it overtook the resend (rule R32).
             && repeated.round != reply.round
             && repeated.through <= reachable
             && reply.refusal.is_none()

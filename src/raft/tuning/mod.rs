@@ -29,10 +29,11 @@ pub const MIN_INQUIRY_TIMEOUT: Micros = Micros(1_500);
 /// If a follower checks on its leader at most this many times, the second check is sent early.
 const FEW_LEADER_CHECKS: u64 = 2;
 
-/// The pause after liveness check number `asked` of `inquiries`, if the leader has `timeout` to
-/// reply (rule R28). Waiting for each reply would be too slow on a long link. A high number of
-/// checks implies high loss and mostly false alarms. The first check then gets the usual reply
-/// time, and the rest follow quickly.
+/// The pause after attempt number `asked`, of the `inquiries` attempts in which a follower asks its
+/// silent leader whether it is alive (rule R28). `timeout` is the time that the leader has for one
+/// reply. The attempts overlap, because waiting for each reply would be too slow on a long link.
+/// Many attempts are configured only on a lossy network, where the leader is usually still alive.
+/// The first attempt then gets about the usual reply time, and the rest follow quickly.
 pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
     let gap = if inquiries <= FEW_LEADER_CHECKS {
         timeout.0 / 4
@@ -81,7 +82,8 @@ pub enum FanOut {
 }
 
 impl FanOut {
-    /// Whether a batch goes to a quorum first and not to everyone. Candidacies then do the same.
+    /// Whether a batch is first sent only to as many followers as a quorum needs, and not to all.
+    /// Vote requests are then limited in the same way.
     pub const fn is_to_a_quorum(self) -> bool {
         matches!(self, FanOut::Thrifty | FanOut::Chain)
     }
@@ -146,7 +148,8 @@ pub struct Tuning {
     /// Whether the settings adapt while a replica runs.
     #[serde(default)]
     pub control: Control,
-    /// The price of a message, in microseconds of client latency. Only the controller uses it.
+    /// How many microseconds of client latency the tuning controller accepts to save one message.
+    /// Only that controller uses this setting.
     #[serde(default)]
     pub message_price_us: u64,
     /// The time within which the controller aims to detect a crashed leader.
@@ -156,18 +159,20 @@ pub struct Tuning {
     /// tolerates when it chooses the timers.
     #[serde(default = "usual::<1>")]
     pub wrong_elections_per_day: u64,
-    /// Messages per hundred commits: a controller keeps above this many. 0 means no limit.
+    /// The tuning controller keeps the number of messages per hundred commits above this value. 0
+    /// means no limit.
     #[serde(default)]
     pub least_messages_per_hundred_commits: u64,
-    /// Messages per hundred commits: a controller keeps below this many. 0 means no limit.
+    /// The tuning controller keeps the number of messages per hundred commits below this value. 0
+    /// means no limit.
     #[serde(default)]
     pub most_messages_per_hundred_commits: u64,
-    /// Messages a minute while the cluster is idle: a controller keeps above this many. 0 means no
-    /// limit.
+    /// The tuning controller keeps an idle cluster's messages per minute above this value. 0 means
+    /// no limit.
     #[serde(default)]
     pub least_idle_messages_per_minute: u64,
-    /// Messages a minute while the cluster is idle: a controller keeps below this many. 0 means no
-    /// limit.
+    /// The tuning controller keeps an idle cluster's messages per minute below this value. 0 means
+    /// no limit.
     #[serde(default)]
     pub most_idle_messages_per_minute: u64,
     /// A follower hears from its leader at least this often.
@@ -190,7 +195,8 @@ pub struct Tuning {
     pub election_timeout_min_us: u64,
     /// The maximum election timeout. Each timeout is drawn between the minimum and this.
     pub election_timeout_max_us: u64,
-    /// No candidacy for this long after the start: others may not be ready to receive.
+    /// A member starts no election for this long after its start, because the other members may not
+    /// be ready to receive yet.
     pub startup_silence_us: u64,
     /// Whether to ask for pre-votes before a candidacy.
     pub pre_vote: bool,
@@ -219,11 +225,12 @@ pub struct Tuning {
     /// applies.
     #[serde(default)]
     pub linger_enough_entries: u64,
-    /// How long the entries of a batch wait in sum, at most. 0 means as long as `linger_us` says.
+    /// A batch is sent when the waiting times of its entries add up to this. 0 means that only
+    /// `linger_us` applies.
     #[serde(default)]
     pub linger_waited_us: u64,
-    /// How long the newest entry of a batch waits for the next one, at most. 0 means as long as
-    /// `linger_us` says.
+    /// A batch is sent when no new entry has arrived for this long. 0 means that only `linger_us`
+    /// applies.
     #[serde(default)]
     pub linger_pause_us: u64,
     /// The expected size of a burst. Its last entry sends the batch at once. A pause of `linger_us`
@@ -252,9 +259,9 @@ pub struct Tuning {
     pub quorum_spares: u64,
     /// Most followers in one chain; several chains run side by side. 0 means all f in one chain.
     pub chain_length: u64,
-    /// The most entries of a batch that is relayed along a chain while no other batch is in flight.
-    /// Several clients wait for a larger batch, so it goes to each follower directly. 0 means no
-    /// limit.
+    /// A batch with more entries than this goes to each follower directly instead of along a chain,
+    /// unless another batch is in flight. That is faster, and several clients are waiting for such
+    /// a batch. 0 means no limit.
     #[serde(default)]
     pub chain_most_entries: u64,
     /// Above this loss rate, in thousandths, a timeout counts as a lost message and not as a crash.
@@ -265,15 +272,17 @@ pub struct Tuning {
     /// R13).
     #[serde(default)]
     pub shared_acknowledgements: bool,
-    /// How many entries a follower outside the quorums may lack before it is sent them.
+    /// How many entries a follower that is left out of batches may fall behind before the leader
+    /// sends it a catch-up append.
     pub lag_most_entries: u64,
     /// Whether each new commit index is spread at once, by messages of its own (as etcd does).
     pub eager_commit: bool,
     /// How long a replica keeps a request while it knows no leader.
     pub hold_time_us: u64,
-    /// Paces the replies to clients: another reply is sent only while at most this many small
-    /// datagrams (or their size in longer ones) may lie unread in the simulator's socket for this
-    /// replica (rule R27). A value above the number of all requests switches pacing off.
+    /// Limits the replies to clients, so that they do not overflow the simulator's socket buffer
+    /// (rule R27). Another reply is sent only while at most this many small datagrams, or the same
+    /// size in larger ones, may be unread there. A value above the number of all requests turns the
+    /// limit off.
     #[serde(default = "usual::<1_000_000>")]
     pub answer_window: u64,
     /// How long a busy simulator takes at most to read one more datagram from that socket.
@@ -383,7 +392,8 @@ impl Tuning {
         Micros(self.promise_us)
     }
 
-    /// The duration of the promise not to vote that a batch asks of its receivers.
+    /// How long a follower that accepts a batch of entries must not vote or campaign:
+    /// `promise_under_load_us`, or `promise_us` if that is 0.
     pub const fn promise_under_load(&self) -> Micros {
         match self.promise_under_load_us {
             0 => Micros(self.promise_us),
@@ -391,7 +401,8 @@ impl Tuning {
         }
     }
 
-    /// The minimum election timeout that a batch tells its receivers to use.
+    /// The minimum election timeout that the leader tells followers to use while it is sending them
+    /// new entries: `election_timeout_under_load_us`, or `election_timeout_min_us` if that is 0.
     pub const fn election_timeout_under_load(&self) -> Micros {
         match self.election_timeout_under_load_us {
             0 => Micros(self.election_timeout_min_us),
@@ -399,8 +410,8 @@ impl Tuning {
         }
     }
 
-    /// The heartbeat interval for a follower with this shortest election timeout: the same share of
-    /// it as `heartbeat_interval_us` is of `election_timeout_min_us`.
+    /// The heartbeat interval for a follower whose minimum election timeout is `timeout`. It is
+    /// `heartbeat_interval_us`, scaled by the ratio of `timeout` to `election_timeout_min_us`.
     pub const fn heartbeat_within(&self, timeout: Micros) -> Micros {
         if timeout.0 == self.election_timeout_min_us {
             // Fast path: every wake calls this, and a division is slow.

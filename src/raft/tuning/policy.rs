@@ -6,8 +6,8 @@
 /// How messages travel between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Transport {
-    /// The messages can be lost or reordered one by one. A follower has one append at a time, and
-    /// the leader sends it again after a timeout (rules R16 and R28).
+    /// Single messages can be lost or reordered. The leader sends a follower one append at a time,
+    /// and resends it after a timeout (rules R16 and R28).
     Datagrams,
     /// A connection delivers the messages in order, or breaks. Each entry is sent once, within a
     /// flow-control window (rules R52 to R54).
@@ -26,10 +26,12 @@ pub enum CatchUp {
 /// Who decides which members the cluster has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Membership {
-    /// The members ask the leader's core to join or to remove another, and it agrees (rules R40 and
-    /// R41). A cluster has at least two voters.
+    /// The Raft core decides: members send the leader requests to join or to remove a member, and
+    /// the leader carries them out without asking its caller (rules R40 and R41). A cluster has at
+    /// least two voters.
     ByCore,
-    /// The caller tells the leader's core whom to admit, promote and remove. One voter is enough.
+    /// The application that calls the Raft core decides, and tells the leader which member to add,
+    /// promote or remove. A cluster may have a single voter.
     ByCaller,
 }
 
