@@ -10,13 +10,15 @@ use laconic_raft::Micros;
 use crate::memory::{CompressedSlice, History};
 use crate::slice::Slice;
 
-/// The member writes this many bytes for each byte of allowance. That leaves a margin below 1 %.
+/// The history may write one byte for every this many bytes that the member writes for other
+/// purposes. That is 0.8 %, which leaves a margin below the limit of 1 %.
 const BYTES_PER_ALLOWANCE: u64 = 125;
 /// The size of a page. The kernel writes whole pages, and an append rewrites the last old page too.
 const PAGE_BYTES: u64 = 4_096;
 const MAX_ALLOWANCE: i64 = 1 << 20;
 const MAX_DEBT: i64 = 1 << 20;
-/// For each this many bytes of negative allowance, the next save of trouble waits a second longer.
+/// A period with trouble is saved even if the history has already written more than its share.
+/// Each this many bytes of excess delay the next such save by one second.
 const DEBT_PER_SECOND: u64 = 16 << 10;
 const IDLE_SAVE_INTERVAL: Micros = Micros::from_seconds(5);
 const MAX_UNSAVED: usize = 30;

@@ -1,8 +1,9 @@
-//! The accidents of real disks and machines, with pages of 4 KiB (rules R78 to R82).
+//! Disk and machine failures on simulated disks with the real page size of 4 KiB (rules R78 to
+//! R82).
 //!
-//! Each is aimed at the moment at which it hurts most. Only a bare majority has the last writes,
-//! one of those members forgets them, and the others of that majority boot last. The judge notices
-//! if that loses a committed entry.
+//! Each failure is timed to do the most harm. Only a bare majority has the last writes, one member
+//! of that majority loses them, and the others of that majority restart last. The checker (`judge`)
+//! notices if a committed entry is lost.
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_campaign::{Disk, SharedFiles};
@@ -20,25 +21,26 @@ use crate::workload::{get, put, put_of};
 
 const MOMENT: Micros = Micros::from_millis(20);
 const SECOND: Micros = Micros::from_seconds(1);
-/// A member that is down for this long stays down until the check starts it.
+/// A downtime so long that the member stays down until the scenario restarts it explicitly.
 pub const UNTIL_BOOTED: Micros = Micros::from_seconds(100_000);
-/// How many seconds after the others a machine may boot.
+/// The possible delays, in seconds, with which the members that hold the last writes restart after
+/// the other members.
 const TOGETHER: &[u64] = &[0];
 const WITHIN_PATIENCE: &[u64] = &[0, 6];
 const AT_ANY_TIME: &[u64] = &[0, 6, 20];
 
-/// The members in their parts.
+/// The role of each host in one failure scenario.
 pub struct Roles {
-    /// It has the last writes, and then its accident.
+    /// The host that receives the last writes and then suffers the failure.
     pub victim: usize,
-    /// The others that have the last writes.
+    /// The other hosts that hold the last writes. With the victim, they are a bare majority.
     pub keepers: Vec<usize>,
-    /// The largest minority, which may lack them.
+    /// The remaining hosts, a minority that may lack the last writes.
     pub behind: Vec<usize>,
 }
 
 impl Cluster {
-    /// A running cluster of `founders` on pages of the real size.
+    /// Creates a running cluster of `founders` members, whose disks have the real page size.
     pub fn on_real_pages(seed: u64, founders: u64, snapshot_entries: u64) -> Cluster {
         let settings = Settings { snapshot_entries, ..Settings::new(SECOND) };
         let setup = Setup { page_bytes: PAGE_BYTES, ..Setup::calm(founders, settings) };
@@ -61,7 +63,8 @@ impl Cluster {
         self.count("clusters grown from one member");
     }
 
-    /// Draws the parts. The leader has the last writes.
+    /// Assigns the hosts' roles at random. The leader is always among those that get the last
+    /// writes.
     pub fn roles(&mut self) -> Roles {
         self.wait_for_recovery();
         self.run_for(SECOND);
@@ -73,7 +76,8 @@ impl Cluster {
         Roles { victim, keepers, behind }
     }
 
-    /// A value that shares a page, fills about one, or needs several.
+    /// A random value size. The value may share a disk page with others, fill about one page, or
+    /// need several.
     fn any_size(&mut self) -> u64 {
         let most = *self.random.pick(&[200, 200, 200, 5_000, 20_000]).expect("there are some");
         self.random.below(most)
@@ -90,7 +94,7 @@ impl Cluster {
         }
     }
 
-    /// Cuts the power of those of `hosts` that run.
+    /// Cuts the power of each of `hosts` that is running.
     pub fn switch_off(&mut self, hosts: &[usize]) {
         for &host in hosts {
             self.crash(host, true, UNTIL_BOOTED);
@@ -105,7 +109,8 @@ impl Cluster {
         self.write_some();
     }
 
-    /// Boots the members that are down in any order, and the keepers after one of `delays`.
+    /// Restarts the members that are down, in random order. The `keepers`, which hold the last
+    /// writes, start after a delay drawn from `delays` (in seconds).
     fn boot(&mut self, roles: &Roles, delays: &[u64]) {
         let delay = Micros::from_seconds(*self.random.pick(delays).expect("there are some"));
         for host in 0..self.hosts.len() {
@@ -120,7 +125,7 @@ impl Cluster {
         self.hosts[host].files.disk().clone()
     }
 
-    /// Gives the stopped `host` the directory `copy`.
+    /// Replaces the data directory of the stopped `host` with `copy`.
     pub fn roll_back(&mut self, host: usize, copy: Disk) {
         self.note(host, format_args!("is rolled back"));
         self.hosts[host].was_rolled_back = true;
@@ -135,7 +140,8 @@ impl Cluster {
         (name, at)
     }
 
-    /// All crash, and each has one bad or stale page. The victim's is often the log's last.
+    /// Crashes all members, and gives each one corrupt or stale disk page. For the victim, that is
+    /// often the last page of its log.
     fn bad_pages(&mut self, roles: &Roles) {
         let mut earlier = Vec::from_iter((0..self.hosts.len()).map(|it| self.copy_of_disk(it)));
         self.write_last(roles);
@@ -183,7 +189,8 @@ impl Cluster {
         self.count("power losses during a write");
     }
 
-    /// All crash, and the victim's log loses more of its last pages than parity can restore.
+    /// Crashes all members, and destroys more pages at the end of the victim's log than the log's
+    /// parity can restore.
     fn bad_end(&mut self, roles: &Roles) {
         self.write_last(roles);
         self.switch_off(&self.running());
@@ -195,8 +202,8 @@ impl Cluster {
         self.count("logs without their last pages");
     }
 
-    /// The victim's disk has only claimed to sync its last writes. Nothing in its directory shows
-    /// it.
+    /// The victim's disk reports its last writes as synced, but loses them. Nothing in its data
+    /// directory reveals the loss.
     fn lost_writes(&mut self, roles: &Roles) {
         let synced = self.copy_of_disk(roles.victim);
         self.write_last(roles);
@@ -207,10 +214,11 @@ impl Cluster {
         self.count("lost writes");
     }
 
-    /// The victim returns with a directory from before its last start, or with an empty one.
+    /// Restarts the victim with a data directory from before its last start, or with an empty one.
     fn old_directory(&mut self, roles: &Roles) {
         let mut copy = self.copy_of_disk(roles.victim);
-        // With an empty directory, only a founder among others starts without asking the cluster.
+        // Use an empty directory only if the cluster began with several members. Only such a
+        // founding member starts from an empty directory without asking the cluster first.
         if self.setup.members > 1 && self.one_in(2) {
             copy = SharedFiles::new(0).disk().clone();
         }
@@ -235,7 +243,8 @@ impl Cluster {
         self.count("old folders");
     }
 
-    /// All stop, and the victim's next start moves its files out of a directory that it has shared.
+    /// Stops all members and upgrades the victim, whose next start moves its files out of a
+    /// directory that also holds other programs' files.
     fn upgrade(&mut self, roles: &Roles) {
         self.write_last(roles);
         let names = self.files_of_start(roles.victim);
@@ -251,7 +260,8 @@ impl Cluster {
         self.boot(roles, AT_ANY_TIME);
     }
 
-    /// The victim's directory is moved away while it runs, and comes back for its next start.
+    /// Moves the victim's data directory away while it runs, and puts the directory back for its
+    /// next start.
     fn lost_directory(&mut self, roles: &Roles) {
         let victim = roles.victim;
         self.write_some();
@@ -274,7 +284,8 @@ impl Cluster {
         self.count("lost folders");
     }
 
-    /// Destroys a file of a lone member, whose operator then follows its advice.
+    /// Destroys a file of a single-member cluster. The operator then follows the advice in the
+    /// member's error message.
     fn worse_than_a_page(&mut self) {
         self.write_some();
         let names = self.files_of_start(0);
@@ -312,7 +323,8 @@ impl Cluster {
                     self.call(host, get()).is_ok(),
                     "a member does not serve after an accident"
                 );
-                // It must repair its values before the next accident takes other copies.
+                // Reading all values makes this member repair the damaged ones, before the next
+                // failure destroys other members' copies.
                 self.node(host).state().keys.versions().for_each(drop);
             }
         }
@@ -320,7 +332,8 @@ impl Cluster {
     }
 }
 
-/// Replaces `cluster` with a new one, which has accidents. Its story and its counts go on.
+/// Replaces `cluster` with a new one, and runs the failure scenarios on it. The event log and the
+/// counters carry over.
 pub fn check(cluster: &mut Cluster, seed: u64) {
     let mut random = RandomStream::new(seed, "accidents", 0);
     let founders = *random.pick(&[1, 1, 1, 3, 3, 3, 5]).expect("there are some");

@@ -1,5 +1,5 @@
-//! Starts members as a supervisor does, whatever made them exit. If a member's message gives
-//! advice, the operator follows it (rules R67, R80 and R82).
+//! Restarts members as a supervisor such as systemd would, whatever made them exit. If a member's
+//! error message gives advice, the simulated operator follows it (rules R67, R80 and R82).
 
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::disk::{
@@ -13,7 +13,8 @@ use laconic_wal::{Files, Flag};
 use crate::cluster::Cluster;
 use crate::process::{RESTART_AFTER, value_files};
 
-/// How soon a member that has lost its term asks the others again.
+/// How soon a member whose term file is lost asks the other members again for an upper bound on its
+/// term.
 const ASK_AGAIN_AFTER: Micros = Micros::from_millis(200);
 
 impl Cluster {
@@ -23,7 +24,7 @@ impl Cluster {
         host: usize,
     ) -> Option<Result<(Disk<SharedFiles>, RecoveredState), laconic_wal::StoreError>> {
         let own = &self.hosts[host];
-        // The server knows this from its identity file.
+        // Whether the member has run before. The real server knows that from its identity file.
         let has_run = self.damaged_host == Some(host) || !own.files.list(TERM).is_empty();
         if !has_run {
             return Some(self.open(host));
@@ -61,8 +62,9 @@ impl Cluster {
                 Some(Ok((disk, recovered)))
             }
             Err(StartupFailure::Failed(error)) => {
-                // A correction whose sync has failed may exist only in the cache, and its damage
-                // would return at some power loss. The checks expect none then, so that comes now.
+                // A repair whose fsync failed may exist only in the page cache, so the damage would
+                // return at a later power loss, when the checks expect none. Simulate that power
+                // loss now.
                 if !files.list(DAMAGED).is_empty() {
                     files.disk().crash();
                 }
@@ -78,7 +80,8 @@ impl Cluster {
         }
     }
 
-    /// What all other members know about `host`; `None` unless they all run.
+    /// The upper bound on the term of `host` that all other members report together; `None` unless
+    /// they are all running.
     fn term_bound_of(&self, host: usize) -> Option<TermBound> {
         let mut all = TermBound::default();
         for (other, machine) in self.hosts.iter().enumerate() {
@@ -95,7 +98,7 @@ impl Cluster {
         self.damaged_host == Some(host) || self.hosts[host].was_rolled_back
     }
 
-    /// Another member has objected to the directory of `host`, so its process ends.
+    /// Stops `host`, because another member has found its data directory to be outdated.
     pub fn on_objection(&mut self, host: usize, flag: Flag) {
         assert!(self.may_have_forgotten(host), "an intact disk counts as outdated");
         self.count("outdated folders");
@@ -106,9 +109,10 @@ impl Cluster {
         self.crash(host, false, RESTART_AFTER);
     }
 
-    /// Starts the damaged, stopped and lone `host`, with `--force-new-cluster` if it names that. It
-    /// must keep what it has said, and all its old files. Returns the last index that it has then,
-    /// unless it has given up entries.
+    /// Starts `host`, the stopped and damaged only member of its cluster, with
+    /// `--force-new-cluster` if its error message advises that. Checks that it keeps what the
+    /// message promised, and all its old files. Returns its last log index, or `None` if it has
+    /// dropped entries.
     pub fn start_alone_as_advised(&mut self, host: usize) -> Option<u64> {
         let own = &self.hosts[host];
         let open = |accepts_loss| {
@@ -124,7 +128,8 @@ impl Cluster {
         let with_values = [own.files.list("log-"), own.files.list("values-")].concat();
         let said = match open(false) {
             Ok((_, recovered)) => {
-                // Only the very last write can pass for a torn one, and that is never silent.
+                // Only damage to the very last write can be mistaken for a torn write, and the
+                // member always reports that it dropped one.
                 return recovered.torn_write.is_none().then(|| recovered.stored.log.last_index());
             }
             Err(StartupFailure::LostOnlyCopy { intact, .. }) => intact,

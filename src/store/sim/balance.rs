@@ -1,10 +1,11 @@
-//! What members have spent, beside their minimum. No run may fall below that.
+//! The messages and fsyncs that the members have used, and the theoretical minimum of each. No run
+//! may use less than the minimum.
 
 use std::ops::AddAssign;
 
 use laconic_mvcc::node::Node;
 
-/// Some messages and syncs, and the minimum of each.
+/// Counts of messages and fsyncs, each with its theoretical minimum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Balance {
     pub messages: u64,

@@ -14,7 +14,7 @@ const KEYS: [&str; 4] = ["r1", "r2", "r3", "r4"];
 /// The time for restarts, for repairs, and for saving them.
 const SETTLING: Micros = Micros::from_seconds(8);
 
-/// A value that nothing else in a run has.
+/// The value for `key`. It is unique in a run, so that it can be found in the members' files.
 fn value_of(key: &str) -> Bytes {
     format!("the value of {key}. ").repeat(40).into()
 }
@@ -30,7 +30,8 @@ pub fn touch(key: &str) -> Write {
     Write::Keys(Request::Put(put).into())
 }
 
-/// Replaces the value of `key` if it compares with its first one as `result` says.
+/// A transaction that replaces the value of `key` if comparing it with the key's original value
+/// gives `result`.
 pub fn replace_if(key: &str, result: i32) -> Write {
     let value = value_of(key);
     let key = Bytes::from(key.to_owned());
@@ -54,7 +55,8 @@ impl Cluster {
     pub fn store_cold_values(&mut self) {
         let host = self.leader().expect("a healthy cluster has a leader");
         self.put_marked_values(host);
-        // Each of these is larger than any segment and than the cache, so it ends both.
+        // Each of these values is larger than a log segment and than the cache, so it starts a new
+        // segment and evicts the earlier values.
         for _ in 0..2 {
             self.run_for(Micros::from_seconds(1));
             let value = vec![b'f'; 17 * SEGMENT_BYTES].into();
@@ -72,7 +74,8 @@ impl Cluster {
         self.judge.expects_damage = true;
     }
 
-    /// The file of `host` that has the first value of `key`, and where.
+    /// The file of `host` that holds the original value of `key`, and the value's offset in that
+    /// file.
     fn find_value(&self, host: usize, key: &str) -> Option<(String, usize)> {
         let mut files = self.hosts[host].files.clone();
         let value = value_of(key);
@@ -114,7 +117,8 @@ impl Cluster {
         let loses_files = self.one_in(3);
         let mut keeper = self.any_running();
         for key in KEYS {
-            // A file has the values of other keys too, so then one member keeps them all.
+            // Losing a file also loses other keys' values. So if files are lost, the same member
+            // keeps the good copy of every value.
             if !loses_files {
                 keeper = self.any_running();
             }
@@ -148,14 +152,15 @@ impl Cluster {
             self.ask(host, call);
         }
         self.run_for(Micros::from_seconds(1));
-        // A member that is behind then needs values that the others have dropped.
+        // After a compaction, a member that is behind needs values that the others have dropped.
         let revision = self.judge.model.latest().revision;
         let host = self.any_running().expect("a member runs");
         self.ask(host, Call::Write(Write::Compact(revision)));
         self.run_for(SETTLING);
     }
 
-    /// Restarts all members in turn, with a scrub that takes a second. Nothing else reads.
+    /// Restarts the members one by one, with a scrub (the background check of stored values) that
+    /// takes one second. No client reads the values, so only the scrub can find the damage.
     fn scrub_soon(&mut self) {
         self.setup.settings.scrub_period = Micros::from_seconds(1);
         for host in self.running() {
@@ -174,7 +179,7 @@ impl Cluster {
     }
 }
 
-/// Damages values, and checks that this loses no more than it must.
+/// Damages stored values, and checks that only values without any good copy are lost.
 pub fn check(cluster: &mut Cluster) {
     cluster.store_cold_values();
     let hosts = cluster.running();
@@ -195,7 +200,8 @@ pub fn check(cluster: &mut Cluster) {
         }
     }
     cluster.run_for(SETTLING);
-    // An election can reveal a forked directory, whose member the operator removes (rule R80).
+    // An election can reveal that a member's data directory has diverged from the cluster's. The
+    // operator has then removed that member (rule R80).
     for &host in hosts.iter().filter(|host| !cluster.hosts[**host].is_retired) {
         let applied = cluster.node(host).state().index;
         assert!(applied == cluster.judge.commit(), "damage keeps a member at index {applied}");

@@ -1,5 +1,5 @@
-//! Checks that a cluster keeps its budget under a changing load, and that its controller neither
-//! swings nor causes an election (rule R85).
+//! Checks that a cluster stays within its resource budget under a changing load, and that the
+//! budget controller neither oscillates nor causes an election (rule R85).
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::control::{
@@ -11,18 +11,21 @@ use laconic_raft::Micros;
 use crate::cluster::{Cluster, Setup};
 use crate::workload::put;
 
-/// One run in this many has a budget. Its load takes longer than a whole other run.
+/// One run in this many has a resource budget. Such runs are rare because their load test takes
+/// longer than a whole ordinary run.
 const EVERY: u64 = 100;
-/// The controller has this long after a step of the load. Then the spending is measured as long.
+/// The time that the controller gets to adapt after the load changes. Resource usage is then
+/// measured for the same time.
 const SETTLING: Micros = Micros::from_seconds(30);
-/// Spending may be this many times its limit.
+/// The measured resource usage may exceed its limit by this factor.
 const KEPT: f64 = 1.1;
 
 const fn has_budget(seed: u64) -> bool {
     seed % EVERY == 2
 }
 
-/// The budget that a run has during its faults. Its few requests exceed the small ones.
+/// The resource budget that applies while a run injects faults. Even that phase's few requests
+/// exceed the smaller budgets.
 pub fn for_faults(seed: u64) -> Budget {
     if !has_budget(seed) {
         return Budget::default();
@@ -36,9 +39,10 @@ pub fn for_faults(seed: u64) -> Budget {
 /// How writes arrive.
 #[derive(Clone, Copy, Debug)]
 pub enum Writers {
-    /// This many in a second, at random times.
+    /// This many writes per second, at random times.
     Independent(u64),
-    /// As many, but only for 2 s in every 7.5. A measurement has four such bursts.
+    /// This many writes per second, but only during 2 s of every 7.5 s. One measurement covers four
+    /// such bursts.
     Bursts(u64),
     /// This many clients, which each write again when they have their answer.
     Serial(usize),
@@ -47,9 +51,9 @@ pub enum Writers {
 /// What a cluster has done under one load, after it has settled.
 #[derive(Debug)]
 pub struct Settled {
-    /// By [`Resource`].
+    /// The measured usage of each [`Resource`].
     pub spent: [f64; 3],
-    /// The gaps between batches that the controller has still chosen.
+    /// The gaps between batches that the controller chose during the measurement.
     pub gaps_us: Vec<u64>,
 }
 
@@ -80,7 +84,8 @@ impl Cluster {
                     self.run_for(Micros::from_millis(10));
                 }
                 Writers::Independent(rate) | Writers::Bursts(rate) => {
-                    // Each tenth of a millisecond has the same chance, on every platform.
+                    // Draw arrivals by giving each tenth of a millisecond the same chance. That
+                    // needs only integers, so it is the same on every platform.
                     let ticks = (1..).find(|_| self.random.below(10_000) < rate);
                     self.ask(host, put());
                     self.run_for(Micros(100 * ticks.unwrap_or(1)));
@@ -118,7 +123,7 @@ impl Cluster {
         Settled { spent: Resource::ALL.map(rate), gaps_us: gaps.collect() }
     }
 
-    /// How the leader sees its first limit.
+    /// The leader's report on how well the cluster complies with the first limit of its budget.
     pub fn first_balance(&self) -> LimitCompliance {
         let controller = self.leader().and_then(|leader| self.node(leader).budget_controller());
         controller.and_then(|it| it.compliance().next()).expect("a leader has a budget")
@@ -132,7 +137,8 @@ impl Cluster {
         let limit = balance.shortfall.map_or(balance.allowed, |it| it.smallest);
         assert!(spent <= KEPT * limit, "a budget is exceeded without a word: {facts}");
         assert!(self.waited.longest <= Goals::LATENCY, "a write misses its goal: {facts}");
-        // Chance can bring one correction and its reversal. A swing would go on.
+        // Random arrivals can cause one correction and its reversal. An oscillating controller
+        // would reverse more often.
         let turns = settled.gaps_us.windows(3).filter(|it| (it[0] < it[1]) != (it[1] < it[2]));
         assert!(turns.count() <= 1, "the controller swings: {facts}");
     }

@@ -14,7 +14,7 @@ use crate::{
 };
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
-/// A longer gap between events means that there are none.
+/// A mean gap between events that is so long that it means "no such events".
 const NEVER: Micros = Micros::from_seconds(100);
 /// The server's default limit on a request.
 const MAX_VALUE_BYTES: u64 = 1_572_000;
@@ -27,27 +27,28 @@ pub struct Case {
     /// The mean times between requests, and between membership changes.
     request_gap: Micros,
     change_gap: Micros,
-    /// Whether users, roles and permissions change, and the clients have names.
+    /// Whether the run changes users, roles and permissions, and its clients authenticate.
     has_users: bool,
-    /// Whether limits by prefix come and go.
+    /// Whether the run sets and removes limits on key prefixes.
     has_limits: bool,
     /// Whether the members are at different distances during the faults.
     is_spread_out: bool,
     /// The time of each fault, and the seed of its details.
     faults: Vec<(Micros, u64)>,
     condition: Option<Condition>,
-    /// Whether the run ends with a search for harm.
+    /// Whether the run ends by comparing clusters with and without each optimisation (see `harm`).
     has_pairs: bool,
 }
 
 /// What went wrong in a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The first words of the detail, without numbers. Simpler cases must fail with the same.
+    /// The first words of `detail`, without numbers. When a failing case is shrunk, the smaller
+    /// case must fail with the same words.
     pub kind: String,
-    /// When it was seen.
+    /// The simulated time at which the violation was detected.
     pub at: Micros,
-    /// What was seen.
+    /// The description of the violation.
     pub detail: String,
 }
 
@@ -63,7 +64,7 @@ pub fn scaled(mut settings: Settings, factor: u64) -> Settings {
 }
 
 impl Case {
-    /// The faults of `seed`.
+    /// Generates the random case for `seed`.
     pub fn draw(seed: u64) -> Case {
         let mut random = RandomStream::new(seed, "setup", 0);
         let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
@@ -102,7 +103,8 @@ impl Case {
         let mut fault = |_| (Micros(random.below(FAULTS_END.0)), random.below(u64::MAX));
         let mut faults = Vec::from_iter((0..count).map(&mut fault));
         faults.sort();
-        // This has its own random numbers, so a seed without users keeps its run.
+        // This choice has its own random stream, so that it does not change the runs of seeds that
+        // have no users.
         let has_users = RandomStream::new(seed, "users", 0).below(3) == 0;
         let has_limits = seed % 20 == 1;
         let is_spread_out = RandomStream::new(seed, "spread", 0).below(3) == 0;
@@ -120,19 +122,21 @@ impl Case {
         }
     }
 
-    /// This case, followed by the search for harm in the environment of its seed.
+    /// This case, followed by a check that no optimisation makes the cluster of its seed worse (see
+    /// `harm`).
     #[must_use]
     pub fn with_pairs(self) -> Case {
         Case { has_pairs: true, ..self }
     }
 
-    /// Runs only the search for harm.
+    /// Runs only the check that no optimisation makes the cluster worse.
     #[cfg(test)]
     pub(crate) fn run_pairs(&self) -> Result<(), String> {
         catch(|| harm::check(&mut self.cluster(), self.seed))
     }
 
-    /// Runs only the accidents of this case, which are a small part of its time.
+    /// Runs only this case's disk and machine failure scenarios (`accidents`), which take a small
+    /// part of its time.
     ///
     /// # Errors
     /// The first violation.
@@ -140,7 +144,8 @@ impl Case {
         catch(|| accidents::check(&mut self.cluster(), self.seed))
     }
 
-    /// Cases with one part left out, the simplest first.
+    /// Smaller variants of this case for shrinking a failure, each with one part left out. The
+    /// simplest comes first.
     pub fn simpler(&self) -> Vec<Case> {
         let mut all = Vec::new();
         let count = self.faults.len();
@@ -151,7 +156,7 @@ impl Case {
                 all.push(case);
             }
         };
-        // All faults, then each half, each quarter, and so on.
+        // Leave out all faults, then each half of them, each quarter, and so on.
         for length in (0..usize::BITS).map(|halvings| count >> halvings).filter(|one| *one > 0) {
             for first in (0..count).step_by(length) {
                 let left_out = first..count.min(first + length);
@@ -173,7 +178,7 @@ impl Case {
         all
     }
 
-    /// How many parts could be left out.
+    /// The number of optional parts of this case, such as faults, that shrinking could leave out.
     pub fn size(&self) -> usize {
         let parts = [
             self.has_pairs,

@@ -41,7 +41,8 @@ pub fn lift_limits(cluster: &mut Cluster) {
     }
 }
 
-/// Ends what a lasting condition has left, so that further checks meet fast machines.
+/// Undoes the effects of a lasting condition, such as a slow link or disk, so that later checks run
+/// on fast machines.
 pub fn calm_down(cluster: &mut Cluster) {
     cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
     cluster.patience = Micros::NEVER;
@@ -86,7 +87,8 @@ pub fn check_rest(cluster: &mut Cluster) {
     let leader = cluster.leader().expect("a cluster at rest has a leader");
     let interval_of = |it: &Cluster| it.node(leader).raft().tuning().heartbeat_interval_us;
     let interval = interval_of(cluster);
-    // The interval follows the round trips, so it can shrink meanwhile.
+    // The heartbeat interval adapts to the measured round trips, so it can shrink during this
+    // check.
     let mut shortest = interval;
     for _ in 0..4 {
         cluster.run_for(Micros(interval));
@@ -109,7 +111,7 @@ pub fn patience_for(setup: &Setup) -> Micros {
     Micros(trips * (latency + sync + apply).0) + wait
 }
 
-/// From now on, no request waits for a timeout or a heartbeat.
+/// Checks that requests are now served without waiting for a timeout or a heartbeat.
 fn check_speed(cluster: &mut Cluster) {
     let Setup { latency, sync, .. } = cluster.setup;
     cluster.patience = patience_for(&cluster.setup);
@@ -118,7 +120,7 @@ fn check_speed(cluster: &mut Cluster) {
     cluster.run_for(span + cluster.patience + Micros::from_seconds(LONGEST_TTL));
 }
 
-/// Every member answers, and has dropped the old entries after enough new ones.
+/// Checks that every member serves writes, and drops its old log entries after enough new ones.
 pub fn check_space(cluster: &mut Cluster) {
     let Settings { snapshot_entries, retained_log_entries: kept_entries, .. } =
         cluster.setup.settings;
@@ -147,7 +149,8 @@ pub fn check_space(cluster: &mut Cluster) {
         let (first, last) = process.disk.segments();
         let is_small = files.list("state-").len() == 1 && (last - first) < segments as u64;
         assert!(is_small, "old files remain: {:?}", files.list(""));
-        // The others hold values. One may have been the log's last segment at the last snapshot.
+        // The older segments are kept only for the values in them. One of them may have been the
+        // log's last segment at the last snapshot.
         let mut older = files.list("log-");
         older.truncate(older.len() - (last + 1 - first) as usize);
         let with_values = older.into_iter().chain(files.list("values-"));

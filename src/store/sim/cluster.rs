@@ -1,4 +1,5 @@
-//! The state of a virtual cluster. Times are true times, unless they are passed to a node.
+//! The state of a simulated cluster. Times are on the simulation's global clock, except those
+//! passed to a node, which are on that host's drifting clock.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,7 +22,7 @@ use crate::meters::Meters;
 use crate::times::Times;
 use crate::watching::Watch;
 
-/// Most runs scale their pages down, so that a few entries fill a segment.
+/// The disk page size in most runs. It is scaled down so that a few entries fill a log segment.
 pub const SMALL_PAGE_BYTES: usize = 128;
 
 /// How often each kind of event happened in a run.
@@ -38,11 +39,11 @@ pub struct Setup {
     pub apply: Micros,
     /// How much faster than true time a clock may run, in parts per thousand.
     pub drift: u64,
-    /// Of each connection, in bytes per second.
+    /// The bandwidth of each connection, in bytes per second.
     pub bandwidth: u64,
     /// The size of the rare large values; 0: there are none.
     pub max_value_bytes: u64,
-    /// The unit in which the disks fail.
+    /// The disk page size, which is the unit in which simulated disks lose or corrupt data.
     pub page_bytes: usize,
 }
 
@@ -74,41 +75,45 @@ pub struct Host {
     pub id: u64,
     pub rank: Member,
     pub since: u32,
-    /// The members when it joined.
+    /// The cluster's member list at the time when this host joined.
     pub known: Arc<Members>,
     pub files: SharedFiles,
-    /// The speed of its clock, in parts per thousand.
+    /// The speed of this host's clock relative to true time, in parts per thousand.
     pub rate: u64,
     pub process: Option<Process>,
-    /// Whether it never starts again.
+    /// Whether this host has stopped for good.
     pub is_retired: bool,
     pub paused_until: Micros,
-    /// No sync ends before this time.
+    /// This host's disk is stalled until this time: no fsync completes earlier.
     pub stalled_until: Micros,
     /// No entry is applied before this time.
     pub applies_from: Micros,
-    /// The extra time of each message from or to it.
+    /// The extra network delay of each message from or to this host.
     pub distance: Micros,
     /// The extra time to store a snapshot from the leader.
     pub install_time: Micros,
     /// The extra time of each sync.
     pub sync_delay: Micros,
-    /// The measured times of its syncs, which add to that.
+    /// Fsync times measured on a real disk. One is drawn for each fsync and added to `sync_delay`.
     pub sync_times: Option<Times>,
-    /// The bytes of the messages that it has sent to each rank.
+    /// The bytes of the messages that this host has sent to each member, by the member's rank
+    /// (index).
     pub sent_bytes: [u64; RANKS],
-    /// Whether it has had an old copy of its directory, or an empty one.
+    /// Whether this host's data directory was ever replaced with an old copy or an empty one.
     pub was_rolled_back: bool,
-    /// How many processes it has run.
+    /// How many times a process was started on this host.
     pub starts: u64,
-    /// Until then, the machine answers no call, not even with a refusal.
+    /// The machine is powered off until this time, so connection attempts get no response, not even
+    /// a refusal.
     pub is_off_until: Micros,
-    /// The content of its file `history`, and how much of that is synced.
+    /// The content of this host's `history` file. `synced_history` says how many of its bytes are
+    /// synced.
     pub history_file: Vec<u8>,
     pub synced_history: usize,
 }
 
-/// Names one start of one member. Its incarnation cannot, because damage may repeat one.
+/// Identifies one start of one member. The member's own incarnation number cannot do that, because
+/// it may repeat after disk damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessId {
     pub host: usize,
@@ -122,7 +127,7 @@ pub struct LogEnd {
     pub index: Index,
 }
 
-/// One incarnation of a member.
+/// A member's running process, from its start until it stops or crashes.
 pub struct Process {
     pub node: Node,
     pub disk: Disk<SharedFiles>,
@@ -130,46 +135,50 @@ pub struct Process {
     pub incarnation: u32,
     pub started: Micros,
     pub turn_at: Micros,
-    /// How many turns in a row have asked for another at once.
+    /// How many consecutive turns of the node's event loop have asked for another turn immediately.
     pub busy_turns: u32,
-    /// When the log's thread has done all its jobs.
+    /// When the thread that writes the log will have finished all its queued jobs.
     pub log_free_at: Micros,
-    /// The bytes of the log as a kernel would count them.
+    /// The bytes written to the log, counted in whole pages as a kernel would count them.
     pub log_bytes: u64,
-    /// What is on disk.
+    /// The term and the last log index that are synced to disk.
     pub synced: LogEnd,
-    /// The commit index and the applied index that the judge has seen.
+    /// The commit index up to which the checker (`Judge`) has verified this process.
+    /// `checked_applied` is the same for the applied index.
     pub checked_commit: Index,
     pub checked_applied: Index,
     pub asked: BTreeMap<RequestId, Asked>,
     pub links: [Link; RANKS],
-    /// The ranks whose connections to this process it takes for open.
+    /// The members whose incoming connections this process believes to be open.
     pub callers: MemberSet,
-    /// By its own clock, since when each follower has lacked one of its commits.
+    /// For each follower that this leader has not yet sent its commit index, since when that has
+    /// been so, by this process's clock.
     pub behind_since: BTreeMap<Member, Micros>,
     pub commit_of_last_turn: u64,
     pub meters: Option<Box<Meters>>,
 }
 
-/// The connection on which a process sends to one rank.
+/// A process's outgoing connection to one member.
 #[derive(Default)]
 pub struct Link {
-    /// The latest known host with that rank.
+    /// The host that this connection leads to: the newest one known to have that member's rank
+    /// (index).
     pub host: Option<usize>,
-    /// The process at the other end, while it is open.
+    /// The process at the other end, or `None` while the connection is closed.
     pub peer: Option<ProcessId>,
     pub last_arrival: Micros,
-    /// When its last byte has left.
+    /// When the last byte that was queued on this connection will have been sent.
     pub free_at: Micros,
-    /// Whether it looks open but delivers nothing, as behind a broken proxy.
+    /// Whether the connection looks open but delivers nothing, as behind a broken proxy.
     pub is_silent: bool,
-    /// Whether a call was refused since it was last open.
+    /// Whether an attempt to connect was refused since the connection was last open.
     pub was_refused: bool,
-    /// The end of the entries that were sent on it.
+    /// The term and index of the last entry that was sent on this connection.
     pub sent: LogEnd,
-    /// How often entries may be sent again, because the receiver has refused an append.
+    /// How many more times the leader may resend entries on this connection. Each rejected append
+    /// allows one resend.
     pub repeats: u32,
-    /// The frames that wait for a connection, and since when.
+    /// The frames that wait for the connection to open, each with the time at which it was queued.
     pub waiting: Vec<(Micros, Vec<u8>)>,
 }
 
@@ -191,7 +200,7 @@ impl Path {
 #[derive(Clone, Copy, Debug)]
 pub struct Served {
     pub host: usize,
-    /// `None` for a question about a lease.
+    /// The kind of request; `None` for a query about a lease.
     pub kind: Option<RequestKind>,
     pub asked_at: Micros,
     pub took: Micros,
@@ -203,14 +212,15 @@ pub struct Served {
 pub struct Waited {
     pub sum: Micros,
     pub longest: Micros,
-    /// How many took longer than the default latency goal.
+    /// How many requests took longer than the default latency goal.
     pub slow: u64,
     pub longest_queue: Micros,
     pub last: RequestTimeline,
 }
 
 pub struct Event {
-    /// The process in which it happens. It then waits for a pause, and is lost in a crash.
+    /// The process in which this event happens, if any. The event is delayed while that process is
+    /// paused, and dropped if it crashes.
     pub owner: Option<ProcessId>,
     pub run: Box<dyn FnOnce(&mut Cluster)>,
 }
@@ -219,25 +229,28 @@ pub struct Cluster {
     pub setup: Setup,
     pub random: RandomStream,
     pub now: Micros,
-    /// By time and serial number.
+    /// The scheduled events, ordered by time and then by serial number.
     pub events: BTreeMap<(Micros, u64), Event>,
     pub serial: u64,
-    /// A run with more events has a message storm.
+    /// The limit on the events of a run. Exceeding it counts as a message storm.
     pub max_events: u64,
     pub hosts: Vec<Host>,
-    /// From one host to another; those that are missing are ideal.
+    /// The network conditions from one host to another. A pair without an entry has no extra delay
+    /// or loss.
     pub paths: BTreeMap<(usize, usize), Path>,
-    /// The measured round trips from one host to another. A message varies as much as they do.
+    /// Round trips measured on a real network, from one host to another. Simulated message delays
+    /// vary as much as these samples do.
     pub round_trips: BTreeMap<(usize, usize), Times>,
     /// Until when nothing gets from one host to another.
     pub blocked: BTreeMap<(usize, usize), Micros>,
-    /// Until when the calls from one host to another are refused, and not just unanswered.
+    /// Until when connection attempts from one host to another are actively refused, rather than
+    /// just unanswered.
     pub refused: BTreeMap<(usize, usize), Micros>,
-    /// Whether the nodes hear of those refusals.
+    /// Whether the nodes are told when their connection attempts are refused.
     pub reports_refusals: bool,
-    /// Until then, a client whose write is answered reads at another member at once.
+    /// Until this time, each acknowledged write is followed at once by a read at another member.
     pub reads_back_until: Micros,
-    /// Until then, frames get lost and disks fail in the middle of a snapshot.
+    /// Until this time, frames can get lost and disks can fail while a snapshot is saved.
     pub flaky_until: Micros,
     /// The time that one read from a disk takes.
     pub read_time: Micros,
@@ -249,7 +262,8 @@ pub struct Cluster {
     pub highest_written: Index,
     /// Whether the workload has clients with names and tokens.
     pub has_users: bool,
-    /// When the members are asked for their histories; `None` if they keep none.
+    /// When `laconic doctor` fetches the members' histories; `None` if the members keep none in
+    /// this run.
     pub asked_at: Option<Micros>,
     pub watches: Vec<Watch>,
     pub judge: Judge,
@@ -258,16 +272,16 @@ pub struct Cluster {
     /// The longest time that an answer may take.
     pub patience: Micros,
     pub waited: Waited,
-    /// Each request that has ended, if they are wanted.
+    /// Every finished request, or `None` if this run does not record them.
     pub served: Option<Vec<Served>>,
     /// What the members have reported about their leaders.
     pub changes: Vec<LeaderChange>,
-    /// What the leaders have said about the budget.
+    /// The events that the leaders' budget controllers have reported.
     pub budget_news: Vec<BudgetEvent>,
-    /// What the processes have spent that no longer run.
+    /// The messages and fsyncs used by processes that have since stopped.
     pub spent_before: Balance,
     pub counts: Counts,
-    /// A line for each event, if they are wanted.
+    /// The run's event log, with one line per event; `None` if it is not recorded.
     pub story: Option<String>,
 }
 
@@ -276,7 +290,7 @@ impl Cluster {
         self.hosts[host].process.as_mut().expect("the member runs")
     }
 
-    /// Lets the meters of `host` count something now, if it has any.
+    /// Calls `count` with the meters of `host` and the current time, if that host has meters.
     pub fn meter(&mut self, host: usize, count: impl FnOnce(&mut Meters, Micros)) {
         let now = self.now;
         if let Some(meters) = &mut self.process(host).meters {
@@ -307,7 +321,7 @@ impl Cluster {
         (0..self.hosts.len()).filter(|host| self.incarnation(*host).is_some()).collect()
     }
 
-    /// What all processes of this run have counted.
+    /// The messages and fsyncs that all processes of this run have used, with their minimums.
     pub fn balance(&self) -> Balance {
         let mut sum = self.spent_before;
         for host in self.running() {

@@ -1,8 +1,9 @@
-//! A healthy cluster gets one lasting condition and a steady load. It must keep committing, its
-//! followers must catch up, and its queues must stay bounded.
+//! Puts a healthy cluster under one lasting adverse condition, such as a slow link or disk, and a
+//! steady load. The cluster must keep committing, its followers must catch up, and its queues must
+//! stay bounded.
 //!
-//! Sizes are in full appends, so that they fit scaled settings too. With the server's, one is 60
-//! kB.
+//! Sizes are given as multiples of the largest append, so that they also fit scaled-down settings.
+//! With the server's settings, such an append is 60 kB.
 
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;
@@ -18,7 +19,7 @@ const SECOND: Micros = Micros::from_seconds(1);
 /// The time between two puts of the load.
 const LOAD_GAP: Micros = Micros::from_millis(125);
 
-/// A lasting condition.
+/// An adverse condition, such as a slow link or disk, that lasts for a whole check.
 #[derive(Clone, Copy, Debug)]
 pub enum Condition {
     FarFollower,
@@ -59,7 +60,7 @@ impl Condition {
         for _ in 0..12 {
             cluster.serve(leader, put());
         }
-        // Saved campaigns have the count under this name.
+        // The counter keeps its former name, because saved campaign results use that name.
         cluster.count("strains");
         let hosts = [leader, one, other];
         let leaders = cluster.judge.leaders.len();
@@ -96,7 +97,8 @@ impl Cluster {
         assert!(answer.is_ok(), "a healthy majority does not serve a client: {answer:?}");
     }
 
-    /// Puts `appends` a second at `host` for `seconds`. Compactions keep the state small.
+    /// Writes at `host` for `seconds`, at a rate of `appends` full-size appends per second.
+    /// Compactions keep the state small.
     fn load(&mut self, host: usize, appends: u64, seconds: u64) {
         let count = seconds * SECOND.0 / LOAD_GAP.0;
         let call = put_of(appends * self.append_bytes() * LOAD_GAP.0 / SECOND.0);
@@ -117,7 +119,8 @@ impl Cluster {
         assert!(self.run_until(SECOND, is_idle), "a healthy majority does not keep committing");
     }
 
-    /// The size of the entries that `host` holds after `index`, in appends.
+    /// The size of the entries that `host` holds after `index`, as a multiple of the largest
+    /// append.
     fn appends_after(&self, host: usize, index: u64) -> u64 {
         let log = self.node(host).raft().log();
         log.encoded_bytes(index.min(log.last_index()) + 1, log.last_index()) / self.append_bytes()
@@ -151,7 +154,8 @@ fn slow_links(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
 fn stalled_disk(cluster: &mut Cluster, stalled: usize, healthy: usize) {
     cluster.hosts[stalled].stalled_until = cluster.now + Micros(5 * SECOND.0);
     cluster.patience = SECOND;
-    // The load is three windows, and the stalled member may get half of that.
+    // The load fills the flow-control window three times. The member with the stalled disk may be
+    // sent half of that load.
     cluster.load(healthy, 96, 4);
     cluster.finish_load();
     let synced = cluster.process(stalled).synced.index;

@@ -1,6 +1,6 @@
-//! Upgrades a directory of a version up to 0.3, which has other people's files too, and interrupts
-//! that again and again (rule R88). The run goes on with the subdirectory, so the judge notices if
-//! it lacks anything.
+//! Upgrades a data directory of version 0.3 or earlier that also holds unrelated files, and
+//! interrupts the upgrade repeatedly (rule R88). The run then continues from the new subdirectory,
+//! so the checker notices if any data is missing there.
 
 use std::collections::BTreeMap;
 
@@ -40,8 +40,8 @@ fn admits_earlier_version(files: &mut SharedFiles) -> bool {
 }
 
 impl Cluster {
-    /// A name for somebody else's file. Its number is a date, or close to those of a member's
-    /// files.
+    /// A random name for an unrelated file that resembles a member's files. The number in it is a
+    /// date, or close to the numbers of the member's files.
     fn foreign_name(&mut self) -> String {
         let number = if self.one_in(2) { 20_261_229 } else { self.random.below(12) };
         match self.random.pick(&[Some(SEGMENT), Some(SNAPSHOT), Some(STATE), Some(VALUES), None]) {
@@ -75,11 +75,12 @@ impl Cluster {
         added
     }
 
-    /// Treats the directory of the stopped `host` as a flat one, and converts it.
+    /// Treats the data directory of the stopped `host` as one of an old version, which had no
+    /// subdirectory, and converts it to the current layout.
     pub fn convert_directory(&mut self, host: usize) {
         let mut files = self.hosts[host].files.clone();
         let foreign = self.add_foreign_files(host);
-        // The simulated member needs no identity.
+        // Write placeholder identity files. The simulated member does not read them.
         for name in [IDENTITY, IDENTITY_COPY] {
             store(&mut files, name, IDENTITY_MAGIC);
         }

@@ -10,7 +10,8 @@ use laconic_wal::names::TERM;
 
 use crate::cluster::Cluster;
 
-/// The time for members with gaps to fill them one after the other, and to elect a leader.
+/// The time allowed for members with damaged logs to repair them one after the other, and to elect
+/// a leader.
 const RECOVERY: Micros = Micros::from_seconds(40);
 const MOMENT: Micros = Micros::from_millis(100);
 
@@ -38,7 +39,7 @@ pub fn used_bytes(files: &SharedFiles, name: &str) -> usize {
     content_of(files, name).iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1)
 }
 
-/// A value that nothing else in a run has.
+/// A value that is unique in a run, so that its log entry can be found in the files.
 fn marker(number: usize) -> Vec<u8> {
     format!("marker {number}. ").repeat(8).into_bytes()
 }
@@ -53,10 +54,11 @@ impl Cluster {
         names
     }
 
-    /// Stops `host` for `down`, and damages one bit or one page that its start reads. That loses
-    /// nothing.
+    /// Stops `host` for the time `down`, and damages one bit or one page of a file that it reads at
+    /// startup. The member must recover without losing data.
     pub fn damage_page_at_rest(&mut self, host: usize, down: Micros) {
-        // A write in progress could be ruined too, and that is more than one page.
+        // Do nothing while a log write is in progress. The crash could tear that write too, and
+        // more than one page would be damaged.
         let log_free_at = self.process(host).log_free_at;
         if self.now <= log_free_at {
             return;
@@ -77,15 +79,16 @@ impl Cluster {
         }
     }
 
-    /// Makes the page with the byte `at` of a file of `host` bad in any way.
+    /// Corrupts, in a random way, the page that holds byte `at` of the file `name` of `host`.
     pub fn spoil_page(&mut self, host: usize, name: &str, at: usize) {
         let how = *self.random.pick(&BadPage::ALL).expect("there are some");
         self.hosts[host].files.disk().spoil(name, at, how);
         self.note(host, format_args!("has a bad page at byte {at} of {name}: {how:?}"));
     }
 
-    /// Stops a member for `down`, and destroys some or all of what its start reads. That is always
-    /// the same member, and the others remain a quorum, so a copy of everything is left.
+    /// Stops a member for the time `down`, and destroys some or all of the files that it reads at
+    /// startup. A run always picks the same member, and the others remain a quorum, so a copy of
+    /// all data survives.
     pub fn destroy_files(&mut self, suggested: usize, down: Micros) {
         let host = self.damaged_host.unwrap_or(suggested);
         let has_spare_voter = self.configuration().voters.len() >= 3 && self.leaving.is_none();
@@ -135,7 +138,8 @@ impl Cluster {
         }
     }
 
-    /// Overwrites the entry with this marker in the log of the stopped `host`, beyond its parity.
+    /// Overwrites the log entry with the marker value `number` on the stopped `host`, so that the
+    /// log's parity cannot restore it.
     pub fn destroy_marker(&mut self, host: usize, number: usize) {
         let files = self.hosts[host].files.clone();
         let marker = marker(number);
@@ -143,7 +147,7 @@ impl Cluster {
             let mut content = content_of(&files, &name);
             if let Some(at) = content.windows(marker.len()).position(|part| part == marker) {
                 content[at..at + marker.len()].fill(b'?');
-                // This is what a second bad page does to the parity.
+                // Corrupt the parity too, which has the same effect as a second bad page.
                 let page = self.setup.page_bytes;
                 content[page..3 * page].iter_mut().for_each(|byte| *byte = !*byte);
                 store(&files, &name, Some(&content));
@@ -151,7 +155,8 @@ impl Cluster {
         }
     }
 
-    /// Puts `count` markers that stay in the log of each member, and waits until all have synced.
+    /// Puts `count` marker values, which are unique and can be found in the files. Snapshots are
+    /// turned off so that they stay in each member's log. Waits until all members have synced them.
     pub fn put_markers(&mut self, count: usize) {
         self.setup.settings.snapshot_entries = u64::MAX;
         for host in self.running() {
@@ -163,7 +168,8 @@ impl Cluster {
             let key = format!("m{number}").into();
             let put = PutRequest { key, value: marker(number).into(), ..PutRequest::default() };
             self.must_put(host, [put].into_iter());
-            // Each marker gets a batch of its own, also at a follower that delays its syncs.
+            // Wait so that each marker is written in a separate batch, even by a follower that
+            // delays its fsyncs.
             self.run_for(Node::LONGEST_NOTICE_DELAY + Micros::from_millis(300));
         }
         self.judge.expects_damage = true;
@@ -194,7 +200,8 @@ pub fn check(cluster: &mut Cluster) {
     cluster.count("clusters damaged at once");
     cluster.put_markers(2 * hosts.len() + 2);
     let commit = cluster.judge.commit();
-    // Two others can fill each other's gaps, and then do without this one.
+    // With at least three voters, one member may lose more: two others can repair each other's
+    // logs, and then form a quorum without it.
     let worst = cluster.any_running().filter(|_| cluster.configuration().voters.len() >= 3);
     let shift = cluster.random.below(hosts.len() as u64) as usize;
     for (place, &host) in hosts.iter().enumerate() {

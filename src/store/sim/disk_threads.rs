@@ -9,7 +9,8 @@ use laconic_wal::{StoreError, Written};
 use crate::cluster::{Cluster, Host, LogEnd};
 
 const REMOVAL_PAUSE: Micros = Micros::from_millis(300);
-/// A save waits this often for the views that keep its unused files.
+/// How many times saving a snapshot retries to delete unused files that an open view of the state
+/// still holds.
 const REMOVAL_ATTEMPTS: u32 = 10;
 
 impl Cluster {
@@ -92,7 +93,8 @@ impl Cluster {
                         Ok(Ok(log_snapshot)) => log_snapshot,
                         Err(_) => None,
                     };
-                // The log goes on meanwhile, and may get a leader's snapshot.
+                // The log keeps being written during the save, and may even be replaced by a
+                // snapshot from the leader.
                 cluster.at_host(host, end + cluster.setup.sync, move |cluster| {
                     let values =
                         cluster.node(host).state().keys.files().expect("a member has files");
@@ -124,7 +126,8 @@ impl Cluster {
         });
     }
 
-    /// Removes the unused files, and reports the save. It waits a little for the views.
+    /// Removes the unused files, and tells the node that the snapshot is saved. If an open view of
+    /// the state still holds such a file, it first retries up to `attempts` times.
     fn end_save(&mut self, host: usize, result: SaveResult, attempts: u32) {
         let (result, removal) = match self.try_removal(host) {
             Some(RemovalResult::RetainedByView) if attempts > 0 => {

@@ -1,6 +1,7 @@
-//! Members that are far apart. There a follower commits before its leader (rule R93), and replaces
-//! a leader that refuses its calls (rule R91). Random faults rarely hit the one round trip in which
-//! that matters, so some runs end with a trap.
+//! Clusters with long round trips. There a follower commits before its leader does (rule R93), and
+//! replaces a leader that refuses its connections (rule R91). Random faults rarely hit the one
+//! round trip in which that can go wrong, so some runs end with a scripted scenario (a trap) that
+//! does.
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::command::{Command, Write};
@@ -13,7 +14,7 @@ use crate::cluster::{Cluster, LogEnd, Setup};
 use crate::judge::Judge;
 use crate::workload::{get, put};
 
-/// One seed in this many has a trap.
+/// One seed in this many ends with one of the scripted scenarios.
 const EVERY: u64 = 4;
 const SECOND: Micros = Micros::from_seconds(1);
 const OUTAGE: Micros = Micros::from_seconds(12);
@@ -22,7 +23,8 @@ const OUTAGE: Micros = Micros::from_seconds(12);
 type Hosts = [usize; 3];
 
 impl Judge {
-    /// Checks the entries that a follower is the first to commit. Its disk has `synced`.
+    /// Checks the entries that a follower has committed before its leader did. `synced` is how far
+    /// that follower's log is on disk.
     pub fn check_early_commit(&mut self, raft: &Raft, synced: LogEnd) {
         let last = raft.log().position(raft.commit());
         let follows = raft.leader().is_some_and(|leader| leader != raft.member());
@@ -45,7 +47,8 @@ impl Judge {
 }
 
 impl Cluster {
-    /// Puts the members at uneven distances `until` then, and lets writers read elsewhere.
+    /// Gives the members different network delays until the time `until`. Meanwhile each
+    /// acknowledged write is followed by a read at another member.
     pub fn spread_out(&mut self, until: Micros) {
         self.reads_back_until = until;
         for host in 0..self.hosts.len() {
@@ -55,7 +58,8 @@ impl Cluster {
         }
     }
 
-    /// A write at `host` has just been answered.
+    /// Reads at another member after a write at `host` was acknowledged, if this phase of the run
+    /// does that.
     pub fn maybe_read_back(&mut self, host: usize) {
         if self.now < self.reads_back_until
             && let Some(other) = self.any_running().filter(|other| *other != host)
@@ -80,7 +84,8 @@ impl Cluster {
         std::array::from_fn(|place| (leader + place) % N)
     }
 
-    /// Sends `count` puts to `follower`, and runs until `leader` has announced them.
+    /// Sends `count` puts to `follower`, and runs until `leader` has reported them to that follower
+    /// as synced, which lets the follower commit them first.
     fn put_until_announced(&mut self, leader: usize, follower: usize, count: u64) {
         let last = self.judge.commit() + count;
         for _ in 0..count {
@@ -97,9 +102,9 @@ impl Cluster {
     }
 }
 
-/// A follower answers a write, and its disk forgets that write before the leader has heard of it.
-/// The leader is killed just after the follower's next start, and returns within an election
-/// timeout.
+/// A follower acknowledges a write to a client, and its disk loses that write before the leader
+/// gets the follower's reply. The leader is killed just after the follower's next start, and
+/// returns within an election timeout.
 fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.judge.expects_damage = true;
     let before = cluster.copy_of_disk(follower);
@@ -115,7 +120,8 @@ fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.crash(leader, false, Settings::ELECTION_TIMEOUT.since(Micros::from_millis(300)));
 }
 
-/// A follower restarts before it gets announced entries. The leader objects, and is then gone.
+/// A follower restarts before it receives entries that the leader has allowed it to commit early.
+/// The leader reports that they are missing, and then disappears.
 fn missed_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.silence(leader, other);
     cluster.silence(leader, follower);
@@ -133,7 +139,8 @@ fn missed_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.run_for(OUTAGE + OUTAGE);
 }
 
-/// A read waits for announced entries, which the next leader lacks.
+/// A read waits for entries that the leader has allowed a follower to commit early, but the next
+/// leader lacks those entries.
 fn abandoned_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.silence(leader, follower);
     cluster.put_until_announced(leader, follower, 3);
@@ -154,7 +161,7 @@ fn abandoned_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     assert!(cluster.answer.is_some_and(|it| it.is_ok()), "a read waits for an abandoned entry");
 }
 
-/// The leader has a read lease, and only seems to be dead.
+/// A firewall makes the leader seem dead, while it is alive and still holds a read lease.
 fn refusal_under_a_lease(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
     cluster.call(leader, put()).expect("a calm cluster serves");
     cluster.put_behind_firewall(leader, OUTAGE);
@@ -162,7 +169,7 @@ fn refusal_under_a_lease(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
     cluster.ask(leader, get());
 }
 
-/// For some seeds, replaces `cluster` with a new one that runs into a trap.
+/// For some seeds, replaces `cluster` with a new one and runs one of the scripted scenarios on it.
 pub fn check(cluster: &mut Cluster, seed: u64) {
     if !seed.is_multiple_of(EVERY) {
         return;
@@ -173,7 +180,8 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     let trap: fn(&mut Cluster, Hosts) = match seed / EVERY % 6 {
         0 | 3 => forgotten_write,
         1 | 4 => {
-            // With a third copy, the next leader would have the entries.
+            // A tight message budget stops the leader from sending each batch to both followers.
+            // Otherwise the next leader would have the entries.
             settings.goals.budget.messages_per_second = Some(1);
             abandoned_entries
         }

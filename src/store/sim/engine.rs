@@ -118,7 +118,8 @@ impl Cluster {
             }
             let paused_until = self.hosts[owner.host].paused_until;
             if self.now < paused_until {
-                // It keeps its serial number, so the events of a pause keep their order.
+                // Postpone the event until its process resumes. It keeps its serial number, so that
+                // postponed events stay in order.
                 self.events.insert((paused_until, serial), event);
                 return;
             }

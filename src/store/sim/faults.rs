@@ -33,7 +33,7 @@ enum Fault {
     DestroyedFiles,
 }
 
-/// One of these is drawn, so a fault that is listed twice comes twice as often.
+/// The faults to draw from. A fault that is listed twice is drawn twice as often.
 const FAULTS: [Fault; 26] = [
     Fault::Crash,
     Fault::PowerLoss,
@@ -64,7 +64,7 @@ const FAULTS: [Fault; 26] = [
 ];
 
 impl Cluster {
-    /// Holds up everything from one host to another for `span`.
+    /// Delays all traffic from one host to another for `span`.
     pub fn block(&mut self, from: usize, to: usize, span: Micros) {
         let rank = self.hosts[to].rank.0;
         self.note(from, format_args!("cannot reach {rank} for {span} s"));
@@ -89,8 +89,8 @@ impl Cluster {
         }
     }
 
-    /// Injects the fault that `seed` describes. With its own random numbers, it stays the same
-    /// when a case is shrunk.
+    /// Injects the fault that `seed` describes. The fault has its own random stream, so it stays
+    /// the same when a failing case is shrunk.
     pub fn inject_fault(&mut self, seed: u64) {
         let shared = std::mem::replace(&mut self.random, RandomStream::new(seed, "fault", 0));
         self.inject_any_fault();
@@ -110,7 +110,8 @@ impl Cluster {
         self.count(name);
     }
 
-    /// Injects a fault at `host`, or between it and `other`. Returns the name that counts it.
+    /// Injects a fault at `host`, or between `host` and `other`. Returns the name of the fault's
+    /// counter.
     fn inject(&mut self, fault: Fault, host: usize, other: usize, span: Micros) -> &'static str {
         let end = self.now + span;
         match fault {
@@ -150,7 +151,8 @@ impl Cluster {
                 "periods of lost frames and failing disks"
             }
             Fault::Transfer => self.request_transfer(host, other),
-            // Reads under a lease trust the clock, so those runs get another fault instead.
+            // Lease reads are unsafe if a clock stops, so runs with lease reads get another fault
+            // instead.
             Fault::PauseWithStoppedClock if self.setup.settings.tuning.reads == Reads::Confirm => {
                 self.pause_with_stopped_clock(host, end)
             }
@@ -176,7 +178,8 @@ impl Cluster {
                 "bad bits and pages"
             }
             Fault::DestroyedFiles => self.lose_files(host, span),
-            // An operator would not rescue a cluster from a damaged member, so it gets more damage.
+            // An operator would not recover a cluster from an already damaged member, so that
+            // member gets more damage instead.
             Fault::Recovery | Fault::Damage if self.damaged_host == Some(host) => {
                 self.lose_files(host, span)
             }
@@ -201,7 +204,8 @@ impl Cluster {
         "crashes of all members"
     }
 
-    /// The next connection overtakes what this one still holds.
+    /// Stalls and then breaks the connection, so that frames on the next connection overtake those
+    /// still in flight on this one.
     fn break_connection(&mut self, from: usize, to: usize, span: Micros) -> &'static str {
         self.block(from, to, span);
         self.at_host(from, self.now + Micros(span.0 / 4), move |cluster| {
@@ -211,7 +215,8 @@ impl Cluster {
         "broken connections"
     }
 
-    /// Shortening a pause would let new events overtake those that wait for its end.
+    /// Pauses `host` until `until`. A pause is never shortened, because new events would then
+    /// overtake those that wait for its end.
     pub fn pause(&mut self, host: usize, until: Micros) {
         let paused_until = &mut self.hosts[host].paused_until;
         *paused_until = until.max(*paused_until);
@@ -220,7 +225,8 @@ impl Cluster {
     fn pause_with_stopped_clock(&mut self, host: usize, until: Micros) -> &'static str {
         let from = self.now.max(self.hosts[host].paused_until);
         self.pause(host, until);
-        // Its clock counts from its start, so a later start hides the pause.
+        // A process's clock counts from its start time, so moving that time forward hides the pause
+        // from it.
         self.process(host).started += until.since(from);
         "pauses with a stopped clock"
     }

@@ -1,6 +1,6 @@
-//! One client floods a member through the server's gate. A quiet client's writes must pass the
-//! flood, and its lease must stay alive. On slow disks, a flood of abandoned calls must leave
-//! little work behind (rule R87).
+//! One client floods a member through the server's admission control. A quiet client's writes must
+//! still get through, and its lease must stay alive. On slow disks, a flood of cancelled calls must
+//! leave little work behind (rule R87).
 
 use std::collections::BTreeMap;
 
@@ -24,13 +24,14 @@ const EVERY: u64 = 100;
 const GREEDY: Flow = Flow { client: 1, subflow: 0 };
 const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 2 };
 const STEP: Micros = Micros::from_millis(10);
-/// The quiet client writes and renews this often, in steps.
+/// The quiet client writes and renews its lease once in this many steps of the flood.
 const QUIET_STEPS: u64 = 30;
 const FLOOD_STEPS: u64 = 500;
 const LONGEST_QUIET_WRITE: Micros = Micros::from_millis(1_500);
 /// After a flood of abandoned calls, a write may take as long as this many syncs.
 const SYNCS_AFTER_A_FLOOD: u64 = 6;
-/// The largest window of a gate, with room for the framing. A flood sends far more.
+/// The most bytes that admission control lets in at once, plus room for framing. A flood sends far
+/// more.
 const MAX_UNCOMMITTED_BYTES: u64 = 26 << 20;
 
 #[derive(Clone, Copy)]
@@ -40,16 +41,16 @@ struct Put {
     sent_at: Micros,
 }
 
-/// The side of a server that faces its clients.
+/// Stands in for the client-facing part of a server, with its admission control.
 struct Front {
     host: usize,
     gate: AdmissionGate<Put>,
-    /// The puts at the node, each with the time of its admission.
+    /// The admitted puts that the node has not answered yet, each with the time of its admission.
     admitted: BTreeMap<RequestId, (Put, Micros)>,
 }
 
 impl Front {
-    /// Returns the put's place, if it must wait.
+    /// Offers a put to admission control. Returns its position in the queue if it must wait.
     fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) -> Option<QueuePosition> {
         let put = Put { flow, bytes, sent_at: cluster.now };
         if !self.gate.try_admit(cost_of(bytes)) {
@@ -96,7 +97,8 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     }
 }
 
-/// The greedy client gives each call up after one step, and stops after a few seconds.
+/// Floods a cluster with slow disks. The flooding client cancels each call after one step, and
+/// stops after a few seconds.
 fn flood_slow_disks(cluster: &mut Cluster, seed: u64) {
     let mut random = RandomStream::new(seed, "floods", 0);
     let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
@@ -141,7 +143,8 @@ fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
     let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
     let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(members, settings) };
     setup.set_delays(Micros(pick(&[300, 10_000, 60_000])), Micros(pick(&[1_000, 30_000])));
-    // The links limit the flood. They carry this much cost in a second.
+    // The links are the bottleneck. Their bandwidth is set to carry 300 or 600 units of admission
+    // cost per second.
     setup.bandwidth = pick(&[300, 600]) * bytes / cost_of(bytes);
     let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
     cluster.story = old.story.map(|story| story + "A new cluster is flooded.\n");
@@ -154,7 +157,8 @@ fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
     for _ in 0..pick(&[4_000, 12_000]) {
         front.send(cluster, GREEDY, bytes);
     }
-    // It is another client, or another resource of the same one.
+    // The quiet requests come from another client, or from the flooding client but for another
+    // resource.
     let quiet = Flow { client: pick(&[1, 2]), subflow: 1 };
     write_quietly(cluster, &mut front, quiet);
     cluster.counts = old.counts;

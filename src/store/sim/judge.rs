@@ -26,12 +26,13 @@ pub enum Call {
     Write(Write),
     Read(Request),
     Query(Query),
-    /// A renewal of this lease in a cluster with users. As in the server, it first reads the users.
+    /// A renewal of this lease in a cluster with authentication. As in the server, the member first
+    /// makes a linearizable read of the users, to check the caller's permission.
     CheckedRenewal(i64),
 }
 
 impl Call {
-    /// `None` unless it reads or writes.
+    /// Whether this call is a read or a write; `None` if it is neither.
     pub const fn kind(&self) -> Option<RequestKind> {
         match self {
             Call::Write(_) => Some(RequestKind::Write),
@@ -46,7 +47,7 @@ impl Call {
 pub enum Sender {
     /// The member itself, which may do everything.
     Member,
-    /// A client. `None` is one without a name.
+    /// A client, with its identity. `None` is an unauthenticated client.
     Client(Option<Caller>),
 }
 
@@ -62,14 +63,14 @@ pub struct Asked {
     pub call: Call,
     pub sender: Sender,
     pub at: Micros,
-    /// The last committed index at that time.
+    /// The highest committed index when the call was made.
     pub commit: Index,
 }
 
-/// Tells a request from all others in a run.
+/// Identifies a request uniquely within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestName {
-    /// The rank of its member.
+    /// The rank (index) of the member that received the request.
     pub origin: u32,
     pub incarnation: u32,
     pub request: RequestId,
@@ -79,27 +80,29 @@ pub struct RequestName {
 struct Committed {
     write: Write,
     caller: Option<Caller>,
-    /// The model's result; `None` for a write that it does not know.
+    /// The result that the reference model predicts; `None` for a kind of write that the model does
+    /// not cover.
     expected: Option<Result<Outcome, Error>>,
 }
 
 #[derive(Default)]
 pub struct Judge {
     pub model: Model,
-    /// The latest members that any state has shown.
+    /// The latest member list that any member has applied.
     pub members: Arc<Members>,
     /// The latest committed configuration entry.
     pub configuration: Option<Configuration>,
     pub leaders: BTreeMap<Term, Member>,
     /// How much faster than true time a clock may run, in parts per thousand.
     pub drift: u64,
-    /// Whether a test has made the states differ.
+    /// Whether a test has made the members' states diverge on purpose.
     pub expects_divergence: bool,
     /// Whether values on the disks may be damaged.
     pub expects_damage: bool,
     /// When each lease expired, by the index of its grant.
     pub expired: BTreeMap<Index, Micros>,
-    /// Until when each lease must last.
+    /// Until when each lease must last, given the grants and renewals that clients have seen. The
+    /// key is the log index of the lease's grant.
     promised: BTreeMap<Index, Micros>,
     /// How many entries a follower has committed before its leader.
     pub early_commits: u64,
@@ -134,7 +137,7 @@ impl Judge {
         }
     }
 
-    /// Takes over entries from the cluster that this one was recovered from.
+    /// Adopts the committed entries of the earlier cluster from which this cluster was restored.
     pub fn inherit<'a>(&mut self, entries: impl IntoIterator<Item = &'a Entry>) {
         for entry in entries {
             self.log.push(entry.clone());
@@ -177,7 +180,8 @@ impl Judge {
         }
     }
 
-    /// A client may count on `lease` for its full time from `from` on, by the fastest clock.
+    /// Records that `lease` must not expire before its full TTL has passed since `from`, as
+    /// measured by the fastest clock.
     fn promise(&mut self, lease: Lease, from: Micros) {
         let length = Micros(lease.ttl as u64 * 1_000_000_000 / (1_000 + self.drift));
         let until = self.promised.entry(lease.granted).or_default();
@@ -196,7 +200,8 @@ impl Judge {
         let keys = &state.keys;
         let has_keys_of = |at: i64| {
             let model = &self.model.keys[at as usize];
-            // A read would start a repair, and the member is to find the damage itself.
+            // Compare without reading the value from disk. A read would start a repair, and the
+            // member must find the damage by itself.
             let is_right = |version: &Version, right: &KeyValue| {
                 if self.expects_damage && version.has_value(&right.value) {
                     return version.with_value(right.value.clone()) == *right;
@@ -240,7 +245,8 @@ impl Judge {
         }
     }
 
-    /// Checks a read of the users that is answered from `state`, whose keys may be older.
+    /// Checks that a read of the users and roles from `state` is linearizable. The keys in that
+    /// state may be older.
     pub fn check_users(&self, asked: &Asked, state: &State) {
         let users = Users::of(&state.auth);
         let mut during = self.model.points[asked.commit as usize..].iter();
@@ -256,7 +262,7 @@ impl Judge {
             _ => state.index as usize,
         };
         assert!(first <= last, "a read is stale: it sees index {last}, not {first}");
-        // Everything that a lease was during the call, newest first.
+        // Every state that a lease had during the call, newest first.
         let points = self.model.points[first..=last].iter().rev();
         let during = |id| points.map(move |point| point.leases.get(&id).copied());
         match (&asked.call, result) {

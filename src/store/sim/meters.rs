@@ -1,4 +1,5 @@
-//! What a process measures for its history. Only the runs that judge the diagnosis have it.
+//! The measurements that a process takes for its history. Only the runs that test `laconic doctor`
+//! take them.
 
 use std::collections::BTreeMap;
 
@@ -17,19 +18,20 @@ pub struct Meters {
     pub usage: Usage,
     pub syncs: WorkMeter,
     pub applying: WorkMeter,
-    /// By host, with whether the connection was open at the last look.
+    /// The probe meter of the link to each host, and whether that connection was open when it was
+    /// last checked.
     pub links: BTreeMap<usize, (ProbeMeter, bool)>,
     pub pauses: Processor,
     pub history: History,
     pub schedule: SaveSchedule,
-    /// When the last slice ended, and the node's figures then.
+    /// When the history's last time slice ended. `reading` has the node's counters at that time.
     pub sampled_at: Micros,
     pub reading: NodeReading,
     pub is_ready: bool,
 }
 
 impl Meters {
-    /// Counts a request as the server's accounts do.
+    /// Counts a request in the usage statistics, as the server does.
     pub fn count(
         &mut self,
         call: &Call,

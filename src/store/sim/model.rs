@@ -1,5 +1,5 @@
-//! The simplest store that can answer the workload: a full copy of the keys for each revision. It
-//! shares only message types with the real one.
+//! The reference model: the simplest store that can answer the workload, with a full copy of the
+//! keys for each revision. It shares only message types with the real store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -22,16 +22,17 @@ pub struct Point {
     /// The bytes that each limited prefix may hold.
     pub limits: BTreeMap<Bytes, u64>,
     pub has_overdraft: bool,
-    /// For each prefix whose last put exceeded its limit: the first revision of such a put.
+    /// For each limited prefix whose last put exceeded the limit: the first revision of such a put.
     pub full_from: BTreeMap<Bytes, i64>,
-    /// What such a prefix has drawn on its pool since then, or since the last compaction.
+    /// The overdraft that each over-limit prefix has used, in bytes, since it exceeded its limit or
+    /// since the last compaction.
     pub drawn: BTreeMap<Bytes, u64>,
 }
 
 pub struct Model {
-    /// By revision.
+    /// All keys at each revision, indexed by the revision.
     pub keys: Vec<Map>,
-    /// By log index.
+    /// The state after each log entry, indexed by the log index.
     pub points: Vec<Point>,
 }
 
@@ -55,13 +56,15 @@ const fn cost(key: &[u8], value: &[u8]) -> u64 {
     (key.len() + value.len()) as u64 + 36
 }
 
-/// What a version that costs `bytes` draws on the pool of its prefix, if it replaces one in `keys`.
+/// How much of its prefix's overdraft a new version of `key` uses, if its size is `bytes`. Only
+/// clear growth over the key's current version in `keys` counts.
 fn drawn(keys: &Map, key: &Bytes, bytes: u64) -> u64 {
     let old = keys.get(key).map_or(0, |old| cost(key, &old.value));
     bytes.saturating_sub(old + (old / 4).min(256))
 }
 
-/// The most that a branch of `op` puts under `prefix`. Each key and its cost give one `part`.
+/// The most that any branch of `op` adds under `prefix`. `part` gives the amount that one put
+/// counts for, from its key and its size.
 fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp, part: &dyn Fn(&Bytes, u64) -> u64) -> u64 {
     match &op.request {
         Some(Request::Put(put)) if put.key.starts_with(prefix) => {
@@ -99,8 +102,8 @@ impl Model {
         &self.points[self.points.len() - 1]
     }
 
-    /// Applies the next entry. Returns `None` for a permitted write of members or alarms, and for
-    /// an entry without a write.
+    /// Applies the next entry, and returns its expected result. Returns `None` for an entry without
+    /// a write, and for a permitted change of members or alarms, which the model does not cover.
     pub fn apply(&mut self, command: &Command) -> Option<Result<Outcome, Error>> {
         let mut point = self.latest().clone();
         let mut keys = self.keys[point.revision as usize].clone();

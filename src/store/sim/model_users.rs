@@ -1,7 +1,8 @@
 //! The simplest users and roles that can judge the workload (`docs/reference/security.md`).
 //!
-//! The real store merges ranges to see whether they leave a gap. This model tries keys one by one.
-//! That is exact, because the workload's keys and the ends of its ranges are single letters.
+//! To check a permission for a range, the real store merges the permitted ranges and looks for a
+//! gap. This model tries keys one by one instead. That is exact, because the workload's keys and
+//! the ends of its ranges are single letters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,12 +17,13 @@ pub const ROOT: &str = "root";
 /// The keys of a store, by key.
 pub type Map = BTreeMap<Bytes, KeyValue>;
 
-/// Whether a range, as etcd writes it, has `key`.
+/// Whether the range from `start` to `end`, in etcd's notation, contains `key`.
 pub fn covers(key: &Bytes, start: &Bytes, end: &Bytes) -> bool {
     if end.is_empty() { key == start } else { key >= start && (**end == [0] || key < end) }
 }
 
-/// Each letter, and one key from the gap behind it.
+/// The keys that stand for the whole key space: each letter, and one key between that letter and
+/// the next.
 fn probes() -> impl Iterator<Item = Bytes> {
     (b'a'..=b'g').flat_map(|letter| [vec![letter], vec![letter, 0]]).map(Bytes::from)
 }
@@ -43,14 +45,14 @@ type Permissions = BTreeMap<(Bytes, Bytes), i32>;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Users {
     pub is_enabled: bool,
-    /// How often they have changed. The auth revision is one more.
+    /// How many times the users or roles have changed. The auth revision is one more.
     pub changes: u64,
     accounts: BTreeMap<String, Account>,
     roles: BTreeMap<String, Permissions>,
 }
 
 impl Users {
-    /// What a real state has, for a comparison.
+    /// Converts the real store's users and roles, so that they can be compared with the model's.
     pub fn of(auth: &Auth) -> Users {
         let mut users =
             Users { is_enabled: auth.is_enabled, changes: auth.changes, ..Users::default() };

@@ -1,5 +1,6 @@
-//! The server's connections. Each keeps the order of its frames, but a new one can overtake an old
-//! one. Frames can be lost, and are never duplicated.
+//! Simulates the connections between members. Each connection keeps its frames in order, but frames
+//! on a new connection can overtake those on an old one. Frames can be lost, and are never
+//! duplicated.
 
 use std::io;
 
@@ -21,7 +22,8 @@ const STALE_AFTER: Micros = Micros::from_seconds(2);
 const TCP_TIMEOUT: Micros = Micros::from_seconds(5);
 /// A connection that is checked and does not answer is closed after this time.
 const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
-/// TCP sends a lost packet again after a round trip and this time, as Linux does for the last one.
+/// TCP retransmits a lost packet after one round trip plus this time, as Linux does when the last
+/// packet of a burst is lost.
 const RETRANSMISSION: Micros = Micros::from_millis(200);
 const PACKET_BYTES: usize = 1_400;
 /// The length that precedes each frame on a connection.
@@ -36,13 +38,14 @@ pub fn encoded(snapshot: &Snapshot) -> Vec<u8> {
 }
 
 impl Link {
-    /// Lets the leader go back once. The frames that wait for a connection are checked only when
-    /// they leave, so until then the reasons add up.
+    /// Allows the leader to resend entries on this link once. While the connection is closed, these
+    /// permissions add up, because queued frames are checked only when they are sent.
     pub const fn allow_repeat(&mut self) {
         self.repeats = if self.peer.is_some() { 1 } else { self.repeats + 1 };
     }
 
-    /// Checks that a leader does not send what is still on its way.
+    /// Checks that a leader does not resend entries that are still in flight, unless a resend is
+    /// allowed.
     fn check_news(&mut self, frame: &Frame) {
         let Body::Raft(Message::Append(append)) = &frame.body else { return };
         if append.entries.is_empty() {
@@ -67,7 +70,7 @@ impl Cluster {
         Micros(bytes as u64 * 1_000_000 / self.setup.bandwidth.min(path.bytes_per_second))
     }
 
-    /// The part of a message's time that is the same for each one between these hosts.
+    /// The fixed part of the delay of every message between these hosts.
     fn distance(&self, from: usize, to: usize) -> Micros {
         self.hosts[from].distance + self.hosts[to].distance + self.path(from, to).delay
     }
@@ -76,8 +79,9 @@ impl Cluster {
         let usual = self.about(self.setup.latency) + self.distance(from, to);
         let Some(trips) = self.round_trips.get(&(from, to)) else { return usual };
 
-        // A round trip has two messages. If half of them deviate as much as a whole round trip
-        // does, round trips keep both their spread and their rare long delays.
+        // The samples are round trips, which have two messages. So give every other message the
+        // full deviation of a sample. Simulated round trips then keep both the spread and the rare
+        // long delays of the samples.
         if self.random.below(2) == 0 {
             return usual;
         }
@@ -110,7 +114,8 @@ impl Cluster {
         }
     }
 
-    /// Replaces the silent connections between followers, which only an election would reveal.
+    /// Reconnects the connections between followers that look open but deliver nothing. They carry
+    /// no traffic, so only an election would reveal that they are broken.
     pub fn reopen_unused_connections(&mut self) {
         let mut followers = self.running();
         followers.retain(|host| Some(*host) != self.leader());
@@ -141,7 +146,8 @@ impl Cluster {
         self.refused.get(&(from, to)).is_some_and(|until| self.now < *until)
     }
 
-    /// After `delay`, the process on `to` finds out whether it has a connection from `from`.
+    /// After `delay`, tells the process on `to` whether its incoming connection from `from` is
+    /// open.
     fn report_caller(&mut self, from: usize, to: usize, delay: Micros) {
         let rank = self.hosts[from].rank;
         self.at_host(to, self.now + delay, move |cluster| {
@@ -183,7 +189,8 @@ impl Cluster {
         if self.hosts[host].rank == self.hosts[other].rank {
             return;
         }
-        // Hosts are numbered in the order in which they joined, so the newest has the rank.
+        // A new member can reuse a removed member's rank (index). Hosts are numbered in the order
+        // in which they joined, so the link leads to the highest-numbered host.
         let link = self.link(host, other);
         if link.host < Some(other) {
             // A leader may have sent entries to the former member with this rank.
@@ -247,7 +254,8 @@ impl Cluster {
         self.dial_soon(to, host);
     }
 
-    /// Tells `host` of the first refusal in an outage, as the server does.
+    /// Tells `host` that `to` has refused a connection. As in the server, only the first refusal of
+    /// an outage is reported.
     fn refuse(&mut self, host: usize, to: usize) {
         if std::mem::replace(&mut self.link(host, to).was_refused, true) {
             return;
@@ -270,8 +278,8 @@ impl Cluster {
         self.at_host(host, self.now, move |cluster| cluster.disconnect(host, to));
     }
 
-    /// The proxy in front of `host` closes the connections to it, and refuses new ones for `span`.
-    /// The host's own calls take another way.
+    /// Restarts the proxy in front of `host`, which closes the incoming connections and refuses new
+    /// ones for `span`. The host's outgoing connections do not pass through the proxy.
     pub fn restart_proxy(&mut self, host: usize, span: Micros) {
         for other in self.running().into_iter().filter(|other| *other != host) {
             self.refused.insert((other, host), self.now + span);
@@ -357,7 +365,8 @@ impl Cluster {
         }
         if !self.is_running(peer) {
             if self.can_connect(host, to) {
-                // The machine is back, and resets a connection that it does not know.
+                // The peer's machine has restarted, and resets this connection because it no longer
+                // knows it.
                 self.disconnect_after(host, peer, self.setup.latency);
             }
             return;

@@ -1,5 +1,5 @@
-//! Checks that a follower hears of a commit at once if it waits for it, and soon otherwise (rule
-//! R75).
+//! Checks that a follower learns of a commit at once if one of its clients waits for it, and
+//! otherwise after a short delay (rule R75).
 
 use laconic_mvcc::api::{Bytes, DeleteRangeRequest, PutRequest, Request};
 use laconic_mvcc::command::Write;
@@ -24,12 +24,14 @@ pub fn put_at(key: &str) -> Call {
 }
 
 impl Process {
-    /// Gives the node its turn. Whatever the faults, a leader may hold back no commit for long.
+    /// Runs one turn of the node's event loop. Also checks that a leader never delays telling its
+    /// followers of a commit for long, whatever the faults.
     pub fn turn(&mut self, clock: Micros) -> Vec<Action> {
         self.node.set_watch_interest(self.watch_index.interest());
         let actions = self.node.turn(clock);
 
-        // Within one turn, a follower can be sent all commits and then miss a new one.
+        // A follower that is behind in two consecutive turns may have caught up in between: in one
+        // turn, it can be sent all earlier commits and then miss a new one.
         let raft = self.node.raft();
         let behind = raft.lacks_commit();
         let earlier_commit = std::mem::replace(&mut self.commit_of_last_turn, raft.commit());
@@ -48,7 +50,7 @@ impl Process {
 }
 
 impl Cluster {
-    /// Lets a client at `host` wait for `key`, until the result is dropped.
+    /// Starts a watch on `key` at `host`. The watch ends when the result is dropped.
     pub fn wait_for_key(&mut self, host: usize, key: &str) -> Subscription {
         let key = Bytes::from(key.to_owned());
         let waiter = self.process(host).watch_index.subscribe(&key, &Bytes::new(), || ());
@@ -68,9 +70,11 @@ impl Cluster {
     }
 }
 
-/// In a calm cluster, writes at any member reach a new watcher at any other.
+/// Checks that, in a healthy cluster, a write at any member promptly reaches a new watcher at any
+/// other member.
 pub fn check(cluster: &mut Cluster) {
-    // Their streams would wait for every key.
+    // Remove the workload's watchers, because their members would ask for prompt notice of every
+    // key.
     cluster.watches.clear();
     for round in 0..ROUNDS {
         let watching = cluster.any_running().expect("the members run");
@@ -81,7 +85,8 @@ pub fn check(cluster: &mut Cluster) {
         cluster.run_for(AT_ONCE);
         cluster.call(writing, put_at(&key)).expect("a calm cluster serves");
         let _waiter = early.unwrap_or_else(|| cluster.wait_for_key(watching, &key));
-        // A late watcher's member tells the leader first.
+        // If the watcher starts after the write, its member must first tell the leader, which takes
+        // one more message.
         cluster.run_for(AT_ONCE + AT_ONCE);
         if cluster.serves_watchers(watching) {
             assert!(cluster.is_current(watching), "a watcher waits for a commit notice");

@@ -62,7 +62,8 @@ impl Cluster {
         let stays = |member: &MemberInfo| {
             member.id != self.hosts[host].id && !member.is_learner && member.has_started()
         };
-        // A damaged member needs a quorum of others.
+        // Remove no member while one is damaged, because the other members must remain a quorum
+        // without the damaged one.
         let is_free = self.leaving.is_none() && self.damaged_host.is_none();
         let may_leave = is_free && members.current().any(|(_, other)| stays(other));
         if let Some((_, learner)) = learner.filter(|_| self.one_in(2)) {
@@ -107,7 +108,8 @@ impl Cluster {
         } else if !configured.has(*rank) || configured.since(*rank) > *since {
             self.count("members removed");
             self.leaving = None;
-            // A member that the core has admitted must also exit by itself.
+            // A removed member that was ever in the Raft configuration must notice its removal and
+            // exit by itself, so the operator does not always stop it.
             let host = &self.hosts[leaving];
             let was_never_admitted = configured.since(host.rank) < host.since;
             if was_never_admitted || self.one_in(2) {

@@ -20,14 +20,17 @@ use crate::balance::Balance;
 use crate::cluster::{Cluster, Host, LogEnd, Process, Served};
 use crate::judge::{Asked, Call, Reply, RequestName, Sender};
 
-/// Small, so that snapshots free segments.
+/// The size of a log segment. It is small, so that snapshots free whole segments even in short
+/// runs.
 pub const SEGMENT_BYTES: usize = 4_096;
-/// With pages of the real size, a segment needs more room than that.
+/// The minimum size of a log segment, in pages. With the real page size, this exceeds
+/// `SEGMENT_BYTES`.
 const MIN_SEGMENT_PAGES: usize = 16;
 pub const RESTART_AFTER: Micros = Micros::from_millis(300);
-/// Inputs that arrive within this time share a turn.
+/// Inputs that arrive within this time are handled in the same turn of the node's event loop.
 const TURN: Micros = Micros(20);
-/// A reader waits this long for a repair, and this often.
+/// How long a reader waits for a damaged value's repair before it retries. It makes
+/// `REPAIR_ATTEMPTS` attempts.
 pub const REPAIR_PAUSE: Micros = Micros::from_millis(200);
 pub const REPAIR_ATTEMPTS: u32 = 30;
 const ON_CORE: &str = "the core's thread waits for the disk (rule R64)";
@@ -108,7 +111,8 @@ impl Cluster {
         self.at(self.now + down, move |cluster| cluster.start(host));
     }
 
-    /// Stops the member as SIGTERM does. It waits for its last sync, but only `until` then.
+    /// Stops the member as SIGTERM does, and restarts it after `down`. The member waits for its
+    /// last fsync, but no longer than until the time `until`.
     pub fn terminate(&mut self, host: usize, down: Micros, until: Micros) {
         self.at_host(host, self.now + Micros::from_millis(10), move |cluster| {
             if cluster.input(host, |node, _| node.flush()) {
@@ -117,7 +121,7 @@ impl Cluster {
                 cluster.judge.check_core(cluster.now, process.node.raft(), process.checked_commit);
                 let is_synced = process.synced.index >= process.node.state().index;
                 assert!(is_synced, "a member stops before it has synced what it served");
-                // A failure is like a crash.
+                // An error is ignored, because a failed final write has the same effect as a crash.
                 let _ = process.disk.seal(process.node.raft().commit());
             } else if cluster.now < until {
                 return cluster.terminate(host, down, until);
@@ -142,7 +146,8 @@ impl Cluster {
         Micros(self.now.since(self.process(host).started).0 * self.hosts[host].rate / 1_000)
     }
 
-    /// Passes something to the node, and schedules its turn.
+    /// Calls `call` with the node of `host` and its clock, and schedules a turn of the node's event
+    /// loop.
     pub fn input<T>(&mut self, host: usize, call: impl FnOnce(&mut Node, Micros) -> T) -> T {
         let clock = self.clock(host);
         let soon = self.now + TURN;
@@ -268,7 +273,8 @@ impl Cluster {
             Action::Record(record) => {
                 if let Fact::State(Event::MembersChanged { learner: Some(rank), .. }) = record.fact
                 {
-                    // A leader starts anew with a learner, even if its rank is still connected.
+                    // A leader resends the log to a new learner, even if the connection to that
+                    // rank (member index) is still open from an earlier member.
                     self.process(host).links[rank.rank()].allow_repeat();
                 }
                 self.note(host, format_args!("{:?}", record.fact));
@@ -298,13 +304,15 @@ impl Cluster {
         }
     }
 
-    /// The users that allow a renewal are known now.
+    /// Renews a lease, after the read of the users that checks the caller's permission has
+    /// finished.
     fn renew_after_check(&mut self, host: usize, asked: &Asked, lease: i64) {
         self.judge.check_users(asked, self.node(host).state());
         self.ask_as(host, Call::Query(Query::Renew(lease)), asked.sender.clone());
     }
 
-    /// As in the server, a quick job runs on the core's thread, and any other on its own.
+    /// Applies committed entries. As in the server, a quick job runs on the Raft thread, and any
+    /// other on the apply thread.
     fn apply(&mut self, host: usize, mut job: ApplyJob) {
         let applies_from = self.hosts[host].applies_from;
         let is_quick = job.can_run_inline();
@@ -338,7 +346,8 @@ impl Cluster {
 
     fn on_damage(&mut self, host: usize, event: &DamageEvent) {
         self.note(host, format_args!("{event:?}"));
-        // A late announcement of an earlier process is refused too.
+        // A healthy peer can be reported as outdated too, if a start announcement of its earlier
+        // process arrives late.
         let is_expected =
             self.judge.expects_damage || matches!(event, DamageEvent::PeerOutdated { .. });
         assert!(is_expected, "a sound disk counts as damaged: {event:?}");
@@ -413,7 +422,8 @@ impl Cluster {
         }
     }
 
-    /// Ends a client's wait. Returns its call, unless that has timed out.
+    /// Removes a pending client call because it was answered. Returns the call, unless it has timed
+    /// out.
     fn answered(
         &mut self,
         host: usize,
@@ -453,7 +463,8 @@ impl Cluster {
     }
 
     pub fn on_disk_error(&mut self, host: usize, error: &StoreError) {
-        // Damaged data is never injected into a member's own files, so that would be its own fault.
+        // Only injected I/O errors are expected here. No fault makes these files return invalid
+        // data, so such an error would be a bug of the member.
         let is_injected = matches!(error, StoreError::System { source, .. }
             if source.kind() != std::io::ErrorKind::InvalidData);
         assert!(is_injected && self.hosts[host].files.is_failing(), "unusable files: {error}");

@@ -10,7 +10,7 @@ use crate::workload::{get, put_of};
 
 const VALUE_BYTES: u64 = 2_000;
 
-/// What `host` does with a put, in the steps of the server.
+/// Whether `host` would accept a put under `quota`, decided by the same steps as in the server.
 fn verdict(cluster: &mut Cluster, host: usize, quota: u64) -> QuotaDecision {
     let at_once = check_quota(cluster.node(host).state(), Freshness::Unknown, VALUE_BYTES, quota);
     if at_once != QuotaDecision::CatchUp {

@@ -16,19 +16,21 @@ use crate::judge::Call;
 use crate::times::Times;
 use crate::workload::{get, put, renewal};
 
-/// The simulator keeps every write, so it shortens longer values. Their bytes still count.
+/// Longer values are shortened to this size, because the simulator keeps every write in memory. The
+/// reported traffic still counts their full size.
 const MAX_VALUE_BYTES: u64 = 512;
-/// What a put has besides its key and its value, and what the key of a replay takes.
+/// The size of a put without its key and value, plus the size of the key that a replay uses.
 const PUT_OVERHEAD_BYTES: u64 = 12;
 /// The lease that all renewals are for. It outlasts any replay.
 const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 1_000_000 };
-/// A controller needs this long and two failover goals to find its timers.
+/// The time that the leader's controller needs to settle on its timers, in addition to twice the
+/// failover goal.
 const SETTLING: Micros = Micros::from_seconds(10);
-/// A replay repeats its requests until it has this many, so that its p99 means something, or until
-/// it has lasted this many election timeouts, so that it has enough heartbeats.
+/// A replay repeats its requests until it has made this many, so that its p99 is meaningful. It
+/// also stops after `ENOUGH_TIMEOUTS` election timeouts, which give it enough heartbeats.
 const ENOUGH_REQUESTS: usize = 1_500;
 const ENOUGH_TIMEOUTS: u64 = 30;
-/// How many leaders die to find the longest failover.
+/// How many leader crashes are simulated to find the longest failover.
 const DEATHS: u64 = 5;
 const LONGEST_WAIT: Micros = Micros::from_seconds(300);
 
@@ -37,16 +39,17 @@ const LONGEST_WAIT: Micros = Micros::from_seconds(300);
 pub enum Request {
     /// A write.
     Write {
-        /// Its size.
+        /// The size of the write.
         bytes: u64,
-        /// Watchers at these ranks get its event.
+        /// The members that have a watcher for the written key.
         watchers: MemberSet,
     },
     /// A linearizable read.
     Read,
     /// The renewal of a lease.
     Renewal {
-        /// Whether the member first confirms its users.
+        /// Whether authentication is on, so that the member first makes a linearizable read of the
+        /// users.
         has_users: bool,
     },
 }
@@ -56,7 +59,7 @@ pub enum Request {
 pub struct Arrival {
     /// When it arrives, counted from the start.
     pub at: Micros,
-    /// The place of its member among the machines.
+    /// The member that receives the request, as an index into [`Replay::machines`].
     pub member: usize,
     /// What it asks for.
     pub request: Request,
@@ -67,7 +70,7 @@ pub struct Arrival {
 pub struct Machine {
     /// The member's name.
     pub name: String,
-    /// Its syncs.
+    /// The measured fsync times of the member's disk.
     pub syncs: Times,
 }
 
@@ -76,15 +79,16 @@ pub struct Machine {
 pub struct Replay {
     /// The voters.
     pub machines: Vec<Machine>,
-    /// The round trips between each two machines, by the lower place and the higher one.
+    /// The measured round trips between each pair of machines, keyed by their indices in
+    /// `machines`, the lower one first.
     pub round_trips: BTreeMap<(usize, usize), Times>,
-    /// The place of the leader.
+    /// The index of the leader in `machines`.
     pub leader: usize,
     /// The members' settings.
     pub settings: Settings,
     /// The requests, in the order of their times.
     pub arrivals: Vec<Arrival>,
-    /// The period in which they arrive.
+    /// The length of the period in which the requests arrive.
     pub span: Micros,
 }
 
@@ -101,7 +105,7 @@ pub struct Replayed {
     pub bytes: BTreeMap<(usize, usize), u64>,
     /// The time of each request, in ascending order.
     pub latencies: Vec<Micros>,
-    /// The same for the writes alone.
+    /// The latency of each write, in ascending order.
     pub write_latencies: Vec<Micros>,
     /// The requests that have failed.
     pub failed: u64,
@@ -153,7 +157,8 @@ impl Replay {
         let mut cluster = Cluster::new(seed, setup);
         cluster.max_events = u64::MAX;
 
-        // The distances come later, because the timers may be too short for an election over them.
+        // Elect a leader before the network delays are applied, because the initial timers may be
+        // too short for an election with those delays.
         let has_leader = |cluster: &Cluster| cluster.judge.commit() > 0;
         assert!(cluster.run_until(LONGEST_WAIT, has_leader), "no leader is elected");
         cluster.call(0, Call::Write(Write::Grant(LEASE))).expect("a calm cluster serves");
@@ -200,7 +205,8 @@ impl Replay {
         subscriptions
     }
 
-    /// Sends the requests of the span from the time `from` on, and runs to its end.
+    /// Sends the recorded requests that arrive from the time `from` on, and runs until the end of
+    /// the recorded period.
     fn pass(&self, cluster: &mut Cluster, from: Micros) {
         let start = cluster.now;
         for &Arrival { at, member, request } in self.arrivals.iter().filter(|it| it.at >= from) {
@@ -215,7 +221,7 @@ impl Replay {
         (for_requests as u64).min(enough_time / self.span.0.max(1)).max(1)
     }
 
-    /// The bytes that the links have carried, with those that the shortened values lack.
+    /// The bytes that each link has carried, including the bytes that were cut from long values.
     fn bytes(&self, cluster: &Cluster, passes: u64) -> BTreeMap<(usize, usize), u64> {
         let places = 0..self.machines.len();
         let mut bytes = BTreeMap::new();
@@ -245,7 +251,8 @@ impl Replay {
         catch(|| {
             let mut cluster = self.cluster(0);
             let _watchers = self.watch(&mut cluster);
-            // The controller learns how the writes arrive, as it has from the load before.
+            // Warm up with the last quarter of the requests, so that the controller knows the
+            // arrival pattern, as it would in the real cluster.
             self.pass(&mut cluster, Micros(self.span.0 / 4 * 3));
 
             cluster.counts.clear();
@@ -264,7 +271,8 @@ impl Replay {
                 ..Replayed::default()
             };
 
-            // Without the requests that still wait, a cluster that serves nobody would seem fine.
+            // Wait for the pending requests too. If they were left out, a cluster that answers
+            // nothing would seem fine.
             cluster.run_until(LONGEST_WAIT, has_answered_all);
             let mut served = cluster.served.take().unwrap_or_default();
             served.retain(|request| request.asked_at >= start);
@@ -279,8 +287,9 @@ impl Replay {
         })
     }
 
-    /// The longest time from the moment in which the leader loses its power, just after all its
-    /// followers have heard from it, until the next leader commits. `None` if they elect none.
+    /// The longest simulated failover: the time from a power loss of the leader, just after all
+    /// followers have heard from it, until the next leader commits. `None` if no new leader is
+    /// elected.
     pub fn failover(&self) -> Option<Micros> {
         let trial = |seed| {
             let mut cluster = self.cluster(seed);

@@ -1,4 +1,5 @@
-//! What an operator does in an emergency. Each step works on a copy, beside the running cluster.
+//! Disaster recovery, such as restoring a backup or forcing a new cluster. Each step works on a
+//! copy of the data, and leaves the running cluster alone.
 
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::disk::{self, Disk, RecoveredState};
@@ -44,8 +45,8 @@ impl Cluster {
         recovery::with_whole_log(recovered.state, recovered.stored.log).state
     }
 
-    /// A cluster that has not started yet. Its history is the committed log up to `applied`, and
-    /// then the rest of `log`.
+    /// Creates a new cluster, not started yet, that is to be restored from this one. Its expected
+    /// log is this cluster's committed log up to `applied`, followed by the rest of `log`.
     fn successor(&mut self, members: u64, applied: Index, log: &Log) -> Cluster {
         let setup = Setup::calm(members, self.setup.settings.clone());
         let mut next = Cluster::new(self.random.below(u64::MAX), setup);
@@ -116,7 +117,8 @@ impl Cluster {
         next.check_successor();
     }
 
-    /// Deletes a file of `host`, or flips one bit. The member must refuse to start, or have all.
+    /// Deletes a file of `host`, or flips one bit, in a copy of its directory. The member must then
+    /// refuse to start, or still have all its data.
     pub fn damage_files(&mut self, host: usize) {
         let mut files = self.copy_files(host);
         let names = files.list("");
@@ -126,7 +128,8 @@ impl Cluster {
         let Some(newest) = segments.last().filter(|_| is_idle) else { return };
         let name = self.random.pick(&names).filter(|_| self.one_in(2)).unwrap_or(newest);
         if self.one_in(2) {
-            // The server notices by its identity file if the only segment is missing.
+            // Skip this case: the real server detects the loss of its only segment from its
+            // identity file, which is not simulated.
             if segments == [name.as_str()] {
                 return;
             }

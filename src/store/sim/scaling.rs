@@ -1,6 +1,6 @@
-//! Checks that many watchers and many permissions cost only what they are used for (rules R62 and
-//! R69). It counts steps, on a copy of a member's state with many more keys than the model could
-//! follow.
+//! Checks that idle watchers and unused permissions cost no work (rules R62 and R69). The check
+//! counts algorithmic steps on a copy of a member's state, with many more keys than the reference
+//! model could handle.
 
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Caller, Write};
@@ -11,9 +11,9 @@ use laconic_mvcc::watch::{WatchIndex, Watchers};
 use crate::cluster::Cluster;
 
 const KEYS: u64 = 1_100;
-/// The workload's leases have small numbers.
+/// A lease ID that the workload, whose IDs are small, never uses.
 const LEASE: i64 = 1_000;
-/// What a search of this history may look at, besides the changes that it finds.
+/// How many items one search of the key history may visit, besides the changes that it finds.
 const SEARCH_STEPS: u64 = 200;
 
 fn key(number: u64) -> Bytes {
@@ -33,10 +33,10 @@ fn put_all(state: &mut State, numbers: impl Iterator<Item = u64>) {
 /// Watchers of single keys and of small ranges, on one stream.
 struct Stream {
     watchers: Watchers,
-    /// How many events they must get: one put and one deletion of each key.
+    /// How many events the watchers must get: one put and one deletion of each key.
     expected: u64,
     received: u64,
-    /// How often one of them has searched the history.
+    /// How many times a watcher of this stream has searched the key history.
     searches: u64,
 }
 
@@ -129,7 +129,8 @@ impl Cluster {
         Stream { watchers, expected, received: 0, searches: 0 }
     }
 
-    /// A user whose many permissions cover the keys of the lease must renew it in few steps.
+    /// Checks that a user with many permissions can renew a lease in few steps, although each of
+    /// the lease's keys needs a permission.
     fn check_many_permissions(&mut self, mut state: State) {
         state.auth = Default::default();
         for name in ["root", "crowd"].map(String::from) {

@@ -1,4 +1,5 @@
-//! Checks that a member's disk and memory follow its data (rules R65 and R66).
+//! Checks that a member's disk and memory usage stay proportional to its live data (rules R65 and
+//! R66).
 
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
@@ -9,13 +10,16 @@ use crate::cluster::Cluster;
 use crate::judge::Call;
 use crate::process::SEGMENT_BYTES;
 
-/// The server's slack of 40 MiB, as the simulator scales it.
+/// The disk space that a member may use on top of its proportional share: the server's 40 MiB,
+/// scaled down for the simulator.
 const SLACK_BYTES: u64 = 40 * SEGMENT_BYTES as u64;
-/// The largest file of copies, with the value that has filled it.
+/// The largest normal size of a file of values that garbage collection has copied, including the
+/// last value, which overfills it.
 const LARGEST_USUAL_FILE_BYTES: u64 = 17 * SEGMENT_BYTES as u64;
 /// The server's cache of values.
 const CACHE_BYTES: usize = 4 * SEGMENT_BYTES;
-/// One filling is a few times the slack. Each batch has a key of every group.
+/// The number of transactions that fill the store once, with a few times `SLACK_BYTES`. Each
+/// transaction writes one key of every group.
 const BATCHES: u8 = 12;
 const GROUPS: u8 = 8;
 const VALUE_BYTES: usize = 4_000;
@@ -33,19 +37,20 @@ impl Cluster {
         files.list("").iter().flat_map(|name| files.size(name)).sum()
     }
 
-    /// This `percent` of the store at `host`, and the slack.
+    /// The disk space that `host` may use: `percent` of its store's size, plus `SLACK_BYTES`.
     fn allowed_bytes(&self, host: usize, percent: u64) -> u64 {
         self.node(host).state().size() * percent / 100 + SLACK_BYTES
     }
 
-    /// Gives `host` the time for a clean-up if it needs one. Its last write can have begun a
-    /// segment just after a clean-up, and the next one follows only after a pause.
+    /// Waits until `host` has collected its garbage, if it needs to. Its last write may have
+    /// started a segment just after one collection, and the next collection starts only after a
+    /// pause.
     pub fn wait_for_clean_up(&mut self, host: usize) {
         self.run_until(SETTLING, |it| it.directory_bytes(host) <= it.allowed_bytes(host, 200));
     }
 
-    /// Checks that the directory of `host` has at most this `percent` of the store, the slack, and
-    /// `kept_bytes`.
+    /// Checks that the data directory of `host` is no larger than `percent` of the store's size,
+    /// plus `SLACK_BYTES` and `kept_bytes`.
     pub fn check_directory(&self, host: usize, percent: u64, kept_bytes: u64) {
         let store = self.node(host).state().size();
         let directory = self.directory_bytes(host);
@@ -58,8 +63,9 @@ impl Cluster {
         );
     }
 
-    /// What a clean-up at `host` may need beyond the reserve. One write can be larger than any
-    /// usual file, and half of its segment must then fit.
+    /// The free disk space that garbage collection at `host` may need beyond the reserve file. One
+    /// write can make a segment larger than any normal file, and half of that segment must then
+    /// fit.
     fn extra_room(&self, host: usize) -> u64 {
         let files = &self.hosts[host].files;
         let largest = files.list("").iter().flat_map(|name| files.size(name)).max().unwrap_or(0);
@@ -128,8 +134,8 @@ impl Cluster {
     }
 }
 
-/// Makes much garbage, perhaps beside a stopped backup or on a nearly full disk. All members must
-/// free it by themselves, and then rest.
+/// Creates much garbage, sometimes while a backup is stalled or the disk is nearly full. All
+/// members must free the space by themselves, and then become idle.
 pub fn check(cluster: &mut Cluster) {
     let host = cluster.any_running().expect("a member runs");
     cluster.fill_groups(host, 1);
@@ -141,7 +147,8 @@ pub fn check(cluster: &mut Cluster) {
     if cluster.one_in(4) {
         cluster.count("stopped backups");
         backup = Some(cluster.node(host).snapshot().pin());
-        // Values that leave a sparse file go to a new one, which the backup may then keep.
+        // Garbage collection copies live values from mostly empty files to a new file, and the
+        // stalled backup may keep that file too.
         kept_bytes = cluster.directory_bytes(host) * 3 / 2;
         for byte in 2..5 {
             cluster.fill_groups(host, byte);

@@ -1,5 +1,5 @@
-//! Members get too little CPU, and pause again and again. The controller must then give up the
-//! failover goal, and not the leader (rule R58).
+//! Members get too little CPU, and pause again and again. The controller must then lengthen the
+//! timeouts beyond the failover goal, so that the cluster keeps its leader (rule R58).
 
 use laconic_raft::Micros;
 
@@ -9,7 +9,8 @@ use crate::workload::put;
 const PAUSES: usize = 6;
 
 impl Cluster {
-    /// Stops `host` for `length`. It then notices that, as the server does.
+    /// Pauses `host` for `length`. Afterwards the node is told of the pause, as the server would
+    /// tell it.
     pub fn starve(&mut self, host: usize, length: Micros) {
         self.hosts[host].paused_until = self.now + length;
         self.at_host(host, self.now, move |cluster| {
@@ -18,8 +19,8 @@ impl Cluster {
     }
 }
 
-/// Checks that only the first pause can cost an election. Members remember pauses for minutes, so
-/// no check of speed may follow.
+/// Checks that only the first pause can cause an election. Members keep longer timeouts for minutes
+/// after a pause, so no check of latency may follow this one.
 pub fn check(cluster: &mut Cluster) {
     let Some(goal) = cluster.setup.settings.goals.failover else { return };
     if cluster.configuration().voters.len() < 2 || !cluster.one_in(3) {

@@ -6,10 +6,12 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_history::counts::Histogram;
 use laconic_raft::Micros;
 
-/// This many quantiles keep a delay that comes once in a thousand times.
+/// The number of quantiles that are stored. It is enough to preserve a delay that occurs once in a
+/// thousand times.
 const QUANTILES: u32 = 1_000;
 
-/// Times that are equally likely, in ascending order. There is at least one.
+/// A distribution of durations, as equally likely samples in ascending order. There is at least one
+/// sample.
 #[derive(Clone, Debug)]
 pub struct Times(Arc<[Micros]>);
 
@@ -30,8 +32,8 @@ impl Times {
         self.0[self.0.len() / 2]
     }
 
-    /// These times with another `median`. A longer one adds to each time, because the old causes of
-    /// rare delays remain. A shorter one shrinks all times alike.
+    /// This distribution with another `median`. A longer median adds the difference to each sample,
+    /// because the old causes of rare delays remain. A shorter median scales all samples down.
     #[must_use]
     pub fn with_median(&self, median: Micros) -> Times {
         let old = self.median();

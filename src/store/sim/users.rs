@@ -29,8 +29,9 @@ impl Cluster {
         if !self.has_users || self.one_in(3) { Sender::Member } else { self.any_client() }
     }
 
-    /// A client without a name, or with a certificate, a simple token or a JWT. A token is valid
-    /// for the committed log now, so only a change that races with the request can end it.
+    /// A random client: unauthenticated, or with a certificate, a simple token or a JWT. A token is
+    /// valid for the currently committed users, so only a change that races with the request can
+    /// invalidate it.
     fn any_client(&mut self) -> Sender {
         let user = self.any_of(&USERS);
         let users = self.judge.model.latest().users.clone();

@@ -9,9 +9,10 @@ use crate::model::Model;
 use crate::model_users::covers;
 
 pub struct Watch {
-    /// Its start is the first revision that the client has not seen.
+    /// The request that resumes the watch. Its start revision is the first one that the client has
+    /// not seen.
     pub request: WatchCreateRequest,
-    /// The host that serves the stream, the number of its start, and the stream.
+    /// The open watch stream, with the host that serves it and that host's start count.
     pub stream: Option<((usize, u64), Watchers)>,
 }
 
@@ -36,7 +37,8 @@ impl Watch {
         loop {
             let mut polled = watchers.poll(keys);
             if matches!(polled, Err(PollError::Failed(Error::Repairing))) {
-                // The next read goes on. A repair without damage fails the run at its member.
+                // A value is being repaired, so the next read continues from here. If the repair
+                // was needless, the check at that member fails the run.
                 self.stream = Some((server, watchers));
                 return count;
             }

@@ -61,11 +61,12 @@ impl Cluster {
         }
     }
 
-    /// Sets or removes a limit, or begins the overdraft. A limit is small, so that it refuses many
-    /// puts.
+    /// Sets or removes a size limit on a prefix, or turns on the overdraft for such limits. A limit
+    /// is small, so that it refuses many puts.
     pub fn change_limit(&mut self) {
         let Some(host) = self.any_running() else { return };
-        // The entries before and after this one are judged by different rules.
+        // Turning on the overdraft changes how later entries are checked against the limits, so a
+        // run covers both rules.
         if self.one_in(8) {
             return self.ask_as(host, Call::Write(Write::BeginOverdraft(())), Sender::Member);
         }
@@ -101,7 +102,8 @@ impl Cluster {
             let server = (host, self.hosts[host].starts);
             let keys = &process.node.state().keys;
             if !keys.lost_versions().is_empty() {
-                // It cannot reach the members with the copies. The client goes elsewhere.
+                // This member cannot reach the members that have good copies of a damaged value.
+                // The client will try another member.
                 return;
             }
             let events =
@@ -152,7 +154,8 @@ impl Cluster {
         Request::Put(PutRequest { key, value, lease, prev_kv, ..PutRequest::default() })
     }
 
-    /// A put whose value is in no entry of its own.
+    /// A put that keeps the key's old value (`ignore_value`), so that its log entry contains no
+    /// value.
     fn put_of_old_value(&mut self) -> Request {
         Request::Put(PutRequest { key: self.key(), ignore_value: true, ..PutRequest::default() })
     }

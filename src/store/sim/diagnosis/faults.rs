@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 
 use crate::cluster::Cluster;
 
-/// A CPU limit lets a process run once in this time.
+/// The period of a simulated CPU quota: a throttled process gets to run once in each period.
 const QUOTA_PERIOD: Micros = Micros::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Fault {
     Distance,
 }
 
-/// The faults that a lone member can have come first.
+/// All faults. Those that can also hit a single-member cluster come first.
 const FAULTS: [Fault; 12] = [
     Fault::Crash,
     Fault::PowerLoss,
@@ -73,11 +73,11 @@ impl Fault {
     }
 }
 
-/// A fault that has struck.
+/// A fault that was injected, with its place and time.
 #[derive(Clone, Debug)]
 pub struct Injected {
     pub fault: Fault,
-    /// Its host, and for a link the other one too.
+    /// The affected host, or both ends of an affected link.
     pub hosts: Vec<usize>,
     pub at: Micros,
     pub length: Micros,
@@ -137,7 +137,8 @@ impl Cluster {
         Some(Injected { fault, hosts, at: self.now, length, was_leader })
     }
 
-    /// Shortening a pause would let new events overtake those that wait for its end.
+    /// Pauses `host` for `length`, unless it is already paused for longer. Shortening a pause would
+    /// let new events overtake those that wait for its end.
     fn pause_known(&mut self, host: usize, length: Micros) {
         if self.hosts[host].paused_until < self.now + length {
             self.starve(host, length);

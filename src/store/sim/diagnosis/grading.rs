@@ -5,24 +5,26 @@ use laconic_doctor::{Diagnosis, Kind, Severity, Trouble};
 use super::faults::{Fault, Injected};
 use super::recording::name_of;
 
-/// What stands for the cause if a fault is not named.
+/// The placeholder for the diagnosed cause of a fault that the diagnosis does not mention.
 const NOT_NAMED: &str = "not named";
 
 /// How good one diagnosis is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
-    /// It names the cause and the member of a fault, nothing wrong, and nothing as unexplained.
+    /// The diagnosis names the cause and the member of an injected fault, makes no false claim, and
+    /// leaves no symptom unexplained.
     Right,
-    /// It names nothing wrong, but no fault either, or it leaves symptoms unexplained.
+    /// The diagnosis makes no false claim, but it names no injected fault or leaves symptoms
+    /// unexplained.
     Missed,
-    /// It names a cause or a member that no fault had.
+    /// The diagnosis names a cause or a member that belongs to no injected fault.
     Wrong,
 }
 
 /// The result of one run.
 #[derive(Clone, Debug)]
 pub struct Graded {
-    /// Whether clients were hurt.
+    /// Whether client requests failed or were slow.
     pub is_hurt: bool,
     /// How good the diagnosis is.
     pub grade: Grade,
@@ -54,7 +56,8 @@ impl Injected {
     fn is_cause(&self, trouble: &Trouble) -> bool {
         let cause = match self.fault {
             Fault::Crash | Fault::PowerLoss => "down",
-            // A member that is still paused cannot be asked.
+            // The doctor cannot reach a member that is still paused, so it rightly reports that
+            // member as down.
             Fault::Pause if trouble.kind == Kind::MissingMember => "down",
             Fault::Pause | Fault::Throttling => "CPU",
             Fault::DiskStall | Fault::SlowDisk => "disk",

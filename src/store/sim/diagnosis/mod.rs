@@ -1,6 +1,6 @@
-//! Judges the diagnosis. A calm cluster under a steady load gets none, one or two `faults`. Its
-//! members keep their histories (`recording`), and `laconic doctor`'s answer is compared with the
-//! truth (`grading`).
+//! Tests the diagnoses of `laconic doctor`. A healthy cluster under a steady load gets zero, one or
+//! two `faults`. Its members record their histories (`recording`), and the doctor's diagnosis is
+//! compared with the injected faults (`grading`).
 
 mod faults;
 mod grading;
@@ -22,12 +22,13 @@ use faults::{Fault, Injected};
 pub use grading::{Grade, Graded};
 use recording::EPOCH;
 
-/// By then the cluster has a leader.
+/// When the load begins. By then the cluster has a leader.
 const LOAD_BEGINS: Micros = Micros::from_seconds(5);
 const FAULTS_BEGIN: Micros = Micros::from_seconds(8);
 /// The two faults of a run begin within this time, so they often overlap.
 const FAULTS_SPREAD: Micros = Micros::from_seconds(8);
-/// Clients are hurt if a request fails or takes this long, or if this many take a fifth of it.
+/// Clients count as affected if one request fails or takes `LONG_WAIT`, or if `MANY_SLOW` requests
+/// take a fifth of that time.
 const LONG_WAIT: Micros = Micros::from_millis(500);
 const MANY_SLOW: u64 = 30;
 
@@ -37,11 +38,11 @@ pub struct DiagnosisCase {
     seed: u64,
     setup: Setup,
     request_gap: Micros,
-    /// Whether all clients use one member, and not any.
+    /// Whether all clients use the same member, instead of random ones.
     has_one_endpoint: bool,
     /// When each fault begins, and how long it lasts.
     faults: Vec<(Micros, Fault, Micros)>,
-    /// When the members are asked.
+    /// When `laconic doctor` fetches the members' histories.
     asked_at: Micros,
 }
 
@@ -91,7 +92,7 @@ impl DiagnosisCase {
         }));
         let end = faults.iter().map(|(at, _, length)| *at + *length).max();
         let end = end.unwrap_or(FAULTS_BEGIN + FAULTS_SPREAD);
-        // People ask during an incident, or after it.
+        // Operators run the doctor during an incident, or after it.
         let asked_at = match random.below(3) {
             0 => end.since(Micros(1)),
             _ => end + Micros(random.below(10_000_000)),
@@ -134,7 +135,8 @@ impl DiagnosisCase {
     /// Runs the cluster, and grades its diagnosis.
     ///
     /// # Errors
-    /// If it reports health although clients were hurt, or complains without a fault.
+    /// If the diagnosis reports a healthy cluster although clients were affected, or reports a
+    /// problem although no fault was injected.
     pub fn run(&self) -> Result<Graded, Violation> {
         let violation =
             |kind: &str, detail| Violation { kind: kind.into(), at: self.asked_at, detail };

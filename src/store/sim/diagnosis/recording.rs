@@ -1,5 +1,5 @@
-//! Stands in for the server's sampler. It has no kernel to ask, so the diagnosis gets less evidence
-//! here than on a real machine.
+//! Records the members' histories in place of the server's sampler. The simulation has no kernel
+//! statistics, so the diagnosis gets less evidence here than on a real machine.
 
 use laconic_history::{
     AbsentMember, CompressedSlice, Event, Evidence, ExitKind, History, Link, MemberHistory,
@@ -56,7 +56,8 @@ impl Cluster {
         self.tick(host, self.now);
     }
 
-    /// Appends are not synced, so a power loss cuts off some. The machine is off `until` then.
+    /// Cuts a random part of the unsynced end off the history file of `host`, as a power loss does.
+    /// The machine stays off until `until`.
     pub(super) fn lose_unsynced_history(&mut self, host: usize, until: Micros) {
         let Host { history_file, synced_history, .. } = &mut self.hosts[host];
         let kept = self.random.below((history_file.len() - *synced_history) as u64 + 1);
@@ -200,7 +201,8 @@ impl Cluster {
                     .push(AbsentMember { rank: host as u8, reason: "it does not answer".into() });
                 continue;
             }
-            // A request that has just ended counts nowhere until the turn that answers it.
+            // Run one more turn first: a request that has just finished is not counted until the
+            // turn that answers it.
             self.turn(host);
             let now = self.now;
             if now > self.meters(host).sampled_at {

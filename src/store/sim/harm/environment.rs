@@ -1,4 +1,5 @@
-//! Draws the surroundings of an ordinary cluster: links, disks, clients, flags, and one event.
+//! Generates a random, realistic environment for a cluster: links, disks, clients, flags, and one
+//! incident.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use crate::cluster::Path;
 
 /// The members are in up to this many sites. Those of one site are near each other.
 const SITES: u64 = 3;
-/// About what a request costs on a link beside its value, with its answers.
+/// The approximate bytes that a request and its replies take on a link, besides the value.
 const OVERHEAD_BYTES: u64 = 300;
 
 /// Clients that send one kind of request to one member, at random times.
@@ -23,7 +24,7 @@ pub struct Client {
     pub bytes: u64,
 }
 
-/// Something that happens to every cluster sooner or later.
+/// An ordinary failure that every cluster meets sooner or later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incident {
     /// These hosts sync nothing for this long.
@@ -34,11 +35,13 @@ pub enum Incident {
     Pause(usize, Micros),
     /// The process on this host is killed, and starts again.
     Kill(usize),
-    /// The same, but its machine answers nothing meanwhile.
+    /// The machine of this host loses power, and starts again. Unlike after `Kill`, it does not
+    /// even refuse connections meanwhile.
     PowerLoss(usize),
 }
 
-/// All that the runs of one comparison have in common. Host 0 leads at first.
+/// The conditions that are the same in the runs with and without an optimisation. Host 0 is the
+/// first leader.
 #[derive(Clone, Debug)]
 pub struct Environment {
     pub seed: u64,
@@ -46,7 +49,7 @@ pub struct Environment {
     pub syncs: Vec<Micros>,
     pub paths: BTreeMap<(usize, usize), Path>,
     pub clients: Vec<Client>,
-    /// Where a client renews its lease.
+    /// The host at which a client renews its lease.
     pub lease_holder: usize,
     /// A host that stalls for a moment now and then, as on a shared machine.
     pub has_hiccups: Option<usize>,
@@ -57,7 +60,7 @@ pub struct Environment {
     pub budget: Budget,
 }
 
-/// The choices of one seed.
+/// Makes the random choices for the environment of one seed.
 struct SeededChoices(RandomStream);
 
 impl SeededChoices {
@@ -89,7 +92,8 @@ impl SeededChoices {
     /// Links that are wide enough for any load.
     fn paths(&mut self, members: usize) -> BTreeMap<(usize, usize), Path> {
         let sites = Vec::from_iter((0..members).map(|_| self.0.below(SITES) as usize));
-        // The link between two sites has the number of the third.
+        // With three sites, each link between two sites is indexed by the number of the remaining
+        // site.
         let delays = [(); SITES as usize].map(|()| self.pick(&[1, 5, 10, 20, 30, 40]) * 1_000);
         let loss_per_mille = self.pick(&[0, 0, 0, 10, 30]);
 
@@ -131,7 +135,8 @@ impl SeededChoices {
         }
     }
 
-    /// A budget that the clients exceed without batches, or one with room to spare.
+    /// A random resource budget: either one that the clients' load exceeds unless writes are
+    /// batched, or one with room to spare.
     fn budget(&mut self, members: usize, clients: &[Client]) -> Budget {
         let requests: u64 = clients.iter().map(|client| client.per_second).sum();
         let share = self.pick(&[1, 2, 8]);
@@ -174,7 +179,8 @@ impl Environment {
 
         if choices.one_in(4) {
             environment.narrow_uplinks();
-            // No follower could replace this leader, with or without any optimisation.
+            // Choose an incident that keeps the leader, because here no follower could replace it,
+            // with or without any optimisation.
             environment.incident = choices.mild_incident(members);
         }
         environment

@@ -1,8 +1,8 @@
-//! A search for harm: no optimisation may make a cluster worse than it is without it (rule R96).
+//! Checks that no optimisation makes a cluster worse for its clients (rule R96).
 //!
-//! Each seed draws an `environment`. A cluster has a `run` there with all optimisations, and
-//! further runs that each lack one `optimisation`. The seed fails if the clients are clearly better
-//! off in one of those, beyond the price that the manual states.
+//! Each seed generates an `environment`. A cluster makes one `run` there with all optimisations,
+//! and further runs that each lack one `optimisation`. The seed fails if the clients are clearly
+//! better off without an optimisation, by more than the cost that the manual documents for it.
 
 mod environment;
 mod optimisation;
@@ -16,8 +16,9 @@ use run::{Noticed, Run, Variant};
 
 use crate::cluster::Cluster;
 
-/// Chance can favour either side of a pair. So a difference counts only if the best of this many
-/// runs with the optimisation is still worse than the worst of as many without it.
+/// The number of pairs of runs, with and without an optimisation, that a comparison needs. Chance
+/// can favour either side of one pair. So a difference counts only if the best run with the
+/// optimisation is still worse than the worst run without it.
 pub const PAIRS: u64 = 6;
 
 /// A measure in which one configuration is clearly worse than another.
@@ -28,8 +29,9 @@ pub struct Harm {
     pub without: u64,
 }
 
-/// Compares the pairs of runs that `pair` makes for each choice of delays. The first of a pair has
-/// `optimisation`, and may be worse by the `price` for a measure and its value in the second.
+/// Looks for a measure that `optimisation` makes clearly worse. For each seed of random delays,
+/// `pair` returns one run with the optimisation and one without. `price` gives the documented
+/// amount by which the first may be worse, from the measure and its value in the second.
 pub fn find_harm(
     optimisation: Optimisation,
     mut pair: impl FnMut(u64) -> [Noticed; 2],
@@ -59,7 +61,8 @@ pub fn find_harm(
     harms?.first().copied()
 }
 
-/// What the clients notice in a run without this optimisation, or with all.
+/// What the clients observe in a run that lacks the optimisation `without`, or that has all
+/// optimisations if it is `None`.
 pub fn noticed(environment: &Environment, without: Option<Optimisation>, delays: u64) -> Noticed {
     Run::of(environment, Variant { without, delays, has_story: false }).noticed
 }

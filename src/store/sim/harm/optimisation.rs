@@ -1,4 +1,5 @@
-//! The optimisations, what clients can notice of them, and the prices that the manual states.
+//! The optimisations, their effects that clients can observe, and the cost that the manual
+//! documents for each.
 
 use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::node::Node;
@@ -6,44 +7,47 @@ use laconic_raft::Micros;
 
 use super::environment::Environment;
 
-/// With the default goals: the shortest time after which a leader asks another follower, the delay
-/// that it ignores in choosing followers, and the longest wait of a write under a budget.
+/// With the default goals, `RESEND_TIMEOUT` is the shortest time after which a leader turns to
+/// another follower. `PROMPT_SLACK` is the difference in delay that the leader ignores when it
+/// chooses followers. `BUDGET_WAIT` is the longest time that a resource budget delays a write.
 const RESEND_TIMEOUT: Micros = Micros::from_millis(60);
 const PROMPT_SLACK: Micros = Micros::from_millis(3);
 const BUDGET_WAIT: Micros = Micros::from_millis(50);
-/// A move of leadership stands if clients wait at most a quarter longer, and this much more.
+/// A trial move of leadership is kept if client latency rises by at most a quarter plus this time.
 const TRIAL_SLACK: Micros = Micros::from_millis(5);
-/// A bandwidth test has the writes of this time, and of four round trips.
+/// The leader tests a link's bandwidth with as many bytes as clients write in this time plus four
+/// round trips.
 const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
 
 /// Something that Laconic does, and plain Raft does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Optimisation {
-    /// A leader asks only as many followers as it needs (rules R17 and R90).
+    /// A leader sends each batch only to as many followers as a quorum needs (rules R17 and R90).
     BareQuorum,
-    /// A refused connection starts an election (rule R91).
+    /// A follower starts an election as soon as its leader refuses a connection (rule R91).
     QuickFailover,
-    /// Leadership moves to the clients (rule R92).
+    /// Leadership moves to the member that serves the clients fastest (rule R92).
     Placement,
     /// A follower commits before its leader (rule R93).
     EarlyAnswer,
-    /// Writes wait for each other to keep a budget (rule R85).
+    /// Writes are delayed and batched to stay within a resource budget (rule R85).
     Budget,
 }
 
-/// Something that clients notice.
+/// A measure of the service that clients can observe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Measure {
-    /// Before the incident.
+    /// The requests of this kind that failed before the incident.
     Failed(RequestKind),
     Elections,
     P99(RequestKind),
-    /// At one host, once leadership has found its place.
+    /// The median latency of this kind of request at one host, after leadership has settled on a
+    /// member.
     Median(usize, RequestKind),
-    /// From the incident on.
+    /// The requests of this kind that failed from the incident on.
     FailedInIncident(RequestKind),
     ElectionsInIncident,
-    /// The longest time that any request then waits.
+    /// The longest wait of a request of this kind, from the incident on.
     Outage(RequestKind),
     ExpiredLeases,
 }
@@ -53,7 +57,7 @@ impl Measure {
         matches!(self, Measure::P99(_) | Measure::Median(..) | Measure::Outage(_))
     }
 
-    /// Whether it depends on the role of the member that the incident hits.
+    /// Whether this measure depends on the role of the member that the incident hits.
     pub const fn depends_on_incident(self) -> bool {
         !matches!(
             self,
@@ -85,17 +89,19 @@ impl Optimisation {
         Optimisation::Budget,
     ];
 
-    /// Whether `measure` says something about this optimisation if the two runs have different
-    /// leaders. An incident then hits a member in another role, and the times show the placement.
+    /// Whether a difference in `measure` can be blamed on this optimisation although the two runs
+    /// have different leaders. Often it cannot: the incident then hits a member in another role,
+    /// and latencies depend on where the leader is.
     pub fn explains_across_leaders(self, measure: Measure) -> bool {
         let shows_placement = measure.is_time() && self != Optimisation::Placement;
         !measure.depends_on_incident() && !shows_placement
     }
 
-    /// What this optimisation may add to `measure`, which has the `value` without it. The manual
-    /// states each of these prices, in the table of rule R96.
+    /// How much this optimisation may add to `measure`, whose value without the optimisation is
+    /// `value`. The manual documents each of these costs, in the table of rule R96.
     pub fn price(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
-        // Any change in the timing can make writes overlap, and only such writes wait (rule R59).
+        // Only writes that overlap are delayed for batching (rule R59). Any change in timing can
+        // make writes overlap, so every optimisation may add that delay.
         let has_budget = !environment.budget.is_empty();
         let batch_wait = if has_budget { BUDGET_WAIT } else { environment.batch_wait };
         let allowed_wait = if measure.is_time() { batch_wait.0 } else { 0 };

@@ -16,8 +16,8 @@ use crate::cluster::{Cluster, Served, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put_of, renewal};
 
-/// From the start of the load: when leadership has found its place, when the incident comes, and
-/// when the load ends.
+/// Times from the start of the load: leadership has settled on a member by `SETTLED_AT`, the
+/// incident happens at `INCIDENT_AT`, and the load stops at `END`.
 const SETTLED_AT: Micros = Micros::from_seconds(30);
 const INCIDENT_AT: Micros = Micros::from_seconds(42);
 const END: Micros = Micros::from_seconds(52);
@@ -33,7 +33,7 @@ const DOWNTIME: Micros = Micros::from_seconds(4);
 /// What the clients have noticed in one run.
 #[derive(Clone, Debug)]
 pub struct Noticed {
-    /// Counts, and times in microseconds. Less is better in each.
+    /// The value of each measure: a count, or a time in microseconds. Lower is always better.
     pub values: BTreeMap<Measure, u64>,
     /// The host that led when the incident came.
     pub leader: Option<usize>,
@@ -49,7 +49,7 @@ pub struct Run {
 #[derive(Clone, Copy, Debug)]
 pub struct Variant {
     pub without: Option<Optimisation>,
-    /// Chooses the random delays. The requests are the same in all variants.
+    /// The seed for the random delays. The requests are the same in all variants.
     pub delays: u64,
     pub has_story: bool,
 }
@@ -116,7 +116,8 @@ impl Cluster {
         let mut random = RandomStream::new(environment.seed, "arrivals", 0);
         for &Client { host, kind, per_second, bytes } in &environment.clients {
             let call = if kind == RequestKind::Write { put_of(bytes) } else { get() };
-            // Otherwise chance would decide whether any request meets a short incident.
+            // Send one request just as the incident begins. Otherwise a short incident might affect
+            // no request at all.
             self.send_at(start + INCIDENT_AT + Micros(1), host, call.clone());
             for _ in 0..per_second * END.0 / 1_000_000 {
                 self.send_at(start + Micros(random.below(END.0)), host, call.clone());
@@ -138,7 +139,8 @@ impl Cluster {
         }
     }
 
-    /// How many leaders there have been, without those that placement has chosen.
+    /// How many leaders there have been, not counting deliberate transfers of leadership towards
+    /// the clients.
     fn elected_leaders(&self) -> u64 {
         let chosen =
             self.counted("moves of the lead for speed") + self.counted("such moves undone");

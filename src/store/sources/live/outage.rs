@@ -23,7 +23,8 @@ fn peers<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> 
         .filter_map(|(labels, value)| Some((parse_id(label(labels, "Remote"))?, value)))
 }
 
-/// The peers that the member with this metrics `page` reaches, or `None` if the page is not etcd's.
+/// Reads a member's view of its cluster from its metrics `page`: the members, which of them it is
+/// connected to, and whether it has a leader. `None` if the page is not etcd's.
 fn quorum_of(page: &Metrics, registry: &mut Registry) -> Option<Quorum> {
     let own = page.member_id()?;
     let known = peers(page, "etcd_network_known_peers").filter(|(_, value)| *value > 0.0);
