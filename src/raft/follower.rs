@@ -52,7 +52,7 @@ pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     core.no_vote_until = core.no_vote_until.min(*now);
     core.term_state.leader_check = None;
     core.term_state.advised_timeout = Micros(0);
-    core.reset_election(*now);
+    core.reset_election_timer(*now);
     if transfer == Transfer::StartElection {
         core.election_at = *now;
     }
@@ -70,7 +70,7 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     core.leader_heard_at = *now;
     core.no_vote_until = core.no_vote_until.max(*now + core.tuning.promise());
-    core.reset_election(*now);
+    core.reset_election_timer(*now);
 }
 
 /// Records the leader, its timeout and its commit index. An old round does not show that the leader
@@ -91,11 +91,11 @@ fn on_leader_heard(context: &mut Context<'_>, append: &Append) {
         core.term_state.last_received_round = append.round;
         core.leader_heard_at = *now;
         *core.appends_received += 1;
-        core.adopt_timeout(append.election_timeout);
+        core.adopt_election_timeout(append.election_timeout);
         core.term_state.advised_leader_checks = append.inquiries;
         core.reported_loss_ppm = Some(append.loss_ppm);
         core.adopt_round_trip(append.round_trip);
-        core.reset_election(*now);
+        core.reset_election_timer(*now);
     }
 }
 

@@ -387,11 +387,11 @@ fn on_wake(role: &mut Role, context: &mut Context<'_>) {
         }
         step_down(role, context, Deposed::NoQuorum);
     } else if context.now >= context.core.disk_check_at() {
-        disk_check::ask_peers_to_confirm(context);
+        disk_check::request_disk_check(context);
     } else if context.now >= context.core.join_request_at {
         requests::send_join_request(context);
     } else if inquiry::is_retry_due(context) {
-        inquiry::retry_or_give_up(role, context);
+        inquiry::retry_leader_check_or_give_up(role, context);
     } else if context.now >= context.core.candidacy_at() {
         inquiry::on_election_timeout(role, context);
     } else {
@@ -433,7 +433,7 @@ fn on_message(
         // A pre-vote does not change the voter's term, so a grant may come from any lower term.
         Message::PreVoteReply(reply) if reply.term <= context.core.term => {
             if reply.cause == Cause::Inquiry {
-                return inquiry::on_refusal(context, from, *reply);
+                return inquiry::on_leader_check_refused(context, from, *reply);
             }
             let disposition = voting::on_pre_vote_reply(role, context, from, *reply);
             if matches!(role, Role::PreCandidate(_)) {
@@ -509,7 +509,7 @@ pub(super) fn become_follower(role: &mut Role, context: &mut Context<'_>, term: 
     step_down(role, context, Deposed::HigherTerm);
     *role = Role::Follower;
     context.start_term(term);
-    context.core.end_advised_timeout(context.now);
+    context.core.restore_own_election_timeout(context.now);
 }
 
 /// Ends a leadership, if there is one. Reads that waited are released at once (rule R2).
@@ -525,7 +525,7 @@ fn step_down(role: &mut Role, context: &mut Context<'_>, reason: Deposed) {
     }
     *role = Role::Follower;
     context.core.term_state.leader = None;
-    context.core.reset_election(context.now);
+    context.core.reset_election_timer(context.now);
     context.emit(Event::SteppedDown { term: context.core.term, reason });
     context.out.extend(reads.into_iter().map(|ticket| Output::Refused(ticket, None)));
 }

@@ -41,7 +41,7 @@ pub(crate) fn on_connection_refused(
 
     // All followers see the leader refuse their connections at the same moment. They campaign one
     // after the other, to avoid a split vote.
-    let wait = Micros(core.voters_ahead(leader) * core.candidate_spacing().0);
+    let wait = Micros(core.voters_campaigning_first(leader) * core.delay_between_campaigns().0);
     core.term_state.leader_check = None;
     core.election_at = core.election_at.min(core.vote_blocked_until().max(*now) + wait);
     if !std::mem::replace(&mut core.term_state.leader_timed_out, true) {
@@ -53,7 +53,7 @@ pub(crate) fn on_connection_refused(
 impl Core {
     /// How many followers may campaign before this member. The followers take turns in the order of
     /// their ranks, beginning after `first`.
-    pub fn voters_ahead(&self, first: Member) -> u64 {
+    pub fn voters_campaigning_first(&self, first: Member) -> u64 {
         let place = |member: Member| {
             (member.rank() + self.member_count - first.rank() - 1) % self.member_count
         };
@@ -71,7 +71,7 @@ impl Core {
     /// The delay between the campaigns of two followers that take turns. It is two or three round
     /// trips on a fast network, so that each follower receives the previous one's request before it
     /// starts its own election.
-    pub fn candidate_spacing(&self) -> Micros {
+    pub fn delay_between_campaigns(&self) -> Micros {
         Micros(self.tuning.resend_timeout_us / 4).max(self.usual_round_trip)
     }
 }

@@ -73,7 +73,7 @@ fn must_check_leader_first(
 /// inquiry ends. A request that cannot be granted anyway is refused at once.
 fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> Disposition {
     let is_late = request.term <= context.core.term;
-    if is_late || voting::is_behind(context.core, request.last) {
+    if is_late || voting::is_candidate_log_behind(context.core, request.last) {
         context.mark(Mark::PreVoteRefusedEarly);
         if !is_late {
             begin_leader_check(context).outdated_pre_candidate.get_or_insert(from);
@@ -139,7 +139,7 @@ pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
 /// takes, this member starts to check that the leader is alive.
 pub(crate) fn on_leader_wanted(role: &Role, context: &mut Context<'_>) {
     let core = &context.core;
-    let is_silent = context.now >= core.leader_heard_at + core.usual_timeout();
+    let is_silent = context.now >= core.leader_heard_at + core.default_resend_timeout();
     if is_silent && can_check_leader(role, core) {
         context.mark(Mark::LeaderAskedForClient);
         begin_leader_check(context);
@@ -161,7 +161,7 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     let core = &mut context.core;
     if can_check_leader(role, core) {
         begin_leader_check(context);
-        retry_or_give_up(role, context);
+        retry_leader_check_or_give_up(role, context);
     } else if core.term_state.reachable.is_some()
         && core.term_state.leader.is_some()
         && core.leader_check_attempts() > 0
@@ -173,7 +173,7 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
         inquiry.attempts = asked;
         inquiry.next_at = now;
         context.core.term_state.leader_checks_sent_at.clear();
-        retry_or_give_up(role, context);
+        retry_leader_check_or_give_up(role, context);
     } else {
         voting::start_election(role, context);
     }
@@ -190,7 +190,7 @@ pub(crate) fn is_retry_due(context: &Context<'_>) -> bool {
 }
 
 /// Asks the silent leader again whether it is alive, or considers it dead after the last attempt.
-pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
+pub(crate) fn retry_leader_check_or_give_up(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     let (Some(leader), Some(mut inquiry)) =
         (core.term_state.leader, core.term_state.leader_check.take())
@@ -240,14 +240,14 @@ pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
         core.term_state.leader_check = Some(inquiry);
         return;
     }
-    core.reset_election(*now);
+    core.reset_election_timer(*now);
     if let Some(other) =
         inquiry.outdated_pre_candidate.filter(|_| inquiry.deferred_pre_votes.is_empty())
     {
         // The only members that asked for a pre-vote have logs that are too short to win, so this
         // member starts an election itself (rule R18).
         context.mark(Mark::StoodForOthers);
-        return voting::campaign_soon(role, context, other);
+        return voting::schedule_early_election(role, context, other);
     }
     for (from, request) in inquiry.deferred_pre_votes {
         voting::on_pre_vote(role, context, from, request);
@@ -282,7 +282,7 @@ pub(crate) fn on_leader_alive(context: &mut Context<'_>, question: u64) {
 }
 
 /// Handles the presumed leader's reply that it is not the leader.
-pub(crate) fn on_refusal(
+pub(crate) fn on_leader_check_refused(
     context: &mut Context<'_>,
     from: Member,
     reply: PreVoteReply,
@@ -374,6 +374,9 @@ impl Core {
         let doubled = trip.smoothed().map(|smoothed| smoothed + smoothed);
         let measured = if trip.has_enough_samples() { trip.timeout() } else { doubled };
         let least = Micros(fixed.0 / 2).max(MIN_INQUIRY_TIMEOUT);
-        measured.unwrap_or(self.usual_timeout()).max(least).min(self.tuning.heartbeat_interval())
+        measured
+            .unwrap_or(self.default_resend_timeout())
+            .max(least)
+            .min(self.tuning.heartbeat_interval())
     }
 }

@@ -44,12 +44,12 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
     if core.loss().is_some() {
         // This member must not campaign: as the leader, it could not send the entries that its disk
         // has lost (rule R67).
-        return core.reset_election(*now);
+        return core.reset_election_timer(*now);
     }
     if !core.may_lead() {
         // With a new disk, this member may lack entries that it acknowledged, so it waits until it
         // is readmitted (rule R39).
-        core.reset_election(*now);
+        core.reset_election_timer(*now);
         if core.is_removed(core.me) {
             // This member's log contains its own removal, but the member does not know whether that
             // entry is committed. Repeating the request makes the leader send the outcome (rule
@@ -72,7 +72,7 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
         core.marks.add(Mark::StatedTimeoutDropped);
         core.term_state.advised_timeout = Micros(0);
     }
-    core.reset_election(*now);
+    core.reset_election_timer(*now);
     if core.is_only_voter() {
         // A sole voter that is already a candidate keeps its term. It leads only once its vote is
         // synced, and on a slow disk a new term at each timeout would restart that wait for ever.
@@ -101,7 +101,7 @@ pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
         let new = new_candidacy(core, *now, asked);
         // The voters reply only after they have checked that the old leader is gone (rule R28).
         // Allow for that delay, estimated from this member's own round trip to the leader.
-        let most = Micros(core.usual_timeout().0 * MAX_LEADER_CHECK_RESEND_TIMEOUTS);
+        let most = Micros(core.default_resend_timeout().0 * MAX_LEADER_CHECK_RESEND_TIMEOUTS);
         let inquiry =
             suspect.map_or(Micros(0), |leader| core.leader_check_duration(leader).min(most));
         // The retry asks the remaining voters. It must come before the next election timeout,
@@ -158,7 +158,7 @@ fn new_candidacy(core: &Core, now: Micros, asked: MemberSet) -> Candidacy {
         granted: MemberSet::only(core.me),
         replied: MemberSet::only(core.me),
         began_at: now,
-        retry_at: Some(now + timeout.unwrap_or(core.usual_timeout())),
+        retry_at: Some(now + timeout.unwrap_or(core.default_resend_timeout())),
         asked_at: now,
         ..Candidacy::default()
     }
@@ -173,7 +173,7 @@ fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet
     };
     let new = new_candidacy(context.core, context.now, asked);
     *role = Role::Candidate(Candidacy { silent_leader, suspected_leader: suspect, ..new });
-    context.core.reset_election(context.now);
+    context.core.reset_election_timer(context.now);
     context.start_term(term);
     context.core.term_state.voted_for = Some(context.core.me);
     context.emit(Event::BecameCandidate { term });
@@ -231,7 +231,7 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     let most = max_retries(core, is_silent);
     candidacy.retries += 1;
     candidacy.asked_at = *now;
-    let next = *now + Micros(core.usual_timeout().0 << candidacy.retries);
+    let next = *now + Micros(core.default_resend_timeout().0 << candidacy.retries);
     // Stop retrying when the next election is due.
     let is_last = candidacy.retries >= most || next >= core.election_at;
     candidacy.retry_at = (!is_last).then_some(next);
@@ -277,7 +277,7 @@ pub(crate) fn on_pre_vote(
     }
     let promised = core.is_vote_blocked(context.now);
     let ahead = request.term > core.term;
-    let up_to_date = !is_behind(core, request.last);
+    let up_to_date = !is_candidate_log_behind(core, request.last);
     let is_election = !matches!(role, Role::Leader(_)) && request.cause != Cause::Inquiry;
     if is_election && !core.may_answer_candidate(request.last) {
         // This member may not vote for the candidate, because its own disk is new or has lost
@@ -286,7 +286,7 @@ pub(crate) fn on_pre_vote(
         return Disposition::Stale;
     }
     let may = is_election && !promised;
-    let first = has_priority(role, core, context.now, from, request.last);
+    let first = has_priority_over_candidate(role, core, context.now, from, request.last);
     let granted = may && ahead && up_to_date && !first;
     if is_election && !granted {
         coverage::on_refused_pre_vote(core, context.now, request);
@@ -297,13 +297,13 @@ pub(crate) fn on_pre_vote(
         return Disposition::Accepted;
     }
     if may && !up_to_date {
-        campaign_soon(role, context, from);
+        schedule_early_election(role, context, from);
     }
     Disposition::Rejected
 }
 
 /// Whether a log that ends in `last` is less up to date than this member's log (§5.4.1).
-pub(crate) fn is_behind(core: &Core, last: Position) -> bool {
+pub(crate) fn is_candidate_log_behind(core: &Core, last: Position) -> bool {
     last < core.log.last()
 }
 
@@ -320,7 +320,9 @@ pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: 
 /// next election timeout (rule R38).
 pub(crate) fn reconsider_pre_vote(role: &mut Role, context: &mut Context<'_>) {
     let refused = context.core.term_state.refused_pre_vote.take();
-    if let Some((from, request)) = refused.filter(|(_, it)| !is_behind(context.core, it.last)) {
+    if let Some((from, request)) =
+        refused.filter(|(_, it)| !is_candidate_log_behind(context.core, it.last))
+    {
         on_pre_vote(role, context, from, request);
     }
 }
@@ -341,10 +343,16 @@ fn answer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote, gr
 
 /// Whether this pre-candidate has priority over `other`, whose log ends at `last` (rule R25). The
 /// longer log wins, then the lower rank.
-fn has_priority(role: &Role, core: &Core, now: Micros, other: Member, last: Position) -> bool {
+fn has_priority_over_candidate(
+    role: &Role,
+    core: &Core,
+    now: Micros,
+    other: Member,
+    last: Position,
+) -> bool {
     match role {
         Role::PreCandidate(candidacy) => {
-            let may_be_answered = now < candidacy.asked_at + core.usual_timeout();
+            let may_be_answered = now < candidacy.asked_at + core.default_resend_timeout();
             let is_asking = candidacy.retry_at.is_some() || may_be_answered;
             is_asking && (core.log.last(), other) > (last, core.me)
         }
@@ -370,7 +378,7 @@ fn yield_to_candidate(role: &mut Role, context: &mut Context<'_>, other: Member)
 /// Schedules an early election, after this member has refused a pre-vote only because the log of
 /// `from` is too short to win (rule R18). Several members may do so at once, so they campaign in
 /// the order of their ranks, to avoid split votes (rule R25).
-pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Member) {
+pub(crate) fn schedule_early_election(role: &mut Role, context: &mut Context<'_>, from: Member) {
     let is_free = match role {
         Role::Follower => true,
         Role::PreCandidate(candidacy) => candidacy.retry_at.is_none(),
@@ -380,12 +388,12 @@ pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Me
         return;
     }
     let core = &mut context.core;
-    let before = core.voters_ahead(from);
+    let before = core.voters_campaigning_first(from);
     if before == 0 {
         context.mark(Mark::StoodAtOnce);
         return start_election(role, context);
     }
-    let at = context.now + Micros(before * core.candidate_spacing().0);
+    let at = context.now + Micros(before * core.delay_between_campaigns().0);
     let earlier = core.early_candidacy_at.map_or(at, |other| other.min(at));
     core.early_candidacy_at = Some(earlier);
 }
@@ -411,7 +419,7 @@ pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
         return Disposition::Stale;
     }
     let free = core.term_state.voted_for.is_none_or(|candidate| candidate == from);
-    if !free || core.term_state.leader.is_some() || is_behind(core, request.last) {
+    if !free || core.term_state.leader.is_some() || is_candidate_log_behind(core, request.last) {
         return refuse_vote(context, from, request.cause);
     }
     let term = core.term;
@@ -420,7 +428,7 @@ pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
         core.term_state.voted_for = Some(from);
         // Only the first request resets the election timer. Otherwise duplicates of the request
         // could keep delaying this member's own election (rule R21).
-        core.reset_election(context.now);
+        core.reset_election_timer(context.now);
         context.emit(Event::Voted { candidate: from, term });
     }
     let reply = VoteReply { term, granted: true, heard_commit, cause: request.cause };
@@ -469,7 +477,7 @@ pub(crate) fn on_pre_vote_reply(
         // more.
         context.mark(Mark::AskedAgainAfterLateYes);
         candidacy.retries = MAX_RETRIES - 1;
-        candidacy.retry_at = Some(context.now + context.core.usual_timeout());
+        candidacy.retry_at = Some(context.now + context.core.default_resend_timeout());
     }
     if candidacy.granted.len() > context.core.followers_for_quorum() {
         // A delayed append of the old leader may have arrived during the pre-vote. It does not end
@@ -544,7 +552,7 @@ fn record_vote_reply(
         // to withhold its vote. A slow reply then shows a slow network, so its round trip becomes
         // the default for unmeasured links.
         let trip = context.now.since(candidacy.began_at);
-        let is_new = core.reported_loss_ppm.is_none() && trip > core.usual_timeout();
+        let is_new = core.reported_loss_ppm.is_none() && trip > core.default_resend_timeout();
         if is_new && core.tuning.resend_from == ResendFrom::RoundTrip {
             core.adopt_round_trip(trip);
         }
@@ -562,7 +570,7 @@ fn record_vote_reply(
 fn retry_after_split_vote(role: &mut Role, context: &mut Context<'_>) {
     let core = &mut context.core;
     core.marks.add(Mark::SplitVoteGivenUp);
-    let timeout = core.usual_timeout().0;
+    let timeout = core.default_resend_timeout().0;
     core.election_at = context.now + Micros(core.random.between(timeout, 6 * timeout));
     *role = Role::Follower;
 }
@@ -572,7 +580,8 @@ fn retry_after_split_vote(role: &mut Role, context: &mut Context<'_>) {
 /// member in the same term (rule R35).
 pub(crate) fn lead_if_only_voter(role: &mut Role, context: &mut Context<'_>) {
     let Core { persistence, term, term_state, .. } = &*context.core;
-    let is_stored = persistence.as_ref().is_none_or(|it| it.has_state(*term, term_state.voted_for));
+    let is_stored =
+        persistence.as_ref().is_none_or(|it| it.is_hard_state_synced(*term, term_state.voted_for));
     if matches!(role, Role::Candidate(_)) && context.core.is_only_voter() && is_stored {
         become_leader(role, context, None);
     }

@@ -113,7 +113,7 @@ impl Log {
     /// Upper bound of the encoded bytes of entries `first..=last`.
     pub fn encoded_bytes(&self, first: Index, last: Index) -> u64 {
         self.encoded_bytes_through(last) - self.encoded_bytes_through(first - 1)
-            + self.partial_row_bytes(first)
+            + self.partial_compacted_run_bytes(first)
     }
 
     /// The encoded size of all entries up to `index`. A run of compacted entries is stored as one,
@@ -123,13 +123,13 @@ impl Log {
     }
 
     /// The extra encoded bytes for a run of compacted entries that may start before `first`.
-    fn partial_row_bytes(&self, first: Index) -> u64 {
+    fn partial_compacted_run_bytes(&self, first: Index) -> u64 {
         if first <= self.cleaned_through() { ENTRY_FRAMING_BYTES as u64 } else { 0 }
     }
 
     /// The last index up to `last` for which `holds` is true, or 0. `holds` must be true for a
     /// prefix of the indices.
-    fn last_where(&self, last: Index, holds: impl Fn(Index) -> bool) -> Index {
+    fn last_index_where(&self, last: Index, holds: impl Fn(Index) -> bool) -> Index {
         let mut low = 0;
         let mut high = last;
         while low < high {
@@ -148,8 +148,8 @@ impl Log {
             return last;
         }
         let limit = (self.encoded_bytes_through(first - 1) + max_bytes)
-            .saturating_sub(self.partial_row_bytes(first));
-        self.last_where(last, |index| self.encoded_bytes_through(index) <= limit).max(first)
+            .saturating_sub(self.partial_compacted_run_bytes(first));
+        self.last_index_where(last, |index| self.encoded_bytes_through(index) <= limit).max(first)
     }
 
     /// The first index of the longest range that ends at `last` and respects both limits. The range
@@ -157,7 +157,7 @@ impl Log {
     pub fn back_from(&self, last: Index, max_entries: u64, max_bytes: u64) -> Index {
         let least = self.encoded_bytes_through(last).saturating_sub(max_bytes);
         // The entries before the range must take at least `least` bytes.
-        let fits = self.last_where(last, |index| self.encoded_bytes_through(index) < least);
+        let fits = self.last_index_where(last, |index| self.encoded_bytes_through(index) < least);
         let before = if least == 0 { 0 } else { fits + 1 };
         (before + 1).max((last + 1).saturating_sub(max_entries)).min(last)
     }
@@ -257,7 +257,7 @@ impl Log {
         let Some(term) = self.term_at(last).filter(|_| last > 0) else {
             return Hint::default();
         };
-        let before = self.last_where(last, |index| self.term_at(index) < Some(term));
+        let before = self.last_index_where(last, |index| self.term_at(index) < Some(term));
         Hint { term, first: before + 1, last }
     }
 
@@ -265,7 +265,7 @@ impl Log {
     /// hold an entry of the same term there (Log Matching). `None` if the hint shows no such index.
     pub fn agreement(&self, hint: Hint) -> Option<Index> {
         let last = hint.last.min(self.last_index());
-        let index = self.last_where(last, |index| self.term_at(index) <= Some(hint.term));
+        let index = self.last_index_where(last, |index| self.term_at(index) <= Some(hint.term));
         let agrees = index >= hint.first && self.term_at(index) == Some(hint.term);
         (agrees || hint.last == 0).then_some(index)
     }

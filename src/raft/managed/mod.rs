@@ -51,7 +51,7 @@ impl Raft {
             progress_at: now,
             confirmed_at: now,
         });
-        core.choose_announcements();
+        core.choose_incarnations_to_announce();
     }
 
     /// Whether this member has caught up with a leader since its start.
@@ -318,7 +318,7 @@ impl Raft {
     pub fn synced_through(&self) -> Option<Index> {
         let persistence = self.core.persistence.as_ref()?;
         persistence
-            .has_state(self.core.term, self.core.term_state.voted_for)
+            .is_hard_state_synced(self.core.term, self.core.term_state.voted_for)
             .then(|| persistence.synced_through())
     }
 
@@ -368,7 +368,9 @@ impl Raft {
     pub fn is_caught_up(&self, member: Member) -> bool {
         self.leadership().is_some_and(|leader| {
             let progress = &leader.progress[member.rank()];
-            progress.is_healthy() && progress.matched > 0 && !leader.lags(&self.core, member)
+            progress.is_healthy()
+                && progress.matched > 0
+                && !leader.needs_catch_up(&self.core, member)
         })
     }
 

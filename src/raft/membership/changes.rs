@@ -88,7 +88,7 @@ impl Leader {
             core.other_voters().iter().take(core.followers_for_quorum()).collect();
         // The change may have removed a voter. The read lease must no longer rely on that member's
         // promise not to vote.
-        self.limit_lease(core);
+        self.limit_lease_to_current_voters(core);
     }
 
     /// Handles an acknowledgement from a member that is not a voter: `from` has accepted `round` up
@@ -200,7 +200,7 @@ impl Leader {
         let Some((index, members)) = self.committed_configuration(context.core) else { return };
         self.fill_window(context, member);
         let progress = &self.progress[member.rank()];
-        let keeps_up = !self.lags(context.core, member) && !progress.stream.is_stalled;
+        let keeps_up = !self.needs_catch_up(context.core, member) && !progress.stream.is_stalled;
         // The learner must have synced its admission, or it could not vote after a restart (rule
         // R40).
         let is_admitted = progress.stream.known_commit >= index;

@@ -11,8 +11,8 @@ use crate::types::{Index, Member, MemberSet, Micros, Term};
 /// random mark in the lower bits.
 const REUSED_TERM_OFFSET: Term = 1 << 62;
 /// The offset of [`StaleDiskEvidence::LacksAcknowledged`] in a term field.
-const HELD_TERM_OFFSET: Term = 1 << 61;
-const ANNOUNCED_TERM_OFFSET: Term = HELD_TERM_OFFSET + (1 << 60);
+const LACKS_ACKNOWLEDGED_TERM_OFFSET: Term = 1 << 61;
+const LACKS_EARLY_COMMIT_TERM_OFFSET: Term = LACKS_ACKNOWLEDGED_TERM_OFFSET + (1 << 60);
 
 /// One run of a member's process on its disk, from a start to an exit or crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -50,8 +50,8 @@ impl StaleDiskEvidence {
             StaleDiskEvidence::IncarnationReused { incarnation, request_mark: asked } => {
                 REUSED_TERM_OFFSET + ((incarnation as Term) << 30) + asked as Term
             }
-            StaleDiskEvidence::LacksAcknowledged(index) => HELD_TERM_OFFSET + index,
-            StaleDiskEvidence::LacksEarlyCommit(index) => ANNOUNCED_TERM_OFFSET + index,
+            StaleDiskEvidence::LacksAcknowledged(index) => LACKS_ACKNOWLEDGED_TERM_OFFSET + index,
+            StaleDiskEvidence::LacksEarlyCommit(index) => LACKS_EARLY_COMMIT_TERM_OFFSET + index,
         }
     }
 
@@ -64,10 +64,12 @@ impl StaleDiskEvidence {
                     StaleDiskEvidence::IncarnationReused { incarnation, request_mark: asked }
                 })
             }
-            None if term >= ANNOUNCED_TERM_OFFSET => {
-                Some(StaleDiskEvidence::LacksEarlyCommit(term - ANNOUNCED_TERM_OFFSET))
+            None if term >= LACKS_EARLY_COMMIT_TERM_OFFSET => {
+                Some(StaleDiskEvidence::LacksEarlyCommit(term - LACKS_EARLY_COMMIT_TERM_OFFSET))
             }
-            None => term.checked_sub(HELD_TERM_OFFSET).map(StaleDiskEvidence::LacksAcknowledged),
+            None => term
+                .checked_sub(LACKS_ACKNOWLEDGED_TERM_OFFSET)
+                .map(StaleDiskEvidence::LacksAcknowledged),
         }
     }
 }

@@ -46,13 +46,13 @@ impl Core {
 
     /// The position, in the stored list of incarnations, of the incarnation that is announced to
     /// `member`.
-    const fn slot_for(&self, member: Member) -> Member {
+    const fn announcement_index_for(&self, member: Member) -> Member {
         Member(self.member_count as u8 + member.0)
     }
 
     /// Chooses the incarnation that this start announces to each peer. The choices are persisted
     /// before any is sent.
-    pub fn choose_announcements(&mut self) {
+    pub fn choose_incarnations_to_announce(&mut self) {
         let Incarnation { mark, .. } = self.incarnations.process;
         let first = self.incarnations.of(self.me);
         // A founding member without peers stores no incarnation. A later repair of its data
@@ -68,16 +68,16 @@ impl Core {
             // announced before, so all peers get that one.
             let known = &mut self.incarnations.known;
             *known = known.iter().take(self.member_count).copied().collect();
-            return self.store_first_announcement();
+            return self.store_first_announced_incarnation();
         }
         self.incarnations.own = first;
         for member in (0..self.member_count as u8).map(Member) {
-            let place = self.slot_for(member);
+            let place = self.announcement_index_for(member);
             let announced = match self.incarnations.of(place) {
                 Incarnation { number: 0, .. } => first,
                 Incarnation { number, mark: CONFIRMED } => {
                     let next = Incarnation { number: number + 1, mark };
-                    self.store_announcement(place, next);
+                    self.store_announced_incarnation(place, next);
                     next
                 }
                 unanswered => unanswered,
@@ -88,8 +88,8 @@ impl Core {
 
     /// Persists the incarnation that this member announces to peers that have not received one
     /// before.
-    pub fn store_first_announcement(&mut self) {
-        self.store_announcement(self.me, self.incarnations.own);
+    pub fn store_first_announced_incarnation(&mut self) {
+        self.store_announced_incarnation(self.me, self.incarnations.own);
     }
 
     /// Records that `member` has confirmed this start, so that the next start announces a higher
@@ -105,11 +105,11 @@ impl Core {
             self.incarnations.announced[member.rank()] = announced;
         }
         let confirmed = Incarnation { mark: CONFIRMED, ..announced };
-        self.store_announcement(self.slot_for(member), confirmed);
+        self.store_announced_incarnation(self.announcement_index_for(member), confirmed);
         is_repeated
     }
 
-    fn store_announcement(&mut self, place: Member, announcement: Incarnation) {
+    fn store_announced_incarnation(&mut self, place: Member, announcement: Incarnation) {
         if self.policies.has_snapshots() && self.incarnations.of(place) != announcement {
             self.incarnations.record(place, announcement);
             self.mark_dirty();
@@ -118,7 +118,7 @@ impl Core {
 }
 
 /// Sends this member's incarnation to each peer that has not confirmed it.
-pub(crate) fn ask_peers_to_confirm(context: &mut Context<'_>) {
+pub(crate) fn request_disk_check(context: &mut Context<'_>) {
     let Context { core, now, out } = context;
     let Incarnations { unconfirmed: silent, times_asked: asked, asked_at, .. } =
         &mut core.incarnations;
@@ -160,7 +160,7 @@ pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: 
     if core.incarnations.unasked.contains(from) {
         core.incarnations.unasked.remove(from);
         core.incarnations.unconfirmed.insert(from);
-        core.store_first_announcement();
+        core.store_first_announced_incarnation();
         core.incarnations.asked_at = *now;
         let question = start_announcement(core, from);
         return context.send(from, question);
@@ -184,7 +184,7 @@ pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: 
         if core.on_start_confirmed(from) {
             context.send(from, start_announcement(context.core, from));
         }
-    } else if *now >= core.incarnations.asked_at + core.usual_timeout() {
+    } else if *now >= core.incarnations.asked_at + core.default_resend_timeout() {
         core.incarnations.asked_at = *now;
         let question = start_announcement(core, from);
         context.send(from, question);

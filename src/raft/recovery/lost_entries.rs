@@ -16,7 +16,7 @@ use crate::state::{Context, Core};
 use crate::types::{Index, Micros};
 
 /// How often a loss is reported during one minimum election timeout, until the leader answers.
-const REPORTS_PER_TIMEOUT: u64 = 4;
+const LOSS_REPORTS_PER_ELECTION_TIMEOUT: u64 = 4;
 
 impl Core {
     /// The entries that this member's log has lost through disk damage. `None` if the log is intact
@@ -64,7 +64,7 @@ impl Core {
 pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
     let Context { core, now, .. } = context;
     let report = LossReport::new(core.joined_in, core.incarnations.process);
-    let pause = Micros(core.tuning.election_timeout_min_us / REPORTS_PER_TIMEOUT);
+    let pause = Micros(core.tuning.election_timeout_min_us / LOSS_REPORTS_PER_ELECTION_TIMEOUT);
     let LogIntegrity::Lost {
         loss,
         acknowledged_in_term: answered_in,

@@ -68,7 +68,7 @@ impl Core {
     }
 
     /// Whether the vote restriction has ended, or `other` has confirmed this member's start.
-    fn is_accepted_by(&self, other: Member) -> bool {
+    fn is_start_confirmed_by(&self, other: Member) -> bool {
         self.vote_restriction.is_none() || !self.incarnations.unconfirmed.contains(other)
     }
 
@@ -89,7 +89,7 @@ impl Core {
             return true;
         };
         let silent = self.incarnations.unconfirmed;
-        if !self.is_accepted_by(other) || last.index < self.highest_known_commit {
+        if !self.is_start_confirmed_by(other) || last.index < self.highest_known_commit {
             return false;
         }
         let mut max_wait = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
@@ -140,7 +140,7 @@ pub(crate) fn accepts_message(
         // A member with an outdated data directory may have forgotten a later term, and would reuse
         // the numbers of its requests. So it accepts appends only from a leader that has confirmed
         // its start.
-        Message::Append(_) => return context.core.is_accepted_by(from),
+        Message::Append(_) => return context.core.is_start_confirmed_by(from),
         _ => return true,
     };
     context.core.may_elect(context.now, from, candidate)

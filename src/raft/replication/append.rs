@@ -7,7 +7,7 @@ use super::leader::{AppendPlan, Leader, append};
 use super::progress::RoundPosition;
 use crate::event::{Event, Output, To};
 use crate::message::{Append, Cause, Message, Route, Why};
-use crate::state::estimate::MAX_REPORTED_LOSS;
+use crate::state::estimate::MAX_REPORTED_LOSS_PPM;
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
 use crate::tuning::{FanOut, MIN_RESEND_TIMEOUT, ResendFrom};
@@ -78,7 +78,8 @@ impl Leader {
 
         let round = self.rounds.newest + 1;
         let responsive = self.responsive_followers(core);
-        let wanted = self.batch_receivers(core).max(self.receivers_for_third_copy(core));
+        let wanted =
+            self.batch_receiver_count(core).max(self.receiver_count_for_early_commit(core));
         let mut quorum = self.choose_receivers(core, responsive, end, wanted);
         if core.policies.has_streams() && quorum.len() < wanted {
             // On a stream, the new batch can be sent right behind the entries that a follower still
@@ -101,13 +102,13 @@ impl Leader {
 
     /// How many followers must get each batch if followers may commit ahead of the leader (rule
     /// R93): all of them, so that such an entry is on a third disk too. 0 if that is not requested.
-    fn receivers_for_third_copy(&self, core: &Core) -> usize {
+    fn receiver_count_for_early_commit(&self, core: &Core) -> usize {
         if *self.sends_third_copy { core.other_voters().len() } else { 0 }
     }
 
     /// Chooses the followers that a quorum for the entries up to `end` needs.
     pub fn choose_quorum(&self, core: &Core, responsive: MemberSet, end: Index) -> Vec<Member> {
-        self.choose_receivers(core, responsive, end, self.batch_receivers(core))
+        self.choose_receivers(core, responsive, end, self.batch_receiver_count(core))
     }
 
     /// Chooses the receivers of the batch up to `end`: the next `wanted` followers in the rotation,
@@ -131,7 +132,7 @@ impl Leader {
             }
         }
 
-        quorum.sort_by_key(|member| self.rotation_key(responsive, *member));
+        quorum.sort_by_key(|member| self.receiver_sort_key(responsive, *member));
         if core.tuning.fan_out.is_to_a_quorum() {
             let is_direct = self.chain_length(core) == 1;
             let spares = if is_direct { core.tuning.quorum_spares as usize } else { 0 };
@@ -305,7 +306,7 @@ impl Leader {
     /// The loss that appends report, in parts per million. It is zero unless the network is lossy
     /// (rule R29).
     pub fn reported_loss_ppm(&self, core: &Core) -> u64 {
-        if self.is_lossy(core) { self.loss.long_term_ppm().min(MAX_REPORTED_LOSS) } else { 0 }
+        if self.is_lossy(core) { self.loss.long_term_ppm().min(MAX_REPORTED_LOSS_PPM) } else { 0 }
     }
 
     /// The round trip that appends report to followers: the longest from this leader to a healthy
@@ -404,7 +405,7 @@ impl Leader {
 
         for member in self.healthy_followers(context.core).iter() {
             let progress = &self.progress[member.rank()];
-            if progress.pending_reply.is_none() && self.lags(context.core, member) {
+            if progress.pending_reply.is_none() && self.needs_catch_up(context.core, member) {
                 context.mark(Mark::LaggardSentEntries);
                 self.send_append_to(context, member, Cause::CatchUp, true);
             }
@@ -412,7 +413,7 @@ impl Leader {
     }
 
     /// Whether `member` lags so far that it needs a catch-up append.
-    pub fn lags(&self, core: &Core, member: Member) -> bool {
+    pub fn needs_catch_up(&self, core: &Core, member: Member) -> bool {
         let next = self.progress[member.rank()].next;
         let lag = (self.batched_through + 1).saturating_sub(next);
         if lag > core.tuning.lag_most_entries {

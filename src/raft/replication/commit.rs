@@ -74,12 +74,12 @@ impl Leader {
 
         self.advance_quorum(context);
         if was_suspect && !self.progress[from.rank()].is_suspected {
-            self.ask_other_suspects(context);
+            self.probe_suspected_followers(context);
         }
         self.maybe_add_receivers(context);
         self.maybe_catch_up(context);
         self.update_non_voter(context);
-        self.maybe_flush(context);
+        self.maybe_schedule_next_batch(context);
 
         match (reply.refusal.is_some(), moved || refused) {
             (true, true) => Disposition::Rejected,
@@ -161,7 +161,7 @@ impl Leader {
     pub fn on_own_sync(&mut self, context: &mut Context<'_>) {
         self.is_own_sync_late = false;
         self.advance_quorum(context);
-        self.maybe_flush(context);
+        self.maybe_schedule_next_batch(context);
     }
 
     /// Updates the read lease and the commit index after an acknowledgement, and then releases the
@@ -219,7 +219,7 @@ impl Leader {
     }
 
     /// Schedules the entries that a full pipeline held back.
-    fn maybe_flush(&mut self, context: &Context<'_>) {
+    fn maybe_schedule_next_batch(&mut self, context: &Context<'_>) {
         if self.flush_at.is_none() && self.batched_through < context.core.log.last_index() {
             self.flush_at = Some(context.now);
         }
@@ -314,7 +314,7 @@ impl Leader {
             return;
         }
         self.needs_read_index_round = false;
-        if self.lease.has_asked_since(newest) {
+        if self.lease.has_quorum_request_after(newest) {
             context.mark(Mark::RoundSharedWithBatch);
             return;
         }
@@ -360,7 +360,7 @@ impl Leader {
 
         let has_lease = self.has_lease(context.core, context.now);
         while let Some((ticket, round)) = self.reads.front().copied() {
-            if !has_lease && !self.lease.covers(round) {
+            if !has_lease && !self.lease.is_round_confirmed(round) {
                 return;
             }
             self.reads.pop_front();
@@ -385,7 +385,7 @@ impl Leader {
     }
 
     /// Shortens the read lease so that it relies only on the current voters' promises not to vote.
-    pub fn limit_lease(&mut self, core: &Core) {
+    pub fn limit_lease_to_current_voters(&mut self, core: &Core) {
         let left = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
         self.lease.shorten_to(Micros(left));
     }

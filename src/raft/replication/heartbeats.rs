@@ -15,7 +15,7 @@ const SUSPECT_BACKOFF_DOUBLINGS: u8 = 5;
 
 /// A leader that sends no idle heartbeats (`quiet`) keeps probing an unresponsive follower for this
 /// many probe intervals after the last proposal.
-const PROBES_AFTER_LAST_PUT: u64 = 5;
+const PROBES_AFTER_LAST_PROPOSAL: u64 = 5;
 
 /// After this many heartbeats, another follower takes a turn at receiving the idle leader's
 /// heartbeats. Each rotation costs a message.
@@ -36,14 +36,14 @@ impl Leader {
                 if advised == Micros(0) { core.tuning.election_timeout_min() } else { advised };
             let usual_at = progress.last_sent_at + core.tuning.heartbeat_within(advised);
             return self
-                .lease_renewal_between(core, progress.last_sent_at, usual_at)
+                .quorum_request_due_between(core, progress.last_sent_at, usual_at)
                 .unwrap_or(usual_at);
         }
 
         let is_needed = if progress.is_healthy() {
             self.is_heartbeat_receiver(core, member)
         } else {
-            self.needs_any_reply(core)
+            self.is_blocked_without_quorum(core)
         };
         if is_needed && progress.pending_reply.is_some() {
             // A reply from this follower is already outstanding, and the resend timer
@@ -65,9 +65,10 @@ impl Leader {
             return Micros::NEVER;
         }
         let again_at = progress.last_sent_at + self.probe_interval(core, member);
-        let while_after = Micros(core.tuning.probe_interval().0 * PROBES_AFTER_LAST_PUT);
-        let is_probed =
-            !core.tuning.quiet || self.has_work(core) || again_at < self.proposed_at + while_after;
+        let while_after = Micros(core.tuning.probe_interval().0 * PROBES_AFTER_LAST_PROPOSAL);
+        let is_probed = !core.tuning.quiet
+            || self.has_pending_requests(core)
+            || again_at < self.proposed_at + while_after;
         if is_probed { again_at } else { Micros::NEVER }
     }
 
@@ -90,7 +91,7 @@ impl Leader {
         let due = due.without(watchers);
 
         let round = self.rounds.newest + 1;
-        let answering = self.choose_repliers(context.core, now, due);
+        let answering = self.choose_followers_to_ack_heartbeat(context.core, now, due);
         for member in due.iter() {
             let progress = &self.progress[member.rank()];
             if progress.is_suspected || progress.probing {
@@ -109,13 +110,18 @@ impl Leader {
 
     /// Chooses which heartbeats ask for a reply. Enough followers to renew the lease are asked in
     /// rotation, responsive ones first. New and slow followers are asked too, to measure them.
-    fn choose_repliers(&self, core: &Core, now: Micros, due: MemberSet) -> MemberSet {
+    fn choose_followers_to_ack_heartbeat(
+        &self,
+        core: &Core,
+        now: Micros,
+        due: MemberSet,
+    ) -> MemberSet {
         let half = Micros(core.tuning.heartbeat_interval_us / 2);
         let everyone = core.tuning.heartbeat_answers == HeartbeatAnswers::Everyone;
         let responsive = self.responsive_followers(core);
 
         let mut in_turn: Vec<Member> = Vec::new();
-        if everyone || !self.lease.is_fresh(now, half) {
+        if everyone || !self.lease.was_renewed_within(now, half) {
             for member in due.iter() {
                 // If only some followers get idle heartbeats, only those followers renew the lease.
                 if self.progress[member.rank()].is_healthy()
@@ -239,7 +245,7 @@ impl Leader {
         self.heartbeat_receivers.iter().all(|watcher| {
             let progress = &self.progress[watcher.rank()];
             let is_late = progress.pending_reply.is_some_and(|pending| pending.attempts > 0);
-            progress.is_healthy() && progress.has_confirmed_heartbeat_role() && !is_late
+            progress.is_healthy() && progress.has_acked_heartbeat_assignment() && !is_late
         })
     }
 
@@ -248,7 +254,7 @@ impl Leader {
         let responsive = self.responsive_followers(core);
         let mut spare: Vec<Member> =
             self.healthy_followers(core).without(self.heartbeat_receiver_set()).iter().collect();
-        spare.sort_by_key(|member| self.rotation_key(responsive, *member));
+        spare.sort_by_key(|member| self.receiver_sort_key(responsive, *member));
         spare
     }
 

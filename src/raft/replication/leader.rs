@@ -195,13 +195,13 @@ impl Leader {
             return Micros(0);
         }
         let awaits = self.progress.iter().any(|progress| progress.pending_reply.is_some());
-        let needs_any_reply = awaits && self.needs_any_reply(core);
+        let is_blocked_without_quorum = awaits && self.is_blocked_without_quorum(core);
         let lost_at = self.quorum_lost_at(core);
         let mut deadline = self.flush_at.unwrap_or(Micros::NEVER).min(lost_at);
         deadline =
             deadline.min(self.quorum_check_at(core, lost_at)).min(self.non_voter_due_at(core));
         for member in core.other_voters().iter() {
-            let overdue = self.overdue_at(core, member, needs_any_reply);
+            let overdue = self.overdue_at(core, member, is_blocked_without_quorum);
             deadline = deadline.min(self.heartbeat_at(core, member));
             deadline = deadline.min(overdue.unwrap_or(Micros::NEVER));
         }
@@ -211,13 +211,14 @@ impl Leader {
     /// Starts the timer for a quorum's reply at `now` if an entry or a read has begun to wait, and
     /// clears the timer if nothing waits.
     pub fn update_waiting_since(&mut self, core: &Core, now: Micros) {
-        let waits =
-            self.has_work(core) || self.needs_quorum_contact || self.lease.is_reply_pending();
+        let waits = self.has_pending_requests(core)
+            || self.needs_quorum_contact
+            || self.lease.is_reply_pending();
         self.waiting_since = waits.then(|| self.waiting_since.unwrap_or(now));
     }
 
     /// Whether an entry is waiting to be committed, or a read to be confirmed.
-    pub fn has_work(&self, core: &Core) -> bool {
+    pub fn has_pending_requests(&self, core: &Core) -> bool {
         core.commit < core.log.last_index() || !self.reads.is_empty()
     }
 
@@ -260,7 +261,7 @@ impl Leader {
     /// oldest comes first. On streams, every follower gets entries with the commit index but does
     /// not sync them at once. There the follower with the oldest unsynced entries comes first, so
     /// that the batch's fsync covers those too (rule R47).
-    pub fn rotation_key(&self, responsive: MemberSet, member: Member) -> impl Ord + use<> {
+    pub fn receiver_sort_key(&self, responsive: MemberSet, member: Member) -> impl Ord + use<> {
         let Progress { stream, last_sent_at: addressed_at, .. } = &self.progress[member.rank()];
         let fitness = (stream.is_stalled, !responsive.contains(member));
         (fitness, stream.ack_requested_through, *addressed_at, member)
@@ -268,8 +269,8 @@ impl Leader {
 
     /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then
     /// helps.
-    pub fn needs_any_reply(&self, core: &Core) -> bool {
-        let waits = self.has_work(core) || self.needs_quorum_contact;
+    pub fn is_blocked_without_quorum(&self, core: &Core) -> bool {
+        let waits = self.has_pending_requests(core) || self.needs_quorum_contact;
         waits && self.healthy_followers(core).len() < core.followers_for_quorum()
     }
 

@@ -69,12 +69,12 @@ impl Lease {
     }
 
     /// Whether a quorum has accepted `round`.
-    pub const fn covers(&self, round: Round) -> bool {
+    pub const fn is_round_confirmed(&self, round: Round) -> bool {
         round <= self.round
     }
 
     /// Whether the leader has asked a quorum for a reply in a round of appends later than `newest`.
-    pub const fn has_asked_since(&self, newest: Round) -> bool {
+    pub const fn has_quorum_request_after(&self, newest: Round) -> bool {
         self.asked_round > newest
     }
 
@@ -90,7 +90,7 @@ impl Lease {
     }
 
     /// Whether a quorum has answered a round that began no longer ago than `span`.
-    pub fn is_fresh(&self, now: Micros, span: Micros) -> bool {
+    pub fn was_renewed_within(&self, now: Micros, span: Micros) -> bool {
         self.round > 0 && now < self.began_at + span
     }
 }
@@ -104,7 +104,7 @@ mod tests {
         let mut lease = Lease::new(Micros(10));
         assert!(lease.has_quorum_contact(Micros(1_000), Micros(50)), "nothing was asked");
         lease.record_quorum_request(5, Micros(100));
-        assert!([4, 5].map(|newest| lease.has_asked_since(newest)) == [true, false]);
+        assert!([4, 5].map(|newest| lease.has_quorum_request_after(newest)) == [true, false]);
         let in_touch = |lease: &Lease, now| lease.has_quorum_contact(Micros(now), Micros(50));
         assert_eq!([in_touch(&lease, 149), in_touch(&lease, 150)], [true, false]);
         lease.record_quorum_request(6, Micros(140));
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn a_lease_is_fresh_from_the_first_answer_on_for_a_span() {
         let mut lease = Lease::new(Micros(10));
-        let fresh = |lease: &Lease, now| lease.is_fresh(Micros(now), Micros(50));
+        let fresh = |lease: &Lease, now| lease.was_renewed_within(Micros(now), Micros(50));
         assert!(!fresh(&lease, 20));
         lease.renew(1, Micros(100), Micros(120));
         assert_eq!([fresh(&lease, 149), fresh(&lease, 150)], [true, false]);

@@ -108,7 +108,7 @@ impl Progress {
     }
 
     /// Whether the follower has acknowledged that it should expect idle heartbeats.
-    pub fn has_confirmed_heartbeat_role(&self) -> bool {
+    pub fn has_acked_heartbeat_assignment(&self) -> bool {
         self.advised_timeout < NO_HEARTBEAT_ELECTION_TIMEOUT
             && self.acked_round >= self.heartbeat_role_round
     }
@@ -320,7 +320,7 @@ mod tests {
         let knows = |progress: &mut Progress, round, timeout, answered| {
             progress.advise_timeout(round, timeout);
             progress.acked_round = answered;
-            progress.has_confirmed_heartbeat_role()
+            progress.has_acked_heartbeat_assignment()
         };
         assert!(knows(&mut progress, 1, short, 0), "nobody has told it otherwise");
         assert!(!knows(&mut progress, 2, NO_HEARTBEAT_ELECTION_TIMEOUT, 2));

@@ -13,7 +13,7 @@ use crate::types::{Member, Micros};
 
 /// A follower is suspected to be down when message loss explains its silence with at most this
 /// probability, in parts per million.
-const FALSE_SUSPICION_CHANCE: u64 = 50_000;
+const MAX_FALSE_SUSPICION_PPM: u64 = 50_000;
 
 /// An append that timed out in a chain of followers is resent along the chain while random message
 /// loss would cause that many timeouts with more than this probability, in parts per million.
@@ -38,15 +38,23 @@ impl Leader {
     /// probe interval. If the network is lossy or the leader has too few healthy followers, the
     /// doubling starts only after more timeouts than random message loss can explain, because only
     /// then is a partition likely.
-    pub fn overdue_at(&self, core: &Core, member: Member, needs_any_reply: bool) -> Option<Micros> {
+    pub fn overdue_at(
+        &self,
+        core: &Core,
+        member: Member,
+        is_blocked_without_quorum: bool,
+    ) -> Option<Micros> {
         let pending = self.progress[member.rank()].pending_reply?;
         let timeout = core.resend_timeout(member, pending.hops).0;
         let is_patient = self.is_lossy(core) && !self.progress[member.rank()].is_suspected;
-        let steady =
-            if needs_any_reply || is_patient { self.timeouts_explained_by_loss(2) } else { 0 };
+        let steady = if is_blocked_without_quorum || is_patient {
+            self.timeouts_explained_by_loss(2)
+        } else {
+            0
+        };
         let doublings = pending.attempts.saturating_sub(steady);
         let max_doublings =
-            if self.is_unneeded_suspect(core, member) { 16 } else { MAX_BACKOFF_DOUBLINGS };
+            if self.is_suspected_and_not_needed(core, member) { 16 } else { MAX_BACKOFF_DOUBLINGS };
         let most = self.probe_interval(core, member);
         let backoff = (timeout << doublings.min(max_doublings)).min(most.0);
         Some(pending.waiting_since + Micros(backoff))
@@ -65,7 +73,7 @@ impl Leader {
     /// The longest time between two messages to `member`. The time exceeds the heartbeat interval
     /// only for an unresponsive follower that no quorum needs.
     pub fn probe_interval(&self, core: &Core, member: Member) -> Micros {
-        if self.is_unneeded_suspect(core, member) {
+        if self.is_suspected_and_not_needed(core, member) {
             core.tuning.probe_interval()
         } else {
             core.tuning.heartbeat_interval()
@@ -73,7 +81,7 @@ impl Leader {
     }
 
     /// Whether `member` is suspected to be down, and the other followers are enough for a quorum.
-    fn is_unneeded_suspect(&self, core: &Core, member: Member) -> bool {
+    fn is_suspected_and_not_needed(&self, core: &Core, member: Member) -> bool {
         let is_suspect = self.progress[member.rank()].is_suspected;
         is_suspect && self.healthy_followers(core).len() >= core.followers_for_quorum()
     }
@@ -87,8 +95,8 @@ impl Leader {
     pub fn resend_overdue(&mut self, context: &mut Context<'_>) {
         let mut substitute_wanted = false;
         let mut broken: Vec<Member> = Vec::new();
-        for member in self.take_overdue(context) {
-            match self.on_overdue(context, member) {
+        for member in self.select_followers_to_retry(context) {
+            match self.on_reply_timeout(context, member) {
                 RetryAction::Nothing => {}
                 RetryAction::SendToAnotherFollower => substitute_wanted = true,
                 RetryAction::ResendAlongChain => broken.push(member),
@@ -104,14 +112,15 @@ impl Leader {
     /// The followers whose replies are overdue and that get a resend now. A leader with too few
     /// healthy followers retries only as many suspected followers as its quorum lacks, in rotation.
     /// For the other suspected followers it counts an attempt and restarts the timer.
-    fn take_overdue(&mut self, context: &mut Context<'_>) -> Vec<Member> {
+    fn select_followers_to_retry(&mut self, context: &mut Context<'_>) -> Vec<Member> {
         let core = &*context.core;
-        let needs_any_reply = self.needs_any_reply(core);
+        let is_blocked_without_quorum = self.is_blocked_without_quorum(core);
         let is_overdue = |member: &Member| {
-            self.overdue_at(core, *member, needs_any_reply).is_some_and(|at| context.now >= at)
+            self.overdue_at(core, *member, is_blocked_without_quorum)
+                .is_some_and(|at| context.now >= at)
         };
         let mut overdue: Vec<Member> = core.other_voters().iter().filter(is_overdue).collect();
-        if needs_any_reply {
+        if is_blocked_without_quorum {
             let lacking = core.followers_for_quorum() - self.healthy_followers(core).len();
             let is_suspect = |member: &Member| self.progress[member.rank()].is_suspected;
             if overdue.iter().any(is_suspect) {
@@ -137,7 +146,7 @@ impl Leader {
     }
 
     /// Handles one timeout of one member. Returns what is left to do about it.
-    fn on_overdue(&mut self, context: &mut Context<'_>, member: Member) -> RetryAction {
+    fn on_reply_timeout(&mut self, context: &mut Context<'_>, member: Member) -> RetryAction {
         let needed = self.needs_replies(context.core, context.now);
         let oldest = context.core.commit + 1;
         let progress = &mut self.progress[member.rank()];
@@ -166,7 +175,7 @@ impl Leader {
         context.emit(Event::ResendTimeout { member, attempt, batch_waits: waits });
         let is_suspect = progress.is_suspected;
         let is_lossy = self.is_lossy(context.core);
-        if !is_suspect && is_lossy && in_chain && attempt < self.chain_attempts(context.core) {
+        if !is_suspect && is_lossy && in_chain && attempt < self.max_chain_attempts(context.core) {
             context.mark(Mark::ChainSentAgain);
             return RetryAction::ResendAlongChain;
         }
@@ -186,9 +195,9 @@ impl Leader {
             // Nothing waits for this answer. The next heartbeat asks again.
             context.mark(Mark::SilenceAccepted);
             progress.pending_reply = None;
-        } else if !progress.probing && self.needs_any_reply(context.core) {
+        } else if !progress.probing && self.is_blocked_without_quorum(context.core) {
             context.mark(Mark::OldestResent);
-            self.resend_oldest(context, member);
+            self.resend_oldest_batch(context, member);
         } else if is_suspect {
             self.probe(context, member, Cause::Probe);
         }
@@ -198,7 +207,7 @@ impl Leader {
     /// Whether progress depends on a reply. Silent followers are then asked again.
     pub fn needs_replies(&self, core: &Core, now: Micros) -> bool {
         let stale = self.lease.renewed_at() + core.tuning.heartbeat_interval();
-        self.has_work(core) || self.needs_quorum_contact || now > stale
+        self.has_pending_requests(core) || self.needs_quorum_contact || now > stale
     }
 
     /// Resends along the chains whose reply timed out, in reverse order. The last follower is
@@ -243,7 +252,7 @@ impl Leader {
     /// Resends the oldest uncommitted batch to a silent member whose acknowledgement would commit
     /// it. Only that one batch is sent, not the member's whole backlog (rule R19). A probe would
     /// cost another round trip.
-    fn resend_oldest(&mut self, context: &mut Context<'_>, member: Member) {
+    fn resend_oldest_batch(&mut self, context: &mut Context<'_>, member: Member) {
         let progress = &self.progress[member.rank()];
         let oldest = self.batches.front().copied().unwrap_or(progress.matched);
         let first = progress.next.min(context.core.commit.max(progress.matched) + 1);
@@ -259,7 +268,7 @@ impl Leader {
     /// How many times a batch is sent along a chain of followers on a lossy network, before the
     /// leader sends to each directly: as many times as random message loss can plausibly make the
     /// chain fail.
-    fn chain_attempts(&self, core: &Core) -> u8 {
+    fn max_chain_attempts(&self, core: &Core) -> u8 {
         let delivery_ppm = self.loss.long_term_delivery_ppm(self.chain_length(core) + 1);
         timeouts_explained_by_loss(delivery_ppm, MIN_CHAIN_LOSS_PPM)
     }
@@ -276,7 +285,7 @@ impl Leader {
         let core = &*context.core;
         let is_lossy = self.is_lossy(core);
         let length = self.chain_length(core);
-        let mut chains = if is_lossy && length > 1 { self.chain_attempts(core) } else { 1 };
+        let mut chains = if is_lossy && length > 1 { self.max_chain_attempts(core) } else { 1 };
         let together = core.tuning.resend_timeout_us * CORRELATED_SUSPICION_WINDOW;
         let is_soon =
             self.suspected_at.0 > 0 && context.now < *self.suspected_at + Micros(together);
@@ -292,7 +301,7 @@ impl Leader {
         let chance = (0..timeouts).fold(1_000_000, |all, timeout| {
             all * silence(if timeout < chains { length } else { 1 }) / 1_000_000
         });
-        timeouts > chains && (!is_lossy || chance <= FALSE_SUSPICION_CHANCE)
+        timeouts > chains && (!is_lossy || chance <= MAX_FALSE_SUSPICION_PPM)
     }
 
     /// Treats a silent member as crashed until it replies.
@@ -316,7 +325,7 @@ impl Leader {
 
     /// Probes the other unresponsive followers after one of them has replied, because a partition
     /// may have healed. One message each is cheaper than the elections that they would start.
-    pub fn ask_other_suspects(&mut self, context: &mut Context<'_>) {
+    pub fn probe_suspected_followers(&mut self, context: &mut Context<'_>) {
         for member in context.core.other_voters().iter() {
             let progress = &self.progress[member.rank()];
             if progress.is_suspected && progress.pending_reply.is_none() {
@@ -333,7 +342,7 @@ impl Leader {
             .healthy_followers(context.core)
             .iter()
             .filter(|member| self.progress[member.rank()].pending_reply.is_none())
-            .min_by_key(|member| self.rotation_key(responsive, *member));
+            .min_by_key(|member| self.receiver_sort_key(responsive, *member));
         if let Some(member) = spare {
             context.mark(Mark::SubstituteSent);
             let lacks = self.progress[member.rank()].next <= self.batched_through;
@@ -355,7 +364,7 @@ impl Leader {
                 || self.will_acknowledge(core, *member, oldest)
         };
         let covered = core.other_voters().iter().filter(holds).count();
-        let missing = self.batch_receivers(core).saturating_sub(covered);
+        let missing = self.batch_receiver_count(core).saturating_sub(covered);
         if missing == 0 {
             return;
         }
@@ -363,7 +372,7 @@ impl Leader {
             |member: &Member| !holds(member) && self.could_help_commit(core, *member, oldest);
         let mut spare: Vec<Member> = self.healthy_followers(core).iter().filter(lacks).collect();
         let responsive = self.responsive_followers(core);
-        spare.sort_by_key(|member| self.rotation_key(responsive, *member));
+        spare.sort_by_key(|member| self.receiver_sort_key(responsive, *member));
         context.mark_if(!spare.is_empty(), Mark::QuorumWidened);
         for member in spare.into_iter().take(missing) {
             self.send_append_to(context, member, Cause::Replicate, true);

@@ -16,7 +16,7 @@ impl Leader {
 
     /// Whether one append can bring `member` up to date.
     pub fn is_nearly_caught_up(&self, core: &Core, member: Member) -> bool {
-        !self.lags(core, member) && self.has_window_space(core, member)
+        !self.needs_catch_up(core, member) && self.has_window_space(core, member)
     }
 
     /// Limits an append to the entries that its receiver was not sent yet, and to none if its
@@ -51,7 +51,9 @@ impl Leader {
         if !progress.has_replied || progress.probing || progress.stream.is_closed {
             return;
         }
-        while self.lags(context.core, member) && self.has_window_space(context.core, member) {
+        while self.needs_catch_up(context.core, member)
+            && self.has_window_space(context.core, member)
+        {
             self.send_append_to(context, member, Cause::CatchUp, true);
         }
         let progress = &self.progress[member.rank()];
@@ -89,7 +91,7 @@ impl Leader {
 
     /// How many followers get each batch. If the leader's own fsync is late, one more follower
     /// makes up for it (rule R35).
-    pub fn batch_receivers(&self, core: &Core) -> usize {
+    pub fn batch_receiver_count(&self, core: &Core) -> usize {
         core.followers_for_quorum() + usize::from(self.is_own_sync_late)
     }
 
@@ -130,7 +132,12 @@ impl Leader {
     /// An append that asks for no reply postpones the next heartbeat, but does not postpone
     /// check-quorum. So such appends may delay the request by only a third of the time between a
     /// regular heartbeat and the election timeout (rule R15).
-    pub fn lease_renewal_between(&self, core: &Core, from: Micros, to: Micros) -> Option<Micros> {
+    pub fn quorum_request_due_between(
+        &self,
+        core: &Core,
+        from: Micros,
+        to: Micros,
+    ) -> Option<Micros> {
         if !core.policies.has_streams() {
             return None;
         }

@@ -110,7 +110,7 @@ pub const MIN_LOSS_PROBABILITY_PPM: u64 = 10_000;
 
 /// The cap on the message loss rate that a leader reports in its appends, in parts per million
 /// (rule R29).
-pub const MAX_REPORTED_LOSS: u64 = 500_000;
+pub const MAX_REPORTED_LOSS_PPM: u64 = 500_000;
 
 /// The message loss rate, as exponential averages over about 64 and about 1,024 messages.
 #[derive(Clone, Copy, Debug, Default)]

@@ -259,7 +259,7 @@ impl Core {
             ResendFrom::Fixed => None,
             ResendFrom::RoundTrip => trip.timeout(),
         };
-        let usual = self.usual_timeout();
+        let usual = self.default_resend_timeout();
         let Some(measured) = measured else {
             return usual;
         };
@@ -272,7 +272,7 @@ impl Core {
 
     /// The timeout for a link without measurements: the resend timeout, or 1.5 times the usual
     /// round trip if that is longer.
-    pub fn usual_timeout(&self) -> Micros {
+    pub fn default_resend_timeout(&self) -> Micros {
         self.tuning.resend_timeout().max(Micros(self.usual_round_trip.0 * 3 / 2))
     }
 
@@ -286,7 +286,7 @@ impl Core {
 
     /// Draws a new election timeout. A timeout set by the leader gets the same relative spread as
     /// this member's own.
-    pub fn reset_election(&mut self, now: Micros) {
+    pub fn reset_election_timer(&mut self, now: Micros) {
         self.early_candidacy_at = None;
         let low = self.tuning.election_timeout_min_us;
         let high = self.tuning.election_timeout_max_us;
@@ -299,7 +299,7 @@ impl Core {
 
     /// Shortens the election timeout at the start of a term. The previous leader may have set it to
     /// minutes for a follower that got no idle heartbeats (rule R30).
-    pub fn end_advised_timeout(&mut self, now: Micros) {
+    pub fn restore_own_election_timeout(&mut self, now: Micros) {
         let own = self.tuning.election_timeout_max_us;
         if self.election_at > now + Micros(own) {
             self.marks.add(Mark::StatedWaitEnded);
@@ -309,7 +309,7 @@ impl Core {
     }
 
     /// Adopts the election timeout from an append, within this member's own bounds (rule R29).
-    pub fn adopt_timeout(&mut self, advised_timeout: Micros) {
+    pub fn adopt_election_timeout(&mut self, advised_timeout: Micros) {
         let least = Micros(self.tuning.resend_timeout_us * 2);
         self.term_state.advised_timeout = match advised_timeout.0 {
             0 => advised_timeout,
@@ -331,7 +331,7 @@ impl Core {
     /// Delays this member's election, so that another candidate can finish first (rule R25).
     pub fn defer_election(&mut self, now: Micros) {
         self.early_candidacy_at = None;
-        self.election_at = self.election_at.max(now + Micros(self.usual_timeout().0 * 2));
+        self.election_at = self.election_at.max(now + Micros(self.default_resend_timeout().0 * 2));
     }
 
     /// When a member that does not lead has to be woken: at once, if an acknowledgement is pending.

@@ -141,7 +141,7 @@ impl Persistence {
     }
 
     /// Whether everything except new entries is synced.
-    pub fn has_state(&self, term: Term, voted_for: Option<Member>) -> bool {
+    pub fn is_hard_state_synced(&self, term: Term, voted_for: Option<Member>) -> bool {
         !*self.writes_state && !self.differs_from_last_write(term, voted_for, 0)
     }
 
@@ -162,7 +162,7 @@ impl Persistence {
     ) -> (Index, Micros) {
         assert!(self.write_in_flight_through.is_none(), "two writes are in progress");
         assert!(term >= self.last_written_state.0, "the stored term would go back");
-        *self.writes_state = !self.has_state(term, voted_for);
+        *self.writes_state = !self.is_hard_state_synced(term, voted_for);
         self.last_written_state = (term, voted_for, self.longest_promise);
         self.write_in_flight_through = Some(last);
         self.is_dirty = false;

@@ -67,7 +67,7 @@ fn a_stated_election_timeout_is_spread_as_widely_as_the_own_one() {
         core.term_state.advised_timeout = Micros(told);
         let mut drawn = Vec::new();
         for _ in 0..200 {
-            core.reset_election(ms(5));
+            core.reset_election_timer(ms(5));
             drawn.push(core.election_at.since(ms(5)).0);
         }
         let (least, most) = if told == 0 { (low, high) } else { (low / 2, high / 2) };
@@ -82,10 +82,10 @@ fn a_wait_that_a_leader_has_stated_ends_with_its_term_and_the_own_one_does_not()
     let mut core = core(course());
     let own = Micros(core.tuning.election_timeout_max_us);
     core.election_at = ms(7) + own;
-    core.end_advised_timeout(ms(7));
+    core.restore_own_election_timeout(ms(7));
     assert_eq!(core.election_at, ms(7) + own);
     core.election_at = NO_HEARTBEAT_ELECTION_TIMEOUT;
-    core.end_advised_timeout(ms(7));
+    core.restore_own_election_timeout(ms(7));
     let least = ms(7) + core.tuning.election_timeout_min();
     assert!(core.election_at >= least && core.election_at <= ms(7) + own);
 }
@@ -186,7 +186,7 @@ fn a_follower_behind_by_more_entries_or_half_the_bytes_of_an_append_is_sent_what
     leader.batched_through = 20;
     let mut lags = |core: &Core, next| {
         leader.progress[1].next = next;
-        leader.lags(core, OTHER)
+        leader.needs_catch_up(core, OTHER)
     };
     assert_eq!([lags(&core, 16), lags(&core, 17)], [true, false], "five entries, and four");
     core.tuning.batch_most_bytes = each * 6;
@@ -296,14 +296,14 @@ fn a_quorum_that_was_asked_owes_an_answer_to_the_round_that_asked_it() {
         let mut leading = Driven::leading(5, tuning.clone());
         leading.now += after;
         let before = leading.leader().rounds.newest;
-        assert!(!leading.leader().lease.has_asked_since(before));
+        assert!(!leading.leader().lease.has_quorum_request_after(before));
         for input in inputs() {
             leading.step(input);
         }
         let newest = leading.leader().rounds.newest;
         assert!(newest > before, "something was sent");
         let lease = &leading.leader().lease;
-        (lease.has_asked_since(before), lease.has_asked_since(before + 1))
+        (lease.has_quorum_request_after(before), lease.has_quorum_request_after(before + 1))
     };
     let put = || {
         let command = [7u8; 10].into();

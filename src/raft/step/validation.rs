@@ -4,7 +4,7 @@
 use crate::log::configuration::Configuration;
 use crate::message::{Append, AppendReply, Message};
 use crate::state::Core;
-use crate::state::estimate::MAX_REPORTED_LOSS;
+use crate::state::estimate::MAX_REPORTED_LOSS_PPM;
 use crate::tuning::MAX_INQUIRIES;
 use crate::types::{Entry, Index, Member, MemberSet, Micros, Term};
 
@@ -73,7 +73,7 @@ fn is_plausible_append(core: &Core, from: Member, append: &Append, reachable: In
         && append.promise <= MAX_PROMISE
         && append.election_timeout <= MAX_ELECTION_TIMEOUT
         && append.inquiries <= MAX_INQUIRIES
-        && append.loss_ppm <= MAX_REPORTED_LOSS
+        && append.loss_ppm <= MAX_REPORTED_LOSS_PPM
         && append.round_trip <= MAX_ELECTION_TIMEOUT
         && append.round > 0
         && (previous.index == 0) == (previous.term == 0)

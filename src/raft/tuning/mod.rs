@@ -27,7 +27,7 @@ pub(crate) const MIN_RESEND_TIMEOUT: Micros = Micros(1_000);
 pub const MIN_INQUIRY_TIMEOUT: Micros = Micros(1_500);
 
 /// If a follower checks on its leader at most this many times, the second check is sent early.
-const FEW_LEADER_CHECKS: u64 = 2;
+const MAX_LEADER_CHECKS_WITH_EARLY_RETRY: u64 = 2;
 
 /// The pause after attempt number `asked`, of the `inquiries` attempts in which a follower asks its
 /// silent leader whether it is alive (rule R28). `timeout` is the time that the leader has for one
@@ -35,7 +35,7 @@ const FEW_LEADER_CHECKS: u64 = 2;
 /// Many attempts are configured only on a lossy network, where the leader is usually still alive.
 /// The first attempt then gets about the usual reply time, and the rest follow quickly.
 pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
-    let gap = if inquiries <= FEW_LEADER_CHECKS {
+    let gap = if inquiries <= MAX_LEADER_CHECKS_WITH_EARLY_RETRY {
         timeout.0 / 4
     } else if asked == 1 {
         timeout.0 * 7 / 10

@@ -56,7 +56,11 @@ fn remedy_for_wait(wait: Micros, settings: &Settings) -> &'static str {
 }
 
 /// What the operator can do about `obstacle`.
-fn remedy(obstacle: Obstacle, resource: Resource, settings: &Settings) -> &'static str {
+fn advice_for_obstacle(
+    obstacle: Obstacle,
+    resource: Resource,
+    settings: &Settings,
+) -> &'static str {
     match (obstacle, resource) {
         (Obstacle::LongestWait(wait), _) => remedy_for_wait(wait, settings),
         (Obstacle::SerialWrites, _) => {
@@ -266,7 +270,7 @@ fn short_time(at: Micros) -> String {
 }
 
 /// The row of `rows` that uses the most of `resource`, and its share as text.
-fn spender(rows: &[Share], resource: Resource) -> Option<(&Share, String)> {
+fn largest_consumer(rows: &[Share], resource: Resource) -> Option<(&Share, String)> {
     let spent = |row: &Share| match resource {
         Resource::Messages => row.messages,
         Resource::Syncs => row.syncs,
@@ -341,13 +345,16 @@ impl Compliance {
                 format!("This is over, but for a while the leader said: {outlook}.")
             };
             for (kind, rows) in [("client", clients), ("prefix", prefixes)] {
-                if let Some((row, share)) = spender(rows, balance.resource)
+                if let Some((row, share)) = largest_consumer(rows, balance.resource)
                     && row.is_named()
                 {
                     words += &format!(" The {kind} {} spends {share}.", row.name);
                 }
             }
-            words += &format!(" {}", remedy(shortfall.obstacle, balance.resource, settings));
+            words += &format!(
+                " {}",
+                advice_for_obstacle(shortfall.obstacle, balance.resource, settings)
+            );
 
             findings.push(Finding::new("budget_not_met", words));
         }

@@ -4,7 +4,7 @@ use laconic_doctor::{answer, background, overview};
 use laconic_util::blocks::Block;
 use serde_json::{Value, json};
 
-use crate::document::{finding, list};
+use crate::document::{describe_finding, list};
 use crate::report::Report;
 
 /// The figures of a member of etcd that only its metrics have.
@@ -24,7 +24,10 @@ pub fn doctor(report: &Report, is_full: bool) -> Vec<Block> {
     blocks.extend(background(diagnosis, is_full));
     blocks.extend(list("This diagnosis is incomplete", report.problems.clone()));
     if is_full {
-        blocks.extend(list("What could be saved", report.findings.iter().map(finding).collect()));
+        blocks.extend(list(
+            "What could be saved",
+            report.findings.iter().map(describe_finding).collect(),
+        ));
         blocks.extend(overview(diagnosis));
     }
     blocks.extend(list("What the doctor could not see", diagnosis.unseen.clone()));

@@ -18,7 +18,7 @@ use super::compliance::Resource;
 use super::etcd::EtcdCosts;
 use super::etcd_timers;
 use super::findings::Finding;
-use super::first_screen::{harm, headline, waterfall};
+use super::first_screen::{client_impact_sentence, headline, waterfall};
 use super::minimum::SURPLUSES;
 use super::replays::{batch_wait_chart, curves, failover_chart, links, price};
 use super::report::{Cost, Report, TradeOff};
@@ -34,7 +34,7 @@ const STORAGE_ROWS: usize = 12;
 const INCOMPLETE: &str = "This report is incomplete";
 const BY_TYPE_AND_CAUSE: &str = "Messages by type and cause";
 
-fn shortened(name: &str) -> String {
+fn shorten_name(name: &str) -> String {
     let letters = Vec::from_iter(name.chars());
     if letters.len() <= NAME_LETTERS {
         return name.to_owned();
@@ -43,21 +43,21 @@ fn shortened(name: &str) -> String {
     letters[..NAME_LETTERS / 3 - 1].iter().chain(&['…']).chain(end).collect()
 }
 
-fn amount(name: &str, value: u64) -> String {
+fn format_amount(name: &str, value: u64) -> String {
     if name.starts_with("bytes") { bytes(value) } else { count(value) }
 }
 
-fn costs(first: &'static str, rows: &[Cost], commits: u64) -> Block {
+fn cost_table(first: &'static str, rows: &[Cost], commits: u64) -> Block {
     let row = |&Cost { name, spent, minimum }: &Cost| {
         let ratio = if minimum > 0 { number(part(spent, minimum), 1) } else { "-".into() };
         let each = if commits > 0 { number(part(spent, commits), 2) } else { "-".into() };
-        vec![name.to_owned(), amount(name, spent), amount(name, minimum), ratio, each]
+        vec![name.to_owned(), format_amount(name, spent), format_amount(name, minimum), ratio, each]
     };
     let rows = rows.iter().filter(|cost| cost.spent + cost.minimum > 0).map(row).collect();
     table(&[first, "spent", "minimum", "ratio", "per commit"], 1, rows)
 }
 
-fn shares(first: &'static str, rows: &[Share]) -> Block {
+fn share_table(first: &'static str, rows: &[Share]) -> Block {
     let measures: [fn(&Share) -> f64; 4] =
         [|it| it.commits as f64, |it| it.bytes_written, |it| it.messages, |it| it.syncs];
     let row = |share: &Share| {
@@ -65,7 +65,7 @@ fn shares(first: &'static str, rows: &[Share]) -> Block {
             all if of(share) / all >= 0.000_5 => percent(of(share) / all),
             _ => "-".into(),
         });
-        let counts = [shortened(&share.name), count(share.requests), count(share.events)];
+        let counts = [shorten_name(&share.name), count(share.requests), count(share.events)];
         counts.into_iter().chain(parts).collect()
     };
     table(
@@ -82,7 +82,7 @@ fn hot_keys(keys: &[HotKey]) -> Vec<Block> {
     let row = |key: &HotKey| {
         let conflicts = if key.conflicts > 0 { count(key.conflicts) } else { "-".into() };
         vec![
-            shortened(&key.name),
+            shorten_name(&key.name),
             count(key.requests),
             count(key.commits),
             bytes(key.bytes),
@@ -103,11 +103,11 @@ pub fn busiest(report: &Report) -> Vec<Block> {
     ];
     let known = all.into_iter().filter(|(_, rows)| !rows.is_empty());
     let tables =
-        known.flat_map(|(name, rows)| [heading(&format!("By {name}")), shares(name, rows)]);
+        known.flat_map(|(name, rows)| [heading(&format!("By {name}")), share_table(name, rows)]);
     tables.chain(hot_keys(&report.keys)).collect()
 }
 
-pub(crate) fn finding(found: &Finding) -> String {
+pub(crate) fn describe_finding(found: &Finding) -> String {
     let saved = [(found.saved_messages, "messages"), (found.saved_syncs, "syncs")];
     let saved = saved.iter().filter(|(sum, _)| *sum >= 1.0);
     let saved = Vec::from_iter(saved.map(|(sum, unit)| format!("{} {unit}", number(*sum, 0))));
@@ -124,7 +124,7 @@ pub fn document(report: &Report) -> Vec<Block> {
         return of_etcd(report, costs, true);
     }
 
-    let mut blocks = opening(report);
+    let mut blocks = opening_blocks(report);
     blocks.extend(list(INCOMPLETE, report.problems.clone()));
     blocks.extend(advice(report));
     blocks.extend(spending(report));
@@ -136,13 +136,15 @@ pub fn document(report: &Report) -> Vec<Block> {
 
 /// The report about etcd. With `is_full`, its table of timers has all timeouts.
 fn of_etcd(report: &Report, costs: &EtcdCosts, is_full: bool) -> Vec<Block> {
-    let mut blocks = Vec::from_iter(harm(report).map(|words| Block::Paragraph(words.to_owned())));
+    let mut blocks = Vec::from_iter(
+        client_impact_sentence(report).map(|words| Block::Paragraph(words.to_owned())),
+    );
     blocks.extend(etcd_timers::document(costs.timers.as_ref(), is_full));
     blocks.extend(costs.document());
     blocks
 }
 
-fn opening(report: &Report) -> Vec<Block> {
+fn opening_blocks(report: &Report) -> Vec<Block> {
     let words = format!("{} {}", headline(report), summary(report));
     vec![heading("Message budget"), Block::Paragraph(words.trim_start().to_owned())]
 }
@@ -166,20 +168,21 @@ pub fn brief(report: &Report, ending: &[Block]) -> Vec<Block> {
         (Some(costs), _) => [&of_etcd(report, costs, false), ending].concat(),
         (None, Some(replays)) if replays.what_if.is_some() => {
             let problems = list(INCOMPLETE, report.problems.clone());
-            [&opening(report)[..], &problems, &price(replays), &links(replays), ending].concat()
+            [&opening_blocks(report)[..], &problems, &price(replays), &links(replays), ending]
+                .concat()
         }
         _ => fitted(|room| within(report, room), ending),
     }
 }
 
 fn within(report: &Report, room: Room) -> Vec<Block> {
-    let mut blocks = opening(report);
+    let mut blocks = opening_blocks(report);
     blocks.extend(list(INCOMPLETE, room.shorten(report.problems.clone())));
     // The first change is the answer, so it stays when all other lists must go.
     let changes = Room { items: room.items.max(1), ..room };
     blocks.extend(what_to_change(
         report,
-        changes.shorten(report.findings.iter().map(finding).collect()),
+        changes.shorten(report.findings.iter().map(describe_finding).collect()),
     ));
     match report.replays.as_ref().filter(|_| room.items > 0) {
         Some(replays) if replays.advised.is_some() => blocks.extend(price(replays)),
@@ -250,7 +253,8 @@ fn what_to_change(report: &Report, items: Vec<String>) -> [Block; 2] {
 
 /// What to change, and its price.
 pub fn advice(report: &Report) -> Vec<Block> {
-    let mut blocks = what_to_change(report, report.findings.iter().map(finding).collect()).to_vec();
+    let mut blocks =
+        what_to_change(report, report.findings.iter().map(describe_finding).collect()).to_vec();
     blocks.extend(report.replays.iter().flat_map(price));
     blocks
 }
@@ -316,7 +320,11 @@ fn all_costs(report: &Report) -> [Block; 3] {
     if let Some(slowest) = report.latency.slowest {
         words += &format!(" {}", slowest.words());
     }
-    [heading("Costs"), costs("cost", &report.costs.all(), report.commits), Block::Paragraph(words)]
+    [
+        heading("Costs"),
+        cost_table("cost", &report.costs.all(), report.commits),
+        Block::Paragraph(words),
+    ]
 }
 
 fn trade_off(TradeOff { purpose, messages, buys }: &TradeOff) -> String {
@@ -333,7 +341,7 @@ pub fn spending(report: &Report) -> Vec<Block> {
         vec![heading(BY_TYPE_AND_CAUSE), table(&["type", "cause", "messages", "bytes"], 2, rows)];
     blocks.extend(all_costs(report));
     blocks.push(heading("Messages beside their minimum"));
-    blocks.push(costs("sent for", &report.purposes, report.commits));
+    blocks.push(cost_table("sent for", &report.purposes, report.commits));
     if report.members.len() > 2 {
         blocks.push(Block::Paragraph(FEWER_COPIES.to_owned()));
     }
@@ -349,7 +357,7 @@ fn storage(report: &Report) -> Vec<Block> {
     let all = [("(all keys)".to_owned(), storage.live, storage.old)];
     let rows = storage.prefixes.iter().take(STORAGE_ROWS).chain(&all).map(|(name, live, old)| {
         let of_quota = number(100.0 * part(live + old, storage.quota), 1);
-        vec![shortened(name), bytes(*live), bytes(*old), format!("{of_quota} %")]
+        vec![shorten_name(name), bytes(*live), bytes(*old), format!("{of_quota} %")]
     });
     let head = ["prefix", "current", "old versions", "of the quota"];
     vec![heading("What fills the quota"), table(&head, 1, rows.collect())]

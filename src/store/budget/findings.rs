@@ -72,7 +72,7 @@ pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>)
     let found = [
         different_budgets(all, leader),
         unchanged_values(totals),
-        polling(totals),
+        polling_finding(totals),
         unpaged_lists(totals),
         storage.and_then(never_compacted),
     ];
@@ -92,7 +92,7 @@ fn different_budgets(all: &[Observation], leader: &Observation) -> Option<Findin
 }
 
 /// The client and the prefix with the largest value of the counter `of`, in words.
-fn culprits(totals: &Totals, of: fn(&Tally) -> u64) -> (String, String) {
+fn top_client_and_prefix(totals: &Totals, of: fn(&Tally) -> u64) -> (String, String) {
     let most = |rows: &BTreeMap<String, Tally>| {
         rows.iter().max_by_key(|(_, tally)| of(tally)).map(|(name, _)| name.clone())
     };
@@ -113,7 +113,7 @@ fn unchanged_values(totals: &Totals) -> Option<Finding> {
     if !is_habit(all.unchanged, totals) {
         return None;
     }
-    let (client, under) = culprits(totals, |it| it.unchanged);
+    let (client, under) = top_client_and_prefix(totals, |it| it.unchanged);
     let share = part(all.unchanged, all.commits).min(1.0);
     let words = format!(
         "{} writes ({}) stored the value that was already there, most of them from \
@@ -129,7 +129,7 @@ fn unchanged_values(totals: &Totals) -> Option<Finding> {
     })
 }
 
-fn polling(totals: &Totals) -> Option<Finding> {
+fn polling_finding(totals: &Totals) -> Option<Finding> {
     let all = &totals.tally;
     // Any client reads an unchanged key twice now and then, and so does one whose compare-and-swap
     // has failed.
@@ -137,7 +137,7 @@ fn polling(totals: &Totals) -> Option<Finding> {
     if !is_habit(polls, totals) || part(polls, all.requests) < WORTHWHILE {
         return None;
     }
-    let (client, under) = culprits(totals, |it| it.polls);
+    let (client, under) = top_client_and_prefix(totals, |it| it.polls);
     let words = format!(
         "{} reads got the same answer as before, most of them from {client}{under}. Watch these \
          keys instead of polling them.",
@@ -151,7 +151,7 @@ fn polling(totals: &Totals) -> Option<Finding> {
 
 fn unpaged_lists(totals: &Totals) -> Option<Finding> {
     let keys = totals.tally.unpaged_keys.checked_div(totals.tally.unpaged)?;
-    let (client, under) = culprits(totals, |it| it.unpaged_keys);
+    let (client, under) = top_client_and_prefix(totals, |it| it.unpaged_keys);
     let words = format!(
         "Lists without a limit returned {} keys each, most of them to {client}{under}. With pages \
          of 500 keys, a list would need {} less memory in the member.",

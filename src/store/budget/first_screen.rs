@@ -15,7 +15,7 @@ use crate::replays::{Figures, Replays};
 use crate::report::{Cost, Report};
 
 /// The first sentence of the doctor's verdict, if clients have suffered.
-pub fn harm(report: &Report) -> Option<&str> {
+pub fn client_impact_sentence(report: &Report) -> Option<&str> {
     let verdict = &report.diagnosis.verdict;
     let first = verdict.words.split_inclusive(". ").next()?.trim_end();
     (verdict.status == Status::Hurt).then_some(first)
@@ -28,7 +28,8 @@ pub fn headline(report: &Report) -> String {
         (None, Some(replays)) => Some(replays.gain(report.findings.len())),
         (None, None) => None,
     };
-    Vec::from_iter(harm(report).map(str::to_owned).into_iter().chain(gain)).join(" ")
+    Vec::from_iter(client_impact_sentence(report).map(str::to_owned).into_iter().chain(gain))
+        .join(" ")
 }
 
 fn figure(title: &str, value: String, beside: String) -> BigFigure {
@@ -36,7 +37,7 @@ fn figure(title: &str, value: String, beside: String) -> BigFigure {
 }
 
 /// A cost `before` a change, and `after` it if there is one.
-fn tile(title: &str, before: f64, after: Option<f64>, words: fn(f64) -> String) -> PriceTile {
+fn cost_tile(title: &str, before: f64, after: Option<f64>, words: fn(f64) -> String) -> PriceTile {
     PriceTile {
         title: title.to_owned(),
         before: words(before),
@@ -142,7 +143,7 @@ fn prices(replays: &Replays) -> Vec<PriceTile> {
     let (before, after) = (&replays.unchanged, replays.after().map(|(_, figures)| figures));
     let of_time = |title: &str, time: fn(&Figures) -> Option<Micros>| {
         let us = |figures: &Figures| time(figures).map(|it| it.0 as f64);
-        Some(tile(title, us(before)?, after.and_then(us), rough))
+        Some(cost_tile(title, us(before)?, after.and_then(us), rough))
     };
 
     let syncs = after.map(|figures| figures.syncs_per_second);
@@ -150,7 +151,7 @@ fn prices(replays: &Replays) -> Vec<PriceTile> {
         of_time("median request", |it| it.p50_us),
         of_time("p99 of a request", |it| it.p99_us),
         of_time("failover after a silent leader", |it| it.failover_us),
-        Some(tile("log syncs a second", before.syncs_per_second, syncs, rate)),
+        Some(cost_tile("log syncs a second", before.syncs_per_second, syncs, rate)),
     ];
     tiles.into_iter().flatten().collect()
 }
@@ -183,7 +184,12 @@ fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
         )
     };
     let of_timers = |title, time: fn(Timers) -> Micros| {
-        tile(title, us(time(present.timers)), advised.map(|after| us(time(after.timers))), rough)
+        cost_tile(
+            title,
+            us(time(present.timers)),
+            advised.map(|after| us(time(after.timers))),
+            rough,
+        )
     };
 
     FirstScreen {
@@ -202,7 +208,7 @@ fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
         }
         .to_owned(),
         prices: vec![
-            tile("failover", us(present.failover), advised.map(|it| us(it.failover)), rough),
+            cost_tile("failover", us(present.failover), advised.map(|it| us(it.failover)), rough),
             of_timers("shortest lease", Timers::shortest_lease),
             of_timers("timeout of a request", Timers::request_timeout),
         ],
@@ -216,5 +222,9 @@ pub fn first_screen(report: &Report) -> Option<FirstScreen> {
         Some(costs) => of_etcd(report, costs.timers.as_ref()?),
         None => of_laconic(report, report.replays.as_ref()?),
     };
-    Some(if harm(report).is_some() { FirstScreen { tone: Tone::Bad, ..screen } } else { screen })
+    Some(if client_impact_sentence(report).is_some() {
+        FirstScreen { tone: Tone::Bad, ..screen }
+    } else {
+        screen
+    })
 }

@@ -11,7 +11,7 @@ use crate::changes::{self, Change};
 use crate::cluster::{client_links, links, outages, settings, split_brain};
 use crate::etcd;
 use crate::etcd::remarks::{MessageCount, other_messages};
-use crate::etcd::unseen::unseen;
+use crate::etcd::unseen::missing_evidence_notes;
 use crate::members::{cpu, downtime};
 use crate::model::context::{Context, DAY, HOUR};
 use crate::model::expected::Expected;
@@ -84,7 +84,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     // A split brain replaces the suspects for members that seem missing, before those absorb any
     // effect.
     split_brain::add_suspects(context, &mut suspects);
-    effects::fold(context, &mut suspects);
+    effects::merge_effects_into_causes(context, &mut suspects);
     // These are troubles of their own only if none of the causes above explains them.
     outages::add_suspects(context, &mut suspects);
     settings::add_suspects(context, &mut suspects);
@@ -99,7 +99,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
 
 fn troubles(context: &Context, expected: &[Expected]) -> Vec<Trouble> {
     let mut suspects = suspects(context);
-    let left = blame::assign(&mut suspects, symptoms::all(context));
+    let left = blame::assign_symptoms_to_causes(&mut suspects, symptoms::all(context));
     // An error is its own cause only if no suspect has claimed it.
     let (delays, errors) = left.into_iter().partition(Symptom::is_delay);
     suspects.extend(refusals::suspects(context, errors, expected));
@@ -160,7 +160,10 @@ impl Diagnosis {
                 .etcd()
                 .map(|it| other_messages(&context, it))
                 .unwrap_or_default(),
-            unseen: context.etcd().map(|etcd| unseen(&context, etcd)).unwrap_or_default(),
+            unseen: context
+                .etcd()
+                .map(|etcd| missing_evidence_notes(&context, etcd))
+                .unwrap_or_default(),
             troubles,
         }
     }

@@ -58,5 +58,5 @@ pub use remarks::{LogLevel, LoggedMessage, MemberSetup, Step, StepTime};
 pub use saving::{Save, SaveSchedule};
 pub use served::{ReadHashes, ServedRequest, Stage, Timing};
 pub use slice::{Slice, SlowRequests, StatedBudget, Wait};
-pub use usage::{Detail, Usage};
+pub use usage::{ObservationDetail, Usage};
 pub use uses::{Sender, UsageRow, UseTable};

@@ -32,7 +32,7 @@ pub struct NodeReading {
     levels: [u64; 4],
 }
 
-fn sent(node: &Node) -> Vec<Sent> {
+fn sent_messages(node: &Node) -> Vec<Sent> {
     let mut rows = Vec::new();
     for (&(purpose, kind, why), traffic) in &node.costs().sent_messages {
         let sent = Sent {
@@ -48,7 +48,7 @@ fn sent(node: &Node) -> Vec<Sent> {
     rows
 }
 
-fn spent(node: &Node) -> Spent {
+fn spent_resources(node: &Node) -> Spent {
     let costs = node.costs();
     let minimum = costs.lower_bound;
     Spent {
@@ -94,8 +94,8 @@ fn observe(node: &Node, now: Micros) -> Observation {
             .collect(),
         is_leader: raft.is_leader(),
         is_leaderless: raft.trusted_leader().is_none(),
-        spent: spent(node),
-        sent: sent(node),
+        spent: spent_resources(node),
+        sent: sent_messages(node),
         ..Observation::default()
     }
 }

@@ -12,7 +12,7 @@ use crate::slice::Slice;
 
 /// The history may write one byte for every this many bytes that the member writes for other
 /// purposes. That is 0.8 %, which leaves a margin below the limit of 1 %.
-const BYTES_PER_ALLOWANCE: u64 = 125;
+const MEMBER_BYTES_PER_HISTORY_BYTE: u64 = 125;
 /// The size of a page. The kernel writes whole pages, and an append rewrites the last old page too.
 const PAGE_BYTES: u64 = 4_096;
 const MAX_ALLOWANCE: i64 = 1 << 20;
@@ -47,11 +47,11 @@ pub struct SaveSchedule {
     file_bytes: Option<u64>,
 }
 
-fn size(slices: &[CompressedSlice]) -> u64 {
+fn total_bytes(slices: &[CompressedSlice]) -> u64 {
     slices.iter().map(|slice| slice.bytes.len() as u64).sum()
 }
 
-const fn cost(bytes: u64) -> i64 {
+const fn bytes_written_by_append(bytes: u64) -> i64 {
     (bytes.next_multiple_of(PAGE_BYTES) + PAGE_BYTES) as i64
 }
 
@@ -75,7 +75,7 @@ impl SaveSchedule {
 
     /// Adds the newest slice to the unsaved ones.
     pub fn add(&mut self, slice: Slice) {
-        let earned = (slice.spent.bytes_written / BYTES_PER_ALLOWANCE) as i64;
+        let earned = (slice.spent.bytes_written / MEMBER_BYTES_PER_HISTORY_BYTE) as i64;
         self.allowance = (self.allowance + earned).min(MAX_ALLOWANCE);
         if self.unsaved.len() >= MAX_UNSAVED {
             self.unsaved = Slice::condense(&self.unsaved);
@@ -96,14 +96,15 @@ impl SaveSchedule {
         let is_urgent = is_worth_credit && waited >= Micros::from_seconds(debt / DEBT_PER_SECOND);
         let credit = if is_urgent { MAX_DEBT } else { 0 };
         let is_due = is_urgent || (is_writing && waited >= IDLE_SAVE_INTERVAL);
-        if !is_due || self.allowance + credit < cost(1) {
+        if !is_due || self.allowance + credit < bytes_written_by_append(1) {
             return None;
         }
         let mut slices = Vec::from_iter(self.unsaved.iter().map(CompressedSlice::of));
-        if !is_urgent && cost(size(&slices)) > self.allowance {
+        if !is_urgent && bytes_written_by_append(total_bytes(&slices)) > self.allowance {
             slices = Slice::condense(&self.unsaved).iter().map(CompressedSlice::of).collect();
         }
-        (cost(size(&slices)) <= self.allowance + credit).then(|| self.begin(slices))
+        (bytes_written_by_append(total_bytes(&slices)) <= self.allowance + credit)
+            .then(|| self.begin(slices))
     }
 
     /// Returns the write that saves the history when the member starts. `marker` is from
@@ -122,14 +123,14 @@ impl SaveSchedule {
         self.unsaved.clear();
         self.has_urgent_change = false;
         // The header and the framing need some room too.
-        let fits = |bytes: u64| bytes + size(&slices) + (64 << 10) <= MAX_FILE_BYTES;
+        let fits = |bytes: u64| bytes + total_bytes(&slices) + (64 << 10) <= MAX_FILE_BYTES;
         if self.file_bytes.is_some_and(fits) { Save::Append(slices) } else { Save::Rewrite }
     }
 
     /// Records that a save has tried to write this many bytes. `file_bytes` is the file's new size,
     /// or `None` if the save failed.
     pub fn on_saved(&mut self, bytes: u64, file_bytes: Option<u64>) {
-        self.allowance -= cost(bytes);
+        self.allowance -= bytes_written_by_append(bytes);
         self.file_bytes = file_bytes;
     }
 }

@@ -268,7 +268,12 @@ impl Slice {
     }
 
     /// Adds the `link` to the client at `address`, if the link is lossy, slow or saturated.
-    pub fn add_client_link(&mut self, address: String, link: Link, latency_goal: Micros) {
+    pub fn add_client_link_if_degraded(
+        &mut self,
+        address: String,
+        link: Link,
+        latency_goal: Micros,
+    ) {
         if link.tcp_retransmissions > 0
             || link.is_far_for_a_client(latency_goal)
             || link.is_saturated()

@@ -26,7 +26,7 @@ const MAX_REMEMBERED_READS: usize = 4_096;
 
 /// How much an observation contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Detail {
+pub enum ObservationDetail {
     /// Sums and notable events.
     Summary,
     /// Also the latest arrivals and spans, which are much larger.
@@ -109,7 +109,7 @@ const fn shortest_time_at(place: u64) -> u64 {
     if place < 4 { place } else { (4 + place % 4) << (place / 4 - 1) }
 }
 
-fn keep<T>(ring: &mut VecDeque<T>, max: usize, item: T) {
+fn push_bounded<T>(ring: &mut VecDeque<T>, max: usize, item: T) {
     if ring.len() == max {
         ring.pop_front();
     }
@@ -145,7 +145,7 @@ impl Usage {
         }
         if tally.commits + tally.reads > 0 {
             let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
-            keep(&mut self.arrivals, MAX_ARRIVALS, (served.began, size));
+            push_bounded(&mut self.arrivals, MAX_ARRIVALS, (served.began, size));
         }
         self.recent.slice.total.add_measured(&tally);
         match &mut self.pending {
@@ -310,12 +310,12 @@ impl Usage {
                 &mut self.request_events
             }
         };
-        keep(ring, MAX_EVENTS, (at, event));
+        push_bounded(ring, MAX_EVENTS, (at, event));
     }
 
     /// Keeps a sampled request.
     pub fn keep_span(&mut self, span: Span) {
-        keep(&mut self.spans, MAX_SPANS, span);
+        push_bounded(&mut self.spans, MAX_SPANS, span);
     }
 
     /// The number of requests and watch events so far.
@@ -325,7 +325,7 @@ impl Usage {
     }
 
     /// The part of an observation that is about the clients.
-    pub fn observe(&mut self, detail: Detail) -> Observation {
+    pub fn observe(&mut self, detail: ObservationDetail) -> Observation {
         self.end_streak();
         let rings = [&self.leader_events, &self.member_events, &self.request_events];
         let mut events = Vec::from_iter(rings.into_iter().flatten().cloned());
@@ -345,7 +345,7 @@ impl Usage {
         for (limit, count) in &self.recent.slice.latencies {
             *observation.latencies.entry(*limit).or_default() += count;
         }
-        if detail == Detail::Full {
+        if detail == ObservationDetail::Full {
             observation.arrivals.extend(&self.arrivals);
             observation.spans.extend(self.spans.iter().cloned());
         }

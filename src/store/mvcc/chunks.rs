@@ -12,7 +12,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 pub type Magic = [u8; 16];
 
-pub fn invalid(why: &str) -> io::Error {
+pub fn invalid_data_error(why: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
@@ -65,7 +65,11 @@ impl<R: Read> ChunkReader<R> {
         // The length may be damaged, so memory is taken only as the bytes arrive.
         let mut bytes = Vec::with_capacity(length.min(2 * CHUNK_BYTES));
         self.input.by_ref().take(length as u64).read_to_end(&mut bytes)?;
-        if bytes.len() == length { Ok(bytes) } else { Err(invalid("the snapshot is truncated")) }
+        if bytes.len() == length {
+            Ok(bytes)
+        } else {
+            Err(invalid_data_error("the snapshot is truncated"))
+        }
     }
 
     /// Reads the body of the next chunk. Returns `None` at the end of the stream.
@@ -75,7 +79,7 @@ impl<R: Read> ChunkReader<R> {
         let body = self.take(u32::from_le_bytes(*length) as usize)?;
         self.checksum = xxh3_64_with_seed(&body, self.checksum);
         if checksum != self.checksum.to_le_bytes() {
-            return Err(invalid("the snapshot is damaged"));
+            return Err(invalid_data_error("the snapshot is damaged"));
         }
         Ok(if body.is_empty() { None } else { Some(body) })
     }

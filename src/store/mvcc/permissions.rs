@@ -91,7 +91,7 @@ impl State {
         let Some(user) = self.user_to_check(caller, need)? else { return Ok(()) };
         let known = self.auth.cached_permissions(user);
         let coverage = known.unwrap_or_else(|| self.auth.compute_permissions(user));
-        PermissionCheck::new(self, coverage, u64::MAX).verdict(need)
+        PermissionCheck::new(self, coverage, u64::MAX).check_permission(need)
     }
 
     /// The result of [`State::authorize`], if the check takes little time (rule R69). Returns
@@ -109,7 +109,7 @@ impl State {
         };
         let rights =
             PermissionCheck::new(self, self.auth.cached_permissions(user)?, MAX_QUICK_CHECK_STEPS);
-        let verdict = rights.verdict(need);
+        let verdict = rights.check_permission(need);
         (rights.steps_left.get() > 0).then_some(verdict)
     }
 
@@ -181,7 +181,7 @@ impl<'a> PermissionCheck<'a> {
         left > 0
     }
 
-    fn verdict(&self, need: RequiredPermission) -> Result<(), Error> {
+    fn check_permission(&self, need: RequiredPermission) -> Result<(), Error> {
         let is_allowed = match need {
             RequiredPermission::Nothing
             | RequiredPermission::User

@@ -13,7 +13,7 @@ use laconic_raft::{Entry, Index};
 use prost::Message;
 
 use crate::api::{AlarmMember, Bytes, KeyValue};
-use crate::chunks::{self, ChunkReader, Magic, invalid};
+use crate::chunks::{self, ChunkReader, Magic, invalid_data_error};
 use crate::command::Lease;
 use crate::state::{Auth, Limits, MAX_NUMBER, Members, RANKS, Restorer, State, StoredLimits};
 use crate::values::{FileId, PinnedView, ValueFiles, Version, VersionMetadata};
@@ -98,7 +98,7 @@ fn decode_version(fields: Bytes, keys: &mut Restorer) -> io::Result<()> {
         return keys.add(whole);
     }
     if value_bytes > u64::from(u32::MAX) {
-        return Err(invalid("the snapshot has a value of an impossible size"));
+        return Err(invalid_data_error("the snapshot has a value of an impossible size"));
     }
     let numbers = VersionMetadata { value_bytes, ..VersionMetadata::of(&whole) };
     keys.add_without_value(Version::new(&whole.key, whole.mod_revision, numbers, digest, None))
@@ -191,7 +191,7 @@ impl Snapshot {
     pub fn decode(input: impl Read, files: Option<&Arc<ValueFiles>>) -> io::Result<Snapshot> {
         let chunks = ChunkReader::open(input)?;
         if chunks.magic != MAGIC {
-            return Err(invalid("not a Laconic snapshot of version 1"));
+            return Err(invalid_data_error("not a Laconic snapshot of version 1"));
         }
         Snapshot::of_values(chunks, files)
     }
@@ -225,20 +225,20 @@ impl Snapshot {
         for CompactedRun { through, term, command } in head.rows {
             let is_in_range = through <= MAX_NUMBER && term <= MAX_NUMBER;
             if !is_in_range || through <= base.last_index() {
-                return Err(invalid("the snapshot's log is out of order"));
+                return Err(invalid_data_error("the snapshot's log is out of order"));
             }
             base.push_row(through, Entry { term, command: command.into() });
         }
         let ranks = base.members().map_or(0, |members| members.ranks());
         if ranks.max(head.members.slots.len()) > RANKS {
-            return Err(invalid("the snapshot has too many members"));
+            return Err(invalid_data_error("the snapshot has too many members"));
         }
         while let Some(body) = chunks.next()? {
             add(&body, &mut keys)?;
         }
         let keys = keys.finish()?;
         if keys.digest() != head.digest {
-            return Err(invalid("the snapshot's keys do not match its digest"));
+            return Err(invalid_data_error("the snapshot's keys do not match its digest"));
         }
         let limits = Limits::from_stored(head.limits.unwrap_or_default(), &keys);
         let state = State {

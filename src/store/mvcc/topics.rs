@@ -51,7 +51,7 @@ impl Topic {
     }
 
     /// The topic's byte in a summary, and its bit in that byte.
-    const fn place(self) -> (usize, u8) {
+    const fn byte_and_bit(self) -> (usize, u8) {
         (self.0 as usize / 8, 1 << (self.0 % 8))
     }
 }
@@ -86,7 +86,7 @@ impl Topics {
     }
 
     const fn has(&self, topic: Topic) -> bool {
-        let (byte, bit) = topic.place();
+        let (byte, bit) = topic.byte_and_bit();
         self.0[byte] & bit != 0
     }
 
@@ -101,7 +101,7 @@ impl Topics {
     }
 
     fn toggle(&mut self, topic: Topic) {
-        let (byte, bit) = topic.place();
+        let (byte, bit) = topic.byte_and_bit();
         self.0[byte] ^= bit;
     }
 

@@ -118,7 +118,7 @@ impl Watchers {
         std::mem::take(&mut self.errors)
     }
 
-    fn refuse(&mut self, keys: &Keys, error: WatchError) -> WatchResponse {
+    fn refusal_response(&mut self, keys: &Keys, error: WatchError) -> WatchResponse {
         self.errors.push(error);
         create_failed(keys, &error.to_string())
     }
@@ -130,18 +130,18 @@ impl Watchers {
             request.key = [0].as_slice().into();
         }
         if !in_range(&request.key, &request.key, &request.range_end) {
-            return self.refuse(keys, WatchError::EmptyRange);
+            return self.refusal_response(keys, WatchError::EmptyRange);
         }
 
         let key_bytes = request.key.len() + request.range_end.len();
         let Some(share) = self.index.key_budget().take(key_bytes) else {
-            return self.refuse(keys, WatchError::TooManyLongKeys);
+            return self.refusal_response(keys, WatchError::TooManyLongKeys);
         };
 
         if request.watch_id == 0 {
             request.watch_id = self.free_id();
         } else if self.watchers.contains_key(&request.watch_id) {
-            return self.refuse(keys, WatchError::DuplicateId);
+            return self.refusal_response(keys, WatchError::DuplicateId);
         }
         let id = request.watch_id;
         // As in etcd, a watcher without a start gets what happens after its creation.

@@ -145,7 +145,7 @@ impl WatchIndex {
     /// revision before this call. An older view changes nothing.
     pub fn advance(&self, keys: &Keys) {
         let mut triggers = locked(&self.0.triggers);
-        let Some(first) = self.claim(&mut triggers, keys) else { return };
+        let Some(first) = self.claim_new_revisions(&mut triggers, keys) else { return };
         triggers.fire_for(keys, first);
         self.finish(&mut triggers, keys);
     }
@@ -161,10 +161,10 @@ impl WatchIndex {
         if has_much_mail {
             return false;
         }
-        let Some(first) = self.claim(&mut triggers, keys) else { return true };
+        let Some(first) = self.claim_new_revisions(&mut triggers, keys) else { return true };
         let Some(found) = triggers.find_if_quick(keys, first) else { return false };
         for (range, revision) in found {
-            triggers.fire(&range, revision);
+            triggers.fire_triggers(&range, revision);
         }
         self.finish(&mut triggers, keys);
         true
@@ -172,7 +172,7 @@ impl WatchIndex {
 
     /// Takes the streams' new and removed triggers before the changes in `keys` are processed.
     /// Returns the first new revision, if there is one.
-    fn claim(&self, triggers: &mut Triggers, keys: &Keys) -> Option<Revision> {
+    fn claim_new_revisions(&self, triggers: &mut Triggers, keys: &Keys) -> Option<Revision> {
         let mut inbox = locked(&self.0.inbox);
         let first = inbox.fired_through + 1;
         if first > keys.revision() {
@@ -298,7 +298,7 @@ impl Triggers {
         }
     }
 
-    fn fire(&mut self, range: &Arc<KeyRange>, first: Revision) {
+    fn fire_triggers(&mut self, range: &Arc<KeyRange>, first: Revision) {
         for (serial, TriggerOwner { listener, id }) in self.ranges.remove(range).unwrap_or_default()
         {
             self.steps += 1;
@@ -316,7 +316,7 @@ impl Triggers {
         if first < keys.history_from() {
             // A snapshot has skipped changes, and any watcher may have missed one.
             for range in self.ranges.ranges() {
-                self.fire(&range, first);
+                self.fire_triggers(&range, first);
             }
         }
         for change in keys.history(first) {
@@ -326,7 +326,7 @@ impl Triggers {
             self.steps += 1;
             let around = self.ranges.ranges_containing(change.new.key());
             for range in Vec::from_iter(around.map(|(range, _)| range.clone())) {
-                self.fire(&range, change.revision());
+                self.fire_triggers(&range, change.revision());
             }
         }
     }

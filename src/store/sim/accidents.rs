@@ -51,7 +51,7 @@ impl Cluster {
     }
 
     /// Adds one member after the other, until there are three.
-    fn grow(&mut self) {
+    fn grow_to_three_members(&mut self) {
         for id in [2, 3] {
             self.must_write(0, Write::AddMember(MemberInfo { id, ..MemberInfo::default() }));
             let has_joined = |it: &Cluster| {
@@ -102,7 +102,7 @@ impl Cluster {
     }
 
     /// Makes writes that only a bare majority gets, or that the others get late (rule R75).
-    fn write_last(&mut self, roles: &Roles) {
+    fn write_to_bare_majority(&mut self, roles: &Roles) {
         if self.one_in(2) {
             self.switch_off(&roles.behind);
         }
@@ -111,7 +111,7 @@ impl Cluster {
 
     /// Restarts the members that are down, in random order. The `keepers`, which hold the last
     /// writes, start after a delay drawn from `delays` (in seconds).
-    fn boot(&mut self, roles: &Roles, delays: &[u64]) {
+    fn restart_stopped_members(&mut self, roles: &Roles, delays: &[u64]) {
         let delay = Micros::from_seconds(*self.random.pick(delays).expect("there are some"));
         for host in 0..self.hosts.len() {
             let late = if roles.keepers.contains(&host) { delay } else { Micros(0) };
@@ -144,9 +144,9 @@ impl Cluster {
     /// often the last page of its log.
     fn bad_pages(&mut self, roles: &Roles) {
         let mut earlier = Vec::from_iter((0..self.hosts.len()).map(|it| self.copy_of_disk(it)));
-        self.write_last(roles);
+        self.write_to_bare_majority(roles);
         for host in self.running() {
-            let names = self.files_of_start(host);
+            let names = self.files_read_at_startup(host);
             let log_free_at = self.process(host).log_free_at;
             self.switch_off(&[host]);
             if self.now <= log_free_at {
@@ -166,7 +166,7 @@ impl Cluster {
                 self.spoil_page(host, &name, at);
             }
         }
-        self.boot(roles, AT_ANY_TIME);
+        self.restart_stopped_members(roles, AT_ANY_TIME);
         self.count("crashes with a bad page at each member");
     }
 
@@ -175,7 +175,7 @@ impl Cluster {
         self.write_some();
         let size = self.any_size();
         self.ask(roles.victim, put_of(size));
-        let span = self.about(self.setup.sync);
+        let span = self.random_time_up_to_double(self.setup.sync);
         self.run_for(span);
         self.switch_off(&self.running());
         let others = if self.one_in(2) { &roles.keepers } else { &roles.behind };
@@ -185,20 +185,20 @@ impl Cluster {
         self.run_until(Micros::from_seconds(20), |it| it.leader().is_some());
         let serves = self.leader().is_some_and(|leader| self.call(leader, put()).is_ok());
         assert!(serves, "an ordinary crash needs an operator");
-        self.boot(roles, TOGETHER);
+        self.restart_stopped_members(roles, TOGETHER);
         self.count("power losses during a write");
     }
 
     /// Crashes all members, and destroys more pages at the end of the victim's log than the log's
     /// parity can restore.
     fn bad_end(&mut self, roles: &Roles) {
-        self.write_last(roles);
+        self.write_to_bare_majority(roles);
         self.switch_off(&self.running());
         let (name, end) = self.end_of_log(roles.victim);
         for page in 0..2 + self.random.below(3) as usize {
             self.spoil_page(roles.victim, &name, end.saturating_sub(page * PAGE_BYTES));
         }
-        self.boot(roles, WITHIN_PATIENCE);
+        self.restart_stopped_members(roles, WITHIN_PATIENCE);
         self.count("logs without their last pages");
     }
 
@@ -206,11 +206,11 @@ impl Cluster {
     /// directory reveals the loss.
     fn lost_writes(&mut self, roles: &Roles) {
         let synced = self.copy_of_disk(roles.victim);
-        self.write_last(roles);
+        self.write_to_bare_majority(roles);
         let crashing = if self.one_in(2) { self.running() } else { vec![roles.victim] };
         self.switch_off(&crashing);
         self.roll_back(roles.victim, synced);
-        self.boot(roles, TOGETHER);
+        self.restart_stopped_members(roles, TOGETHER);
         self.count("lost writes");
     }
 
@@ -239,15 +239,15 @@ impl Cluster {
             self.start(roles.victim);
             self.run_for(SECOND + SECOND);
         }
-        self.boot(roles, AT_ANY_TIME);
+        self.restart_stopped_members(roles, AT_ANY_TIME);
         self.count("old folders");
     }
 
     /// Stops all members and upgrades the victim, whose next start moves its files out of a
     /// directory that also holds other programs' files.
     fn upgrade(&mut self, roles: &Roles) {
-        self.write_last(roles);
-        let names = self.files_of_start(roles.victim);
+        self.write_to_bare_majority(roles);
+        let names = self.files_read_at_startup(roles.victim);
         let log_free_at = self.process(roles.victim).log_free_at;
         let is_writing = self.now <= log_free_at;
         self.switch_off(&self.running());
@@ -257,7 +257,7 @@ impl Cluster {
             self.spoil_page(roles.victim, name, 0);
         }
         self.convert_directory(roles.victim);
-        self.boot(roles, AT_ANY_TIME);
+        self.restart_stopped_members(roles, AT_ANY_TIME);
     }
 
     /// Moves the victim's data directory away while it runs, and puts the directory back for its
@@ -280,15 +280,15 @@ impl Cluster {
         assert!(self.process(victim).synced.index == log_end, "a lost directory takes a write");
         // The others must have everything, also if the victim was in the bare majority before.
         self.switch_off(&self.running());
-        self.boot(roles, TOGETHER);
+        self.restart_stopped_members(roles, TOGETHER);
         self.count("lost folders");
     }
 
     /// Destroys a file of a single-member cluster. The operator then follows the advice in the
     /// member's error message.
-    fn worse_than_a_page(&mut self) {
+    fn destroy_file_of_only_member(&mut self) {
         self.write_some();
-        let names = self.files_of_start(0);
+        let names = self.files_read_at_startup(0);
         self.switch_off(&[0]);
         let name = self.random.pick(&names).expect("a member has files");
         self.destroy(0, name);
@@ -296,11 +296,11 @@ impl Cluster {
         assert!(kept.is_none_or(|index| index >= self.judge.commit()), "a loss is silent");
     }
 
-    fn have_accidents(&mut self) {
+    fn run_failure_scenarios(&mut self) {
         self.wait_for_recovery();
         self.write_some();
         if self.setup.members == 1 && self.one_in(2) {
-            self.grow();
+            self.grow_to_three_members();
         }
         let is_alone = self.hosts.len() == 1;
         let accidents: [fn(&mut Cluster, &Roles); 7] = [
@@ -328,7 +328,7 @@ impl Cluster {
                 self.node(host).state().keys.versions().for_each(drop);
             }
         }
-        if is_alone { self.worse_than_a_page() } else { quota::check(self) }
+        if is_alone { self.destroy_file_of_only_member() } else { quota::check(self) }
     }
 }
 
@@ -341,5 +341,5 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     let old = std::mem::replace(cluster, Cluster::on_real_pages(seed, founders, snapshot_entries));
     cluster.counts = old.counts;
     cluster.story = old.story.map(|story| story + "A new cluster has accidents.\n");
-    cluster.have_accidents();
+    cluster.run_failure_scenarios();
 }

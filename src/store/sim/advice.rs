@@ -99,7 +99,7 @@ impl Cluster {
     }
 
     /// Stops `host`, because another member has found its data directory to be outdated.
-    pub fn on_objection(&mut self, host: usize, flag: Flag) {
+    pub fn on_outdated_directory(&mut self, host: usize, flag: Flag) {
         assert!(self.may_have_forgotten(host), "an intact disk counts as outdated");
         self.count("outdated folders");
         let is_killed_first = flag == Flag::Outdated && self.one_in(2);
@@ -136,7 +136,9 @@ impl Cluster {
             Err(other) => panic!("a lone member names no way to start it: {other:?}"),
         };
         let directory = match open(true) {
-            Ok((disk, recovered)) => force(disk, recovered, own.id, said) + "/",
+            Ok((disk, recovered)) => {
+                force_new_cluster_from_disk(disk, recovered, own.id, said) + "/"
+            }
             Err(refusal) => {
                 assert!(said.index == 0, "the advised command fails: {refusal:?}");
                 String::new()
@@ -151,7 +153,7 @@ impl Cluster {
 }
 
 /// Carries out `--force-new-cluster`. Returns the directory with the old files.
-fn force(
+fn force_new_cluster_from_disk(
     mut disk: Disk<SharedFiles>,
     mut recovered: RecoveredState,
     id: u64,

@@ -124,14 +124,14 @@ impl Cluster {
     }
 
     /// The leader's report on how well the cluster complies with the first limit of its budget.
-    pub fn first_balance(&self) -> LimitCompliance {
+    pub fn first_limit_compliance(&self) -> LimitCompliance {
         let controller = self.leader().and_then(|leader| self.node(leader).budget_controller());
         controller.and_then(|it| it.compliance().next()).expect("a leader has a budget")
     }
 
     fn check_budget(&mut self, host: usize, writers: Writers) {
         let settled = self.settle_on(host, writers);
-        let balance = self.first_balance();
+        let balance = self.first_limit_compliance();
         let facts = format!("{writers:?} give {settled:?} and {balance:?}");
         let spent = settled.spent[balance.resource as usize];
         let limit = balance.shortfall.map_or(balance.allowed, |it| it.smallest);

@@ -248,7 +248,7 @@ impl Case {
                 condition.check(cluster);
             }
             cluster.check_scaling();
-            checks::calm_down(cluster);
+            checks::restore_fast_machines(cluster);
             notices::check(cluster);
             space::check(cluster);
             bit_rot::check(cluster);

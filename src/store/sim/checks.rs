@@ -26,7 +26,7 @@ pub fn after_faults(cluster: &mut Cluster) {
     cluster.read_time = Micros(0);
     cluster.setup.bandwidth = u64::MAX;
     cluster.setup.max_value_bytes = 0;
-    check_rest(cluster);
+    check_idle_cluster(cluster);
     lift_limits(cluster);
     check_speed(cluster);
     check_space(cluster);
@@ -43,7 +43,7 @@ pub fn lift_limits(cluster: &mut Cluster) {
 
 /// Undoes the effects of a lasting condition, such as a slow link or disk, so that later checks run
 /// on fast machines.
-pub fn calm_down(cluster: &mut Cluster) {
+pub fn restore_fast_machines(cluster: &mut Cluster) {
     cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
     cluster.patience = Micros::NEVER;
     for host in &mut cluster.hosts {
@@ -81,7 +81,7 @@ fn check_recovery(cluster: &mut Cluster) {
 }
 
 /// An idle cluster keeps its leader, and sends little more than heartbeats and their replies.
-pub fn check_rest(cluster: &mut Cluster) {
+pub fn check_idle_cluster(cluster: &mut Cluster) {
     let before = cluster.counted("messages");
     let leaders = cluster.judge.leaders.len();
     let leader = cluster.leader().expect("a cluster at rest has a leader");
@@ -101,7 +101,7 @@ pub fn check_rest(cluster: &mut Cluster) {
 }
 
 /// How long a request may take on these machines, if it waits for no timeout or heartbeat.
-pub fn patience_for(setup: &Setup) -> Micros {
+pub fn max_request_latency(setup: &Setup) -> Micros {
     let Setup { latency, sync, apply, ref settings, .. } = *setup;
     // The leader sends a limited number of batches per round trip.
     let trips = 16 + BURST_BYTES / settings.tuning.batch_most_bytes;
@@ -114,7 +114,7 @@ pub fn patience_for(setup: &Setup) -> Micros {
 /// Checks that requests are now served without waiting for a timeout or a heartbeat.
 fn check_speed(cluster: &mut Cluster) {
     let Setup { latency, sync, .. } = cluster.setup;
-    cluster.patience = patience_for(&cluster.setup);
+    cluster.patience = max_request_latency(&cluster.setup);
     let span = Micros(4 * (latency + sync).0);
     cluster.repeat(Micros(span.0 / 16), cluster.now + span, Cluster::send_requests);
     cluster.run_for(span + cluster.patience + Micros::from_seconds(LONGEST_TTL));

@@ -350,7 +350,7 @@ impl Cluster {
     }
 
     /// A time between `least` and twice that.
-    pub fn about(&mut self, least: Micros) -> Micros {
+    pub fn random_time_up_to_double(&mut self, least: Micros) -> Micros {
         least + Micros(self.random.below(least.0))
     }
 

@@ -10,7 +10,7 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::{MemberSet, Micros};
 
-use crate::checks::patience_for;
+use crate::checks::max_request_latency;
 use crate::cluster::{Cluster, Setup};
 use crate::judge::{Call, Reply};
 use crate::workload::{get, put, put_of};
@@ -54,7 +54,7 @@ impl Condition {
         let [one, other, ..] = followers[..] else { return };
         cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
         // These machines may be slower than those of the run so far.
-        cluster.patience = cluster.patience.max(patience_for(&cluster.setup));
+        cluster.patience = cluster.patience.max(max_request_latency(&cluster.setup));
         cluster.run_for(SECOND);
         // The leader measures the new round trips.
         for _ in 0..12 {
@@ -128,7 +128,7 @@ impl Cluster {
 }
 
 fn far_follower(cluster: &mut Cluster, [leader, far, _]: Hosts) {
-    cluster.hosts[far].distance = cluster.about(Micros::from_millis(75));
+    cluster.hosts[far].distance = cluster.random_time_up_to_double(Micros::from_millis(75));
     let snapshots = cluster.counted("snapshots sent");
     cluster.patience = SECOND;
     cluster.load(leader, 24, 5);

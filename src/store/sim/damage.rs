@@ -16,7 +16,7 @@ const RECOVERY: Micros = Micros::from_seconds(40);
 const MOMENT: Micros = Micros::from_millis(100);
 
 /// Replaces the content of a file for good, even on a disk that is full or failing.
-fn store(files: &SharedFiles, name: &str, content: Option<&[u8]>) {
+fn overwrite_file(files: &SharedFiles, name: &str, content: Option<&[u8]>) {
     let mut disk = files.disk();
     let was_full = std::mem::replace(&mut disk.is_full, false);
     let stored = match content {
@@ -46,7 +46,7 @@ fn marker(number: usize) -> Vec<u8> {
 
 impl Cluster {
     /// The files that a start of the running `host` would read.
-    pub fn files_of_start(&mut self, host: usize) -> Vec<String> {
+    pub fn files_read_at_startup(&mut self, host: usize) -> Vec<String> {
         let (first, last) = self.process(host).disk.segments();
         let files = &self.hosts[host].files;
         let mut names = Vec::from_iter((first..=last).map(|number| format!("log-{number:08}")));
@@ -63,7 +63,7 @@ impl Cluster {
         if self.now <= log_free_at {
             return;
         }
-        let names = self.files_of_start(host);
+        let names = self.files_read_at_startup(host);
         self.crash(host, false, down);
         let files = self.hosts[host].files.clone();
         let name = self.random.pick(&names).expect("a member has files");
@@ -72,7 +72,7 @@ impl Cluster {
         let at = self.random.below(reach as u64) as usize;
         if let Some(byte) = content.get_mut(at).filter(|_| self.one_in(2)) {
             *byte ^= 1 << self.random.below(8);
-            store(&files, name, Some(&content));
+            overwrite_file(&files, name, Some(&content));
             self.note(host, format_args!("has a flipped bit at byte {at} of {name}"));
         } else {
             self.spoil_page(host, name, at);
@@ -97,7 +97,7 @@ impl Cluster {
         }
         self.damaged_host = Some(host);
         self.judge.expects_damage = true;
-        let names = self.files_of_start(host);
+        let names = self.files_read_at_startup(host);
         let loses_power = self.one_in(2);
         self.crash(host, loses_power, down);
         let files = self.hosts[host].files.clone();
@@ -118,8 +118,8 @@ impl Cluster {
         let at = self.random.below(used_bytes(&files, name) as u64) as usize;
         let how = self.random.below(3);
         match how {
-            0 => store(&files, name, None),
-            1 => store(&files, name, Some(&content[..at])),
+            0 => overwrite_file(&files, name, None),
+            1 => overwrite_file(&files, name, Some(&content[..at])),
             _ => {
                 for page in 0..1 << self.random.below(5) {
                     self.spoil_page(host, name, at + page * self.setup.page_bytes);
@@ -150,7 +150,7 @@ impl Cluster {
                 // Corrupt the parity too, which has the same effect as a second bad page.
                 let page = self.setup.page_bytes;
                 content[page..3 * page].iter_mut().for_each(|byte| *byte = !*byte);
-                store(&files, &name, Some(&content));
+                overwrite_file(&files, &name, Some(&content));
             }
         }
     }
@@ -205,8 +205,8 @@ pub fn check(cluster: &mut Cluster) {
     let worst = cluster.any_running().filter(|_| cluster.configuration().voters.len() >= 3);
     let shift = cluster.random.below(hosts.len() as u64) as usize;
     for (place, &host) in hosts.iter().enumerate() {
-        let names = cluster.files_of_start(host);
-        let down = cluster.about(MOMENT);
+        let names = cluster.files_read_at_startup(host);
+        let down = cluster.random_time_up_to_double(MOMENT);
         cluster.crash(host, true, down);
         if worst == Some(host) {
             cluster.damaged_host = worst;

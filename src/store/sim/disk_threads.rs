@@ -20,7 +20,7 @@ impl Cluster {
         let Host { stalled_until, sync_delay, .. } = self.hosts[host];
         let measured = self.hosts[host].sync_times.as_ref().map(|it| it.draw(&mut self.random));
         let delay = sync_delay + measured.unwrap_or_default();
-        let end = begin.max(stalled_until) + delay + self.about(self.setup.sync);
+        let end = begin.max(stalled_until) + delay + self.random_time_up_to_double(self.setup.sync);
         self.process(host).log_free_at = end;
         (begin, end)
     }
@@ -79,7 +79,7 @@ impl Cluster {
 
     pub fn save(&mut self, host: usize, job: SaveJob) {
         self.count("saves begun");
-        let end = self.now + self.about(Micros(self.setup.sync.0 * 4));
+        let end = self.now + self.random_time_up_to_double(Micros(self.setup.sync.0 * 4));
         self.at_host(host, end, move |cluster| {
             cluster.maybe_break_disk(host);
             let mut saved = job.run();

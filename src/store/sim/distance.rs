@@ -70,7 +70,7 @@ impl Cluster {
 
     /// Gives each link this `round_trip`, and lets a leader measure that. Returns the hosts, the
     /// leader first.
-    pub fn settle_apart<const N: usize>(&mut self, round_trip: Micros) -> [usize; N] {
+    pub fn settle_with_round_trip<const N: usize>(&mut self, round_trip: Micros) -> [usize; N] {
         for host in &mut self.hosts {
             host.distance = Micros(round_trip.0 / 4);
         }
@@ -108,9 +108,9 @@ impl Cluster {
 fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.judge.expects_damage = true;
     let before = cluster.copy_of_disk(follower);
-    cluster.silence(leader, other);
+    cluster.black_hole_connection(leader, other);
     cluster.put_until_announced(leader, follower, 1);
-    cluster.silence(follower, leader);
+    cluster.black_hole_connection(follower, leader);
     cluster.run_until(SECOND, |it| it.node(follower).waiting_requests() == 0);
 
     cluster.crash(follower, false, Micros::from_millis(20));
@@ -123,8 +123,8 @@ fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
 /// A follower restarts before it receives entries that the leader has allowed it to commit early.
 /// The leader reports that they are missing, and then disappears.
 fn missed_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
-    cluster.silence(leader, other);
-    cluster.silence(leader, follower);
+    cluster.black_hole_connection(leader, other);
+    cluster.black_hole_connection(leader, follower);
     cluster.put_until_announced(leader, follower, 1);
 
     cluster.crash(follower, false, Micros::from_millis(20));
@@ -142,11 +142,11 @@ fn missed_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
 /// A read waits for entries that the leader has allowed a follower to commit early, but the next
 /// leader lacks those entries.
 fn abandoned_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
-    cluster.silence(leader, follower);
+    cluster.black_hole_connection(leader, follower);
     cluster.put_until_announced(leader, follower, 3);
     cluster.ask(leader, get());
     cluster.run_for(Micros::from_millis(1));
-    cluster.silence(leader, other);
+    cluster.black_hole_connection(leader, other);
 
     // After its restart, the follower has no client that would repeat the writes.
     cluster.block(leader, follower, OUTAGE);
@@ -198,7 +198,7 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     cluster.story = old.story.map(|story| story + "A new cluster has long links.\n");
     cluster.count("traps on long links");
 
-    let hosts = cluster.settle_apart(Micros::from_millis(15 + random.below(60)));
+    let hosts = cluster.settle_with_round_trip(Micros::from_millis(15 + random.below(60)));
     trap(cluster, hosts);
     cluster.run_for(OUTAGE + OUTAGE);
     for host in hosts {

@@ -161,12 +161,12 @@ impl Cluster {
                 "slow applies"
             }
             Fault::Distance => {
-                self.hosts[host].distance = self.about(Micros::from_millis(75));
+                self.hosts[host].distance = self.random_time_up_to_double(Micros::from_millis(75));
                 self.at(end, move |cluster| cluster.hosts[host].distance = Micros(0));
                 "distant members"
             }
             Fault::SilentConnection => {
-                self.silence(host, other);
+                self.black_hole_connection(host, other);
                 "silent connections"
             }
             Fault::CleanStop => {

@@ -147,7 +147,7 @@ impl Judge {
         }
         let leases = self.model.latest().leases.clone();
         for lease in leases.into_values() {
-            self.promise(lease, Micros(0));
+            self.record_lease_guarantee(lease, Micros(0));
         }
     }
 
@@ -162,7 +162,7 @@ impl Judge {
         let Some(write) = command.write else { return };
         match (&write, &result) {
             (Write::Grant(new), Some(Ok(_))) => {
-                self.promise(self.model.latest().leases[&new.id], now)
+                self.record_lease_guarantee(self.model.latest().leases[&new.id], now)
             }
             (Write::Expire(lease), Some(Ok(_))) => {
                 self.expired.insert(lease.granted, now);
@@ -182,7 +182,7 @@ impl Judge {
 
     /// Records that `lease` must not expire before its full TTL has passed since `from`, as
     /// measured by the fastest clock.
-    fn promise(&mut self, lease: Lease, from: Micros) {
+    fn record_lease_guarantee(&mut self, lease: Lease, from: Micros) {
         let length = Micros(lease.ttl as u64 * 1_000_000_000 / (1_000 + self.drift));
         let until = self.promised.entry(lease.granted).or_default();
         *until = (from + length).max(*until);
@@ -282,7 +282,7 @@ impl Judge {
             }
             (&Call::Query(Query::Renew(id)), ReadResult::Renewed { ttl }) => {
                 let lease = during(id).flatten().find(|lease| lease.ttl == ttl);
-                self.promise(lease.expect("a renewed lease exists"), asked.at);
+                self.record_lease_guarantee(lease.expect("a renewed lease exists"), asked.at);
             }
             (&Call::Query(Query::TimeToLive(id)), ReadResult::TimeToLive { .. }) => {
                 assert!(during(id).any(|lease| lease.is_some()), "lease {id} is reported alive");

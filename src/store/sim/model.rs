@@ -40,7 +40,7 @@ fn select(keys: &Map, start: &Bytes, end: &Bytes) -> Vec<KeyValue> {
     keys.values().filter(|found| covers(&found.key, start, end)).cloned().collect()
 }
 
-fn holds(keys: &Map, compare: &Compare) -> bool {
+fn comparison_holds(keys: &Map, compare: &Compare) -> bool {
     let found = keys.get(&compare.key).cloned().unwrap_or_default();
     let order = match compare.target {
         compare_target::VERSION => found.version.cmp(&compare.version),
@@ -58,7 +58,7 @@ const fn cost(key: &[u8], value: &[u8]) -> u64 {
 
 /// How much of its prefix's overdraft a new version of `key` uses, if its size is `bytes`. Only
 /// clear growth over the key's current version in `keys` counts.
-fn drawn(keys: &Map, key: &Bytes, bytes: u64) -> u64 {
+fn overdraft_used_by(keys: &Map, key: &Bytes, bytes: u64) -> u64 {
     let old = keys.get(key).map_or(0, |old| cost(key, &old.value));
     bytes.saturating_sub(old + (old / 4).min(256))
 }
@@ -188,7 +188,7 @@ impl Model {
             let added = most_added(keys, prefix, op, &|_, bytes| bytes);
             let is_full = added > 0 && self.bytes_under(point, prefix) + added > *max_bytes;
             let pool = point.drawn.get(prefix).unwrap_or(&0)
-                + most_added(keys, prefix, op, &|key, bytes| drawn(keys, key, bytes));
+                + most_added(keys, prefix, op, &|key, bytes| overdraft_used_by(keys, key, bytes));
             let has_overdraft = point.has_overdraft && pool <= 16 << 10;
             is_full && !(has_overdraft && self.is_in_overdraft(point, prefix, op))
         })
@@ -204,7 +204,9 @@ impl Model {
             _ => return true,
         };
         let keys = &self.keys[point.revision as usize];
-        let is_small = most_added(keys, prefix, op, &|key, bytes| drawn(keys, key, bytes)) <= 1_024;
+        let is_small =
+            most_added(keys, prefix, op, &|key, bytes| overdraft_used_by(keys, key, bytes))
+                <= 1_024;
         let version = |revision: i64| self.keys[revision as usize].get(&put.key);
         let full_from = point.full_from.get(prefix).copied().unwrap_or(i64::MAX);
         let revisions = full_from.max(point.compacted + 1)..=point.revision;
@@ -235,7 +237,9 @@ impl Model {
                 continue;
             }
             if point.has_overdraft && self.bytes_under(point, &prefix) > max_bytes {
-                let bytes = puts.iter().map(|it| drawn(before, &it.key, cost(&it.key, &it.value)));
+                let bytes = puts
+                    .iter()
+                    .map(|it| overdraft_used_by(before, &it.key, cost(&it.key, &it.value)));
                 *point.drawn.entry(prefix.clone()).or_default() += bytes.sum::<u64>();
                 point.full_from.entry(prefix).or_insert(revision);
             } else {
@@ -306,7 +310,7 @@ impl Model {
                 })
             }
             Request::Txn(txn) => {
-                let succeeded = txn.compare.iter().all(|compare| holds(keys, compare));
+                let succeeded = txn.compare.iter().all(|compare| comparison_holds(keys, compare));
                 let ops = if succeeded { &txn.success } else { &txn.failure };
                 let requests = ops.iter().flat_map(|op| &op.request);
                 let results: Vec<_> = requests.map(|op| self.run(point, keys, op)).collect();

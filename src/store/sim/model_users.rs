@@ -24,7 +24,7 @@ pub fn covers(key: &Bytes, start: &Bytes, end: &Bytes) -> bool {
 
 /// The keys that stand for the whole key space: each letter, and one key between that letter and
 /// the next.
-fn probes() -> impl Iterator<Item = Bytes> {
+fn representative_keys() -> impl Iterator<Item = Bytes> {
     (b'a'..=b'g').flat_map(|letter| [vec![letter], vec![letter, 0]]).map(Bytes::from)
 }
 
@@ -207,8 +207,8 @@ impl Users {
     fn allows(&self, name: &str, request: &Request, keys: &Map) -> bool {
         let may = |kind, start: &Bytes, end: &Bytes| {
             // An empty range still needs a permission for its start.
-            let inside = probes().filter(|probe| covers(probe, start, end));
-            inside.chain([start.clone()]).all(|key| self.may(name, kind, &key))
+            let inside = representative_keys().filter(|probe| covers(probe, start, end));
+            inside.chain([start.clone()]).all(|key| self.has_access_to_key(name, kind, &key))
         };
         let may_change = |start, end, returns_old: bool| {
             may(WRITE, start, end) && (!returns_old || may(READ, start, end))
@@ -233,11 +233,11 @@ impl Users {
 
     fn may_write_lease(&self, name: &str, id: i64, keys: &Map) -> bool {
         let mut attached = keys.values().filter(|found| found.lease == id);
-        attached.all(|found| self.may(name, WRITE, &found.key))
+        attached.all(|found| self.has_access_to_key(name, WRITE, &found.key))
     }
 
     /// Whether any role of the user gives this kind of access to `key`.
-    fn may(&self, name: &str, kind: i32, key: &Bytes) -> bool {
+    fn has_access_to_key(&self, name: &str, kind: i32, key: &Bytes) -> bool {
         let own_roles = self.roles.iter().filter(|(role, _)| self.has_role(name, role));
         let mut permissions = own_roles.flat_map(|(_, permissions)| permissions);
         permissions.any(|((start, end), given)| {

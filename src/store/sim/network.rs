@@ -40,13 +40,13 @@ pub fn encoded(snapshot: &Snapshot) -> Vec<u8> {
 impl Link {
     /// Allows the leader to resend entries on this link once. While the connection is closed, these
     /// permissions add up, because queued frames are checked only when they are sent.
-    pub const fn allow_repeat(&mut self) {
+    pub const fn allow_resend(&mut self) {
         self.repeats = if self.peer.is_some() { 1 } else { self.repeats + 1 };
     }
 
     /// Checks that a leader does not resend entries that are still in flight, unless a resend is
     /// allowed.
-    fn check_news(&mut self, frame: &Frame) {
+    fn check_no_duplicate_entries(&mut self, frame: &Frame) {
         let Body::Raft(Message::Append(append)) = &frame.body else { return };
         if append.entries.is_empty() {
             return;
@@ -76,7 +76,7 @@ impl Cluster {
     }
 
     pub fn latency(&mut self, from: usize, to: usize) -> Micros {
-        let usual = self.about(self.setup.latency) + self.distance(from, to);
+        let usual = self.random_time_up_to_double(self.setup.latency) + self.distance(from, to);
         let Some(trips) = self.round_trips.get(&(from, to)) else { return usual };
 
         // The samples are round trips, which have two messages. So give every other message the
@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     /// The connection from `host` to `to` delivers nothing more, but does not close.
-    pub fn silence(&mut self, host: usize, to: usize) {
+    pub fn black_hole_connection(&mut self, host: usize, to: usize) {
         let link = self.link(host, to);
         link.is_silent = link.peer.is_some();
     }
@@ -148,7 +148,7 @@ impl Cluster {
 
     /// After `delay`, tells the process on `to` whether its incoming connection from `from` is
     /// open.
-    fn report_caller(&mut self, from: usize, to: usize, delay: Micros) {
+    fn report_incoming_connection(&mut self, from: usize, to: usize, delay: Micros) {
         let rank = self.hosts[from].rank;
         self.at_host(to, self.now + delay, move |cluster| {
             let receiver = cluster.process_id(to);
@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     /// Whether `host` knows that `other` was removed.
-    fn rejects(&self, host: usize, other: usize) -> bool {
+    fn knows_removal_of(&self, host: usize, other: usize) -> bool {
         let Host { rank, since, .. } = &self.hosts[other];
         let raft = self.node(host).raft();
         let configured = raft.log().configuration(raft.commit());
@@ -177,15 +177,15 @@ impl Cluster {
     }
 
     /// Gives `host` the addresses of `members`.
-    pub fn learn(&mut self, host: usize, members: &Members) {
+    pub fn learn_addresses(&mut self, host: usize, members: &Members) {
         for slot in &members.slots {
             if let Some(other) = self.host_of(slot.member.id) {
-                self.meet(host, other);
+                self.learn_address(host, other);
             }
         }
     }
 
-    fn meet(&mut self, host: usize, other: usize) {
+    fn learn_address(&mut self, host: usize, other: usize) {
         if self.hosts[host].rank == self.hosts[other].rank {
             return;
         }
@@ -205,7 +205,7 @@ impl Cluster {
             // A member closes its connections from removed ones.
             if let Link { host: Some(to), peer, .. } = self.process(host).links[rank]
                 && self.incarnation(to).is_some()
-                && (peer.is_none() || self.rejects(to, host))
+                && (peer.is_none() || self.knows_removal_of(to, host))
             {
                 self.disconnect(host, to);
             }
@@ -221,18 +221,19 @@ impl Cluster {
 
     fn dial(&mut self, host: usize, to: usize) {
         let link = self.link(host, to);
-        let is_wanted = link.peer.is_none() && link.host == Some(to) && !self.rejects(host, to);
+        let is_wanted =
+            link.peer.is_none() && link.host == Some(to) && !self.knows_removal_of(host, to);
         if !is_wanted {
             return;
         }
         if self.is_refused(host, to) {
-            return self.refuse(host, to);
+            return self.report_refused_connection(host, to);
         }
         if !self.can_connect(host, to) {
             return;
         }
-        if self.rejects(to, host) {
-            return self.dismiss(host);
+        if self.knows_removal_of(to, host) {
+            return self.exit_as_removed(host);
         }
         let rank = self.hosts[to].rank;
         let peer = self.process_id(to);
@@ -246,17 +247,17 @@ impl Cluster {
         let link = self.link(host, to);
         link.repeats = link.repeats.min(1);
         self.note(host, format_args!("connects to {}", rank.0));
-        self.report_caller(host, to, self.distance(host, to));
+        self.report_incoming_connection(host, to, self.distance(host, to));
         if self.node(host).raft().configuration().has(rank) {
             self.input(host, |node, now| node.on_connected(now, rank));
         }
-        self.meet(to, host);
+        self.learn_address(to, host);
         self.dial_soon(to, host);
     }
 
     /// Tells `host` that `to` has refused a connection. As in the server, only the first refusal of
     /// an outage is reported.
-    fn refuse(&mut self, host: usize, to: usize) {
+    fn report_refused_connection(&mut self, host: usize, to: usize) {
         if std::mem::replace(&mut self.link(host, to).was_refused, true) {
             return;
         }
@@ -297,7 +298,7 @@ impl Cluster {
             link.peer = None;
             self.note(host, format_args!("loses its connection to {}", rank.0));
             self.input(host, |node, now| node.on_disconnected(now, rank));
-            self.report_caller(host, to, self.distance(host, to));
+            self.report_incoming_connection(host, to, self.distance(host, to));
         }
         self.dial_soon(host, to);
     }
@@ -315,7 +316,11 @@ impl Cluster {
         let Some(process) = self.process_id(host) else { return };
         for other in self.running() {
             self.disconnect_after(other, process, delay.min(TCP_TIMEOUT));
-            self.report_caller(host, other, delay.min(TCP_TIMEOUT) + self.distance(host, other));
+            self.report_incoming_connection(
+                host,
+                other,
+                delay.min(TCP_TIMEOUT) + self.distance(host, other),
+            );
         }
     }
 
@@ -355,7 +360,7 @@ impl Cluster {
             return;
         };
         let to = peer.host;
-        link.check_news(&frame);
+        link.check_no_duplicate_entries(&frame);
         if link.is_silent {
             return;
         }
@@ -394,11 +399,11 @@ impl Cluster {
     fn deliver(&mut self, from: usize, to: usize, frame: Frame, snapshot: Option<Snapshot>) {
         let rank = self.hosts[from].rank;
         let receiver = self.process_id(to).expect("only a running member receives");
-        if self.rejects(to, from) {
+        if self.knows_removal_of(to, from) {
             self.disconnect_after(from, receiver, self.setup.latency);
         }
         if matches!(&frame.body, Body::Raft(Message::AppendReply(one)) if one.refusal.is_some()) {
-            self.link(to, from).allow_repeat();
+            self.link(to, from).allow_resend();
         }
         self.input(to, |node, now| node.receive(now, rank, frame, snapshot));
     }
@@ -426,7 +431,11 @@ impl Cluster {
         let path = to.map_or(Path::IDEAL, |to| self.path(host, to));
         let end = self.now
             + self.sending_time(bytes.len(), path)
-            + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
+            + self.random_time_up_to_double(if is_slow {
+                STALE_AFTER
+            } else {
+                Micros(self.setup.latency.0 * 8)
+            });
         if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
             let frame = Frame::decode(&*frame).expect("a frame can be decoded");
             self.at_host(to, end, move |cluster| {
@@ -452,11 +461,11 @@ impl Cluster {
 #[test]
 fn a_leader_may_go_back_once_for_each_refusal_while_it_has_no_connection() {
     let mut link = Link::default();
-    link.allow_repeat();
-    link.allow_repeat();
+    link.allow_resend();
+    link.allow_resend();
     assert_eq!(link.repeats, 2);
 
     link.peer = Some(ProcessId { host: 1, start: 1 });
-    link.allow_repeat();
+    link.allow_resend();
     assert_eq!(link.repeats, 1, "an open connection checks each frame at once");
 }

@@ -55,7 +55,7 @@ impl Cluster {
         let Some(opened) = self.open_repairing(host) else { return };
         match opened {
             Ok((disk, recovered)) => self.start_from(host, disk, recovered),
-            Err(StoreError::Dismissed { .. }) => self.dismiss(host),
+            Err(StoreError::Dismissed { .. }) => self.exit_as_removed(host),
             Err(error) => self.on_disk_error(host, &error),
         }
     }
@@ -91,7 +91,7 @@ impl Cluster {
         if self.asked_at.is_some() {
             self.begin_history(host);
         }
-        self.learn(host, &self.hosts[host].known.clone());
+        self.learn_addresses(host, &self.hosts[host].known.clone());
         self.keep_dialling(host);
     }
 
@@ -132,7 +132,7 @@ impl Cluster {
     }
 
     /// The member exits because it believes that it was removed.
-    pub fn dismiss(&mut self, host: usize) {
+    pub fn exit_as_removed(&mut self, host: usize) {
         assert!(self.judge.members.find(self.hosts[host].id).is_err(), "a current member exits");
         self.retire(host);
     }
@@ -215,7 +215,7 @@ impl Cluster {
         process.watch_index.advance(&state.keys);
         let is_done = raft.is_dismissed() && state.index == raft.commit();
         if let Some(flag) = process.node.outdated_flag() {
-            return self.on_objection(host, flag);
+            return self.on_outdated_directory(host, flag);
         }
         self.judge.check_early_commit(raft, process.synced);
         self.judge.check_core(self.now, raft, commit);
@@ -223,13 +223,13 @@ impl Cluster {
             assert!(state.index > applied, "a state goes back");
             self.judge.check_state(state);
             let members = state.members.clone();
-            self.learn(host, &members);
+            self.learn_addresses(host, &members);
         }
         for action in actions {
             self.perform(host, action);
         }
         if is_done {
-            self.dismiss(host);
+            self.exit_as_removed(host);
         }
     }
 
@@ -249,9 +249,12 @@ impl Cluster {
             Action::Repair(job) => self.repair(host, *job),
             Action::Damage(event) => self.on_damage(host, &event),
             Action::ReplyToWrite(id, result, timeline) => {
-                if let Some(asked) =
-                    self.answered(host, id, result.clone().map(|_| Reply::Written), timeline)
-                {
+                if let Some(asked) = self.take_pending_call(
+                    host,
+                    id,
+                    result.clone().map(|_| Reply::Written),
+                    timeline,
+                ) {
                     let origin = self.hosts[host].rank.0.into();
                     let incarnation = self.process(host).incarnation;
                     let name = RequestName { origin, incarnation, request: id };
@@ -261,7 +264,9 @@ impl Cluster {
                 }
             }
             Action::ReplyToRead(id, result, timeline) => {
-                if let Some(asked) = self.answered(host, id, result.map(Reply::Read), timeline) {
+                if let Some(asked) =
+                    self.take_pending_call(host, id, result.map(Reply::Read), timeline)
+                {
                     let state = self.node(host).state().clone();
                     let result = result.expect("a read only times out");
                     match asked.call {
@@ -275,7 +280,7 @@ impl Cluster {
                 {
                     // A leader resends the log to a new learner, even if the connection to that
                     // rank (member index) is still open from an earlier member.
-                    self.process(host).links[rank.rank()].allow_repeat();
+                    self.process(host).links[rank.rank()].allow_resend();
                 }
                 self.note(host, format_args!("{:?}", record.fact));
             }
@@ -316,11 +321,11 @@ impl Cluster {
     fn apply(&mut self, host: usize, mut job: ApplyJob) {
         let applies_from = self.hosts[host].applies_from;
         let is_quick = job.can_run_inline();
-        let drawn = self.about(self.setup.apply);
+        let drawn = self.random_time_up_to_double(self.setup.apply);
         self.meter(host, |meters, now| meters.applying.begin(now));
         let time = if is_quick { Micros(0) } else { drawn };
         self.at_host(host, self.now.max(applies_from) + time, move |cluster| {
-            let (applied, waited) = cluster.reading(host, || job.run());
+            let (applied, waited) = cluster.run_with_disk_delay(host, || job.run());
             assert!(!is_quick || waited.is_none(), "{ON_CORE}");
             cluster.at_host(host, cluster.now + waited.unwrap_or_default(), move |cluster| {
                 cluster.meter(host, |meters, now| meters.applying.end(now));
@@ -330,14 +335,14 @@ impl Cluster {
     }
 
     fn repair(&mut self, host: usize, job: RepairJob) {
-        let (result, waited) = self.reading(host, || job.run());
+        let (result, waited) = self.run_with_disk_delay(host, || job.run());
         self.at_host(host, self.now + waited.unwrap_or_default(), move |cluster| {
             cluster.input(host, |node, now| node.on_repair_done(now, result));
         });
     }
 
     /// Runs `work`. Returns its result, and how long it has waited if it has used the disk.
-    fn reading<T>(&self, host: usize, work: impl FnOnce() -> T) -> (T, Option<Micros>) {
+    fn run_with_disk_delay<T>(&self, host: usize, work: impl FnOnce() -> T) -> (T, Option<Micros>) {
         let before = self.hosts[host].files.uses();
         let result = work();
         let uses = self.hosts[host].files.uses() - before;
@@ -424,7 +429,7 @@ impl Cluster {
 
     /// Removes a pending client call because it was answered. Returns the call, unless it has timed
     /// out.
-    fn answered(
+    fn take_pending_call(
         &mut self,
         host: usize,
         id: RequestId,

@@ -11,7 +11,7 @@ use crate::workload::{get, put_of};
 const VALUE_BYTES: u64 = 2_000;
 
 /// Whether `host` would accept a put under `quota`, decided by the same steps as in the server.
-fn verdict(cluster: &mut Cluster, host: usize, quota: u64) -> QuotaDecision {
+fn quota_decision(cluster: &mut Cluster, host: usize, quota: u64) -> QuotaDecision {
     let at_once = check_quota(cluster.node(host).state(), Freshness::Unknown, VALUE_BYTES, quota);
     if at_once != QuotaDecision::CatchUp {
         return at_once;
@@ -28,7 +28,7 @@ pub fn check(cluster: &mut Cluster) {
     cluster.call(host, put_of(VALUE_BYTES)).expect("a healthy member answers");
     let quota = cluster.node(host).state().size();
     assert_eq!(
-        verdict(cluster, host, quota),
+        quota_decision(cluster, host, quota),
         QuotaDecision::RaiseAlarm,
         "a full store takes a put"
     );
@@ -36,7 +36,7 @@ pub fn check(cluster: &mut Cluster) {
     cluster.must_write(leader, Write::Keys(Request::DeleteRange(all).into()));
     cluster.must_compact(leader);
     assert_eq!(
-        verdict(cluster, host, quota),
+        quota_decision(cluster, host, quota),
         QuotaDecision::Accept,
         "an empty store counts as full"
     );

@@ -207,7 +207,7 @@ impl Replay {
 
     /// Sends the recorded requests that arrive from the time `from` on, and runs until the end of
     /// the recorded period.
-    fn pass(&self, cluster: &mut Cluster, from: Micros) {
+    fn send_recorded_requests(&self, cluster: &mut Cluster, from: Micros) {
         let start = cluster.now;
         for &Arrival { at, member, request } in self.arrivals.iter().filter(|it| it.at >= from) {
             cluster.at(start + at.since(from), move |cluster| cluster.ask(member, request.call()));
@@ -215,7 +215,7 @@ impl Replay {
         cluster.run_for(self.span.since(from));
     }
 
-    fn passes(&self) -> u64 {
+    fn repetition_count(&self) -> u64 {
         let for_requests = ENOUGH_REQUESTS / self.arrivals.len().max(1);
         let enough_time = ENOUGH_TIMEOUTS * self.settings.tuning.election_timeout_min_us;
         (for_requests as u64).min(enough_time / self.span.0.max(1)).max(1)
@@ -253,13 +253,13 @@ impl Replay {
             let _watchers = self.watch(&mut cluster);
             // Warm up with the last quarter of the requests, so that the controller knows the
             // arrival pattern, as it would in the real cluster.
-            self.pass(&mut cluster, Micros(self.span.0 / 4 * 3));
+            self.send_recorded_requests(&mut cluster, Micros(self.span.0 / 4 * 3));
 
             cluster.counts.clear();
             cluster.served = Some(Vec::new());
             cluster.hosts.iter_mut().for_each(|host| host.sent_bytes = Default::default());
-            let (start, passes) = (cluster.now, self.passes());
-            (0..passes).for_each(|_| self.pass(&mut cluster, Micros(0)));
+            let (start, passes) = (cluster.now, self.repetition_count());
+            (0..passes).for_each(|_| self.send_recorded_requests(&mut cluster, Micros(0)));
 
             let leader = cluster.leader().unwrap_or(self.leader);
             let spent = Replayed {

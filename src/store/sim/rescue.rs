@@ -47,7 +47,7 @@ impl Cluster {
 
     /// Creates a new cluster, not started yet, that is to be restored from this one. Its expected
     /// log is this cluster's committed log up to `applied`, followed by the rest of `log`.
-    fn successor(&mut self, members: u64, applied: Index, log: &Log) -> Cluster {
+    fn new_cluster_for_restore(&mut self, members: u64, applied: Index, log: &Log) -> Cluster {
         let setup = Setup::calm(members, self.setup.settings.clone());
         let mut next = Cluster::new(self.random.below(u64::MAX), setup);
         let rest = log.range(applied + 1, log.last_index());
@@ -74,7 +74,7 @@ impl Cluster {
             return;
         }
         let members = if self.one_in(4) { 3 } else { 1 };
-        let next = self.successor(members, state.index, &log);
+        let next = self.new_cluster_for_restore(members, state.index, &log);
         let file = encoded(&recovery::with_whole_log(state, log));
         for host in &next.hosts {
             let backup = Snapshot::decode(&*file, Some(&value_files(&host.files)));
@@ -102,7 +102,8 @@ impl Cluster {
         let Some(alone) = recovery::single_member_snapshot(whole, self.hosts[host].id, term) else {
             return;
         };
-        let mut next = self.successor(1, recovered.state.index, &recovered.stored.log);
+        let mut next =
+            self.new_cluster_for_restore(1, recovered.state.index, &recovered.stored.log);
         let Snapshot { base, state } = &alone;
         next.judge.inherit(base.entry(state.index));
         next.judge.members = state.members.clone();

@@ -27,7 +27,7 @@ pub fn check(cluster: &mut Cluster) {
         return;
     }
     cluster.count("starved clusters");
-    let longest = cluster.about(Micros::from_millis(1_600));
+    let longest = cluster.random_time_up_to_double(Micros::from_millis(1_600));
     let first = cluster.any_running().expect("a member runs");
     cluster.starve(first, longest);
     cluster.run_for(longest + Micros::from_seconds(6));
@@ -35,7 +35,7 @@ pub fn check(cluster: &mut Cluster) {
     let leaders = cluster.judge.leaders.len();
     for _ in 0..PAUSES {
         let leader = cluster.leader().expect("a starved cluster has no leader");
-        let length = cluster.about(Micros(longest.0 / 2));
+        let length = cluster.random_time_up_to_double(Micros(longest.0 / 2));
         for host in cluster.running() {
             if host == leader || cluster.one_in(3) {
                 cluster.starve(host, length);
@@ -44,7 +44,7 @@ pub fn check(cluster: &mut Cluster) {
                 cluster.ask(host, put());
             }
         }
-        let rest = cluster.about(Micros::from_millis(400));
+        let rest = cluster.random_time_up_to_double(Micros::from_millis(400));
         cluster.run_for(length + rest);
     }
     let elections = cluster.judge.leaders.len() - leaders;

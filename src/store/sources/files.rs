@@ -99,7 +99,7 @@ impl Search<'_> {
 
         let result = match source {
             LogSource::File(_, mut content) => search.file(&path, &mut content),
-            LogSource::Directory(_) => search.directory(&path, 0),
+            LogSource::Directory(_) => search.read_directory(&path, 0),
         };
         search.note(&path, result);
         search.problems
@@ -118,7 +118,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn directory(&mut self, directory: &Path, depth: usize) -> io::Result<()> {
+    fn read_directory(&mut self, directory: &Path, depth: usize) -> io::Result<()> {
         if depth > MAX_DIRECTORY_DEPTH {
             return Err(io::Error::other(format!(
                 "it is over {MAX_DIRECTORY_DEPTH} directories deep"
@@ -129,7 +129,7 @@ impl Search<'_> {
             self.check_limits()?;
             self.files += 1;
             let result = if path.is_dir() && !path.is_symlink() {
-                self.directory(&path, depth + 1)
+                self.read_directory(&path, depth + 1)
             } else if path.is_file() && self.seen.insert(path.canonicalize()?) {
                 open_text(&path).and_then(|mut content| self.file(&path, &mut content))
             } else {
@@ -163,7 +163,7 @@ impl Search<'_> {
             [0xfd, b'7', b'z', ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [b'B', b'Z', b'h', ..] => {
                 Err(io::Error::other("only gzip, tar and zip are read, so unpack it first"))
             }
-            _ if is_tar(&start) => self.tar(path, &mut all, layers),
+            _ if is_tar(&start) => self.read_tar(path, &mut all, layers),
             _ if is_database(&start) => {
                 let unpack = if layers > 0 { "unpack it and " } else { "" };
                 Err(io::Error::other(format!("it is a snapshot, so {unpack}give its own path")))
@@ -187,11 +187,11 @@ impl Search<'_> {
         result.and(self.check_limits())
     }
 
-    fn tar(&mut self, path: &Path, content: &mut dyn Read, layers: usize) -> io::Result<()> {
+    fn read_tar(&mut self, path: &Path, content: &mut dyn Read, layers: usize) -> io::Result<()> {
         for entry in tar::Archive::new(content.take(MAX_UNPACKED_BYTES)).entries()? {
             self.check_limits()?;
             let mut entry = entry?;
-            let inner = inside(path, &entry.path_bytes());
+            let inner = archive_entry_path(path, &entry.path_bytes());
             let result = self.unpack(&inner, &mut entry, layers);
             self.note(&inner, result);
         }
@@ -203,7 +203,7 @@ impl Search<'_> {
         for index in 0..archive.len() {
             self.check_limits()?;
             let mut entry = archive.by_index(index)?;
-            let inner = inside(path, entry.name_raw());
+            let inner = archive_entry_path(path, entry.name_raw());
             let result = self.unpack(&inner, &mut entry, layers);
             self.note(&inner, result);
         }
@@ -212,6 +212,6 @@ impl Search<'_> {
 }
 
 /// The path by which messages refer to the entry `name` of the `archive`.
-fn inside(archive: &Path, name: &[u8]) -> PathBuf {
+fn archive_entry_path(archive: &Path, name: &[u8]) -> PathBuf {
     archive.join(String::from_utf8_lossy(name).trim_start_matches('/'))
 }

@@ -29,7 +29,7 @@ struct Reader {
 }
 
 /// The name in a heading of `kubectl cluster-info dump`, `minikube logs` or `tail`.
-fn heading(line: &str) -> Option<String> {
+fn name_in_heading(line: &str) -> Option<String> {
     if let Some(rest) = line.strip_prefix("==== START logs for container ") {
         let (container, pod) = rest.strip_suffix(" ====")?.split_once(" of pod ")?;
         return Some(format!("{}/{container}", pod.rsplit('/').next()?));
@@ -65,7 +65,7 @@ impl Reader {
         let mut has_too_many = false;
 
         let result = each_line(content, &mut |text| {
-            if let Some(name) = heading(text) {
+            if let Some(name) = name_in_heading(text) {
                 section = name;
                 return;
             }

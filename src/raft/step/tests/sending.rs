@@ -96,7 +96,7 @@ fn r29_a_leader_tells_its_longest_round_trip_to_those_it_counts_on() {
     let mut core = core(Tuning { resend_timeout_us: 3_000, ..course() });
     let timeout_after = [ms(3), ms(4), ms(120_000)].map(|trip| {
         core.adopt_round_trip(trip);
-        core.usual_timeout()
+        core.default_resend_timeout()
     });
     assert_eq!(timeout_after, [ms(3), ms(6), Micros(1_300_000 / 8 * 3 / 2)]);
 }

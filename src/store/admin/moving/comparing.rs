@@ -19,7 +19,7 @@ pub fn compare(member: &str, saved: &State, running: &State, report: &mut Report
     let mut problems = Vec::from_iter(of_keys(saved, running));
     problems.extend(of_users(&saved.auth, &running.auth));
     let leases = |state: &State| BTreeMap::from_iter(state.leases.iter().map(|it| (it.id, it.ttl)));
-    let other_leases = differing(&leases(saved), &leases(running));
+    let other_leases = differing_keys(&leases(saved), &leases(running));
     if let Some(line) = summary("leases", other_leases.iter().map(|id| format!("{id:x}"))) {
         if running.alarms.is_closed() {
             problems.push(line);
@@ -59,7 +59,7 @@ fn of_keys(saved: &State, running: &State) -> Option<String> {
     if running.keys.compacted() > revision {
         return Some(format!("it has compacted revision {revision}, so no key can be compared"));
     }
-    let keys = differing(&digests(&saved.keys, revision), &digests(&running.keys, revision));
+    let keys = differing_keys(&digests(&saved.keys, revision), &digests(&running.keys, revision));
     summary("keys", keys.into_iter().map(printable))
 }
 
@@ -76,8 +76,8 @@ fn of_users(saved: &Auth, running: &Auth) -> Vec<String> {
         .map(|auth| BTreeMap::from_iter(auth.roles.values().map(|it| (&it.name, it))));
     let shown = |name: &String| printable(name.as_bytes());
     let mut found = Vec::new();
-    found.extend(summary("users", differing(&users, &other_users).into_iter().map(shown)));
-    found.extend(summary("roles", differing(&roles, &other_roles).into_iter().map(shown)));
+    found.extend(summary("users", differing_keys(&users, &other_users).into_iter().map(shown)));
+    found.extend(summary("roles", differing_keys(&roles, &other_roles).into_iter().map(shown)));
     if saved.is_enabled != running.is_enabled {
         let word = if running.is_enabled { "on" } else { "off" };
         found.push(format!("authentication is {word}, unlike in the snapshot"));
@@ -86,7 +86,7 @@ fn of_users(saved: &Auth, running: &Auth) -> Vec<String> {
 }
 
 /// The names that only one side has, or that have different values.
-fn differing<K: Ord + Copy, V: PartialEq>(
+fn differing_keys<K: Ord + Copy, V: PartialEq>(
     one: &BTreeMap<K, V>,
     other: &BTreeMap<K, V>,
 ) -> BTreeSet<K> {

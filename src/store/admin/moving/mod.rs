@@ -150,7 +150,7 @@ impl Move {
     /// The settings as a file of variables, which systemd and a shell read alike.
     pub fn settings(&self) -> String {
         let own = self.variables.iter().filter(|(name, _)| name.starts_with("ETCD_"));
-        own.map(|(name, value)| format!("{name}={}\n", quoted(value))).collect()
+        own.map(|(name, value)| format!("{name}={}\n", shell_quote(value))).collect()
     }
 
     /// Takes the flags, a configuration file, and the defaults that name the member into the
@@ -292,7 +292,7 @@ fn etcds_last_users(saved: &Auth, log: &Path) -> Result<Option<Auth>, Failure> {
     Ok(Some(auth))
 }
 
-fn quoted(value: &str) -> String {
+fn shell_quote(value: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/:.,=_-@%+".contains(letter);
     if value.chars().all(is_plain) {
         return value.to_owned();
@@ -321,7 +321,7 @@ fn initial_cluster(members: &[MemberInfo]) -> String {
 mod tests {
     #[test]
     fn a_value_stays_text_in_a_shell() {
-        assert_eq!(super::quoted("m1=https://a:1,b"), "m1=https://a:1,b");
-        assert_eq!(super::quoted(r#"a "$(b)" `c` \"#), r#""a \"\$(b)\" \`c\` \\""#);
+        assert_eq!(super::shell_quote("m1=https://a:1,b"), "m1=https://a:1,b");
+        assert_eq!(super::shell_quote(r#"a "$(b)" `c` \"#), r#""a \"\$(b)\" \`c\` \\""#);
     }
 }

@@ -5,7 +5,7 @@ use laconic_doctor::background;
 use laconic_util::blocks::{Block, heading};
 use laconic_util::words::{count, number, size};
 
-use crate::console::markup::{Element, Html, quiet, tag};
+use crate::console::markup::{Element, Html, muted_text, tag};
 
 fn tile(cost: Cost, amount: fn(u64) -> String) -> Element {
     let beside = match cost.minimum {
@@ -23,7 +23,7 @@ fn tile(cost: Cost, amount: fn(u64) -> String) -> Element {
 fn charts(report: &Report, names: &[&str]) -> Element {
     let charts = names.iter().filter_map(|name| chart(report, name));
     let charts =
-        charts.map(|chart| tag("div").with(quiet(&*chart.title)).with(Html::of_chart(&chart)));
+        charts.map(|chart| tag("div").with(muted_text(&*chart.title)).with(Html::of_chart(&chart)));
     tag("div").class("two").with_all(charts)
 }
 

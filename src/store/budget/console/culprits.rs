@@ -4,7 +4,7 @@ use laconic_history::counts::Tally;
 use laconic_history::{Evidence, Period, Slice, UsageRow};
 use laconic_util::words::percent;
 
-use crate::console::markup::{Element, meter, tag};
+use crate::console::markup::{Element, progress_bar, tag};
 use crate::console::series::{Unit, slices, total};
 
 const MAX_ROWS: usize = 4;
@@ -39,7 +39,8 @@ fn row(place: usize, source: &UsageRow, sum: &Slice) -> Element {
     );
     let name =
         tag("p").with(tag("b").with(&*source.who)).with(tag("span").class("quiet").with(what));
-    let figure = |share| tag("span").class("figure").with(percent(share)).with(meter(share, ""));
+    let figure =
+        |share| tag("span").class("figure").with(percent(share)).with(progress_bar(share, ""));
     let row = tag("div").class("culprit").with_tooltip(format!("culprit-{place}"), &details);
     row.with(name).with_all(shares(source, sum).map(figure))
 }

@@ -34,24 +34,29 @@ fn step_for(length: Micros, most: u64) -> Micros {
 }
 
 /// `time` as `2027-01-31T12:00:00Z`.
-fn stamp(time: Micros) -> String {
+fn format_timestamp(time: Micros) -> String {
     let seconds = Duration::from_secs((time.0 / 1_000_000).min(LAST_SECOND));
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + seconds).to_string()
 }
 
 /// The time of day in UTC.
-pub fn clock(time: Micros) -> String {
-    stamp(time)[11..19].to_owned()
+pub fn format_time_of_day(time: Micros) -> String {
+    format_timestamp(time)[11..19].to_owned()
 }
 
 fn date(time: Micros) -> String {
-    stamp(time)[..10].to_owned()
+    format_timestamp(time)[..10].to_owned()
 }
 
 /// A period with its date, in UTC.
 pub fn period_words(Period { from, until }: Period) -> String {
     let other_day = if date(from) == date(until) { String::new() } else { date(until) + " " };
-    format!("{} {} to {other_day}{} UTC", date(from), clock(from), clock(until))
+    format!(
+        "{} {} to {other_day}{} UTC",
+        date(from),
+        format_time_of_day(from),
+        format_time_of_day(until)
+    )
 }
 
 impl Grid {
@@ -101,9 +106,9 @@ impl Grid {
             if time.0.is_multiple_of(Micros::from_seconds(DAY).0) {
                 date(time)
             } else if step.is_multiple_of(Micros::from_seconds(60).0) {
-                clock(time)[..5].to_owned()
+                format_time_of_day(time)[..5].to_owned()
             } else {
-                clock(time)
+                format_time_of_day(time)
             }
         };
         let times = self.from.0.div_ceil(step)..self.period().until.0.div_ceil(step);

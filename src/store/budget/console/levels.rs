@@ -4,13 +4,13 @@ use laconic_doctor::{Diagnosis, LevelRow, about, resource_amount, resource_label
 use laconic_history::{PrefixLimit, ResourceKind};
 use laconic_util::words::{capital, count, size};
 
-use crate::console::markup::{Element, meter, tag};
+use crate::console::markup::{Element, progress_bar, tag};
 
 /// The CSS class for a level that a trouble is about.
-fn tone(row: &LevelRow, diagnosis: &Diagnosis) -> Option<&'static str> {
+fn css_class_of_level(row: &LevelRow, diagnosis: &Diagnosis) -> Option<&'static str> {
     let blamed =
         diagnosis.troubles.iter().filter(|trouble| trouble.kind.resource_kind() == Some(row.name));
-    blamed.map(|trouble| trouble.severity).max().map(crate::console::verdict::tone)
+    blamed.map(|trouble| trouble.severity).max().map(crate::console::verdict::css_class_of_severity)
 }
 
 fn details(row: &LevelRow) -> String {
@@ -34,10 +34,10 @@ fn level(row: &LevelRow, diagnosis: &Diagnosis) -> Element {
         _ => amount(value),
     };
     let trend = if row.growth.is_some() { "↗ " } else { "" };
-    let tone = tone(row, diagnosis);
+    let tone = css_class_of_level(row, diagnosis);
     let sign = if tone.is_some() { "▲ " } else { trend };
     let tone = tone.unwrap_or_default();
-    let bar = if limit > 0 { meter(value as f64 / limit as f64, tone) } else { tag("span") };
+    let bar = if limit > 0 { progress_bar(value as f64 / limit as f64, tone) } else { tag("span") };
     tag("div")
         .class("level")
         .with_tooltip(format!("level-{name:?}"), &details(row))
@@ -52,7 +52,7 @@ fn limit((place, limit): (usize, &PrefixLimit)) -> Element {
     let mut bar = tag("span");
     if *max_bytes > 0 {
         figure += &format!(" of {}", size(*max_bytes));
-        bar = meter(*bytes as f64 / *max_bytes as f64, "");
+        bar = progress_bar(*bytes as f64 / *max_bytes as f64, "");
     }
     let mut label = format!("Limit of {prefix}");
     if *max_writes_per_second > 0 {

@@ -99,12 +99,12 @@ impl Element {
 }
 
 /// A remark in small grey letters.
-pub fn quiet(words: impl Into<Html>) -> Element {
+pub fn muted_text(words: impl Into<Html>) -> Element {
     tag("p").class("quiet").with(words)
 }
 
 /// A bar that is filled to `share`, which is from 0 to 1.
-pub fn meter(share: f64, class: &str) -> Element {
+pub fn progress_bar(share: f64, class: &str) -> Element {
     let width = format!("width: {:.1}%", 100.0 * share.clamp(0.0, 1.0));
     tag("span").class(format!("meter {class}")).with(tag("span").set("style", width))
 }

@@ -6,7 +6,7 @@ use laconic_util::words::{bytes, counted, number, percent, size, time};
 
 use crate::console::markup::{Element, tag};
 use crate::console::series::{Unit, ranks};
-use crate::console::verdict::tone;
+use crate::console::verdict::css_class_of_severity;
 
 /// A figure in the table of members, with the details for its tooltip.
 struct Chip {
@@ -15,11 +15,11 @@ struct Chip {
 }
 
 /// A time with two digits, because a table of five members has little room.
-fn short(us: u64) -> String {
+fn format_short_duration(us: u64) -> String {
     Unit::Micros.words(format!("{:.1e}", us as f64).parse().unwrap_or_default())
 }
 
-fn disk(row: &MemberRow) -> Chip {
+fn disk_chip(row: &MemberRow) -> Chip {
     let details = format!(
         "a sync of the log takes {}, and the longest took {}\nwrites {} a day at this rate",
         time(row.mean_sync_us as f64),
@@ -27,12 +27,19 @@ fn disk(row: &MemberRow) -> Chip {
         size(row.bytes_written_per_day),
     );
     let is_idle = row.longest_sync_us == 0;
-    Chip { figure: if is_idle { "idle".to_owned() } else { short(row.longest_sync_us) }, details }
+    Chip {
+        figure: if is_idle {
+            "idle".to_owned()
+        } else {
+            format_short_duration(row.longest_sync_us)
+        },
+        details,
+    }
 }
 
 /// The cell for a member's CPU. A member that `is_held_back` uses little CPU, so its longest pause
 /// says more.
-fn processor(row: &MemberRow, is_held_back: bool) -> Chip {
+fn cpu_chip(row: &MemberRow, is_held_back: bool) -> Chip {
     // An earlier version does not measure the CPU time.
     if row.cpu == 0.0 {
         return Chip { figure: "–".to_owned(), details: "not measured".to_owned() };
@@ -40,7 +47,7 @@ fn processor(row: &MemberRow, is_held_back: bool) -> Chip {
     let pause = time(row.longest_pause_us as f64);
     Chip {
         figure: if is_held_back {
-            short(row.longest_pause_us)
+            format_short_duration(row.longest_pause_us)
         } else {
             number((row.cpu * 100.0).ceil(), 0) + " %"
         },
@@ -64,7 +71,7 @@ fn link(from: &str, LinkRow { to, is_open, figures: link }: &LinkRow) -> Chip {
     let figure = match (is_open, link.longest_probe_us) {
         (false, _) => "closed".to_owned(),
         (true, 0) => "open".to_owned(),
-        (true, longest) => short(longest),
+        (true, longest) => format_short_duration(longest),
     };
     Chip { figure, details: lines.join("\n") }
 }
@@ -81,7 +88,7 @@ impl Table<'_> {
     fn blame(&self, is_own: impl Fn(&Resource) -> bool) -> Option<&'static str> {
         let troubles = self.diagnosis.troubles.iter();
         let blaming = troubles.filter(|trouble| trouble.resources.iter().any(&is_own));
-        blaming.map(|trouble| trouble.severity).max().map(tone)
+        blaming.map(|trouble| trouble.severity).max().map(css_class_of_severity)
     }
 
     fn cell(key: String, chip: Chip, blame: Option<&str>) -> Element {
@@ -128,8 +135,8 @@ impl Table<'_> {
             self.blame(|it| [Resource::Processor(rank), Resource::Applying(rank)].contains(it));
         let is_held_back =
             row.longest_pause_us > 0 && self.blame(|it| *it == Resource::Processor(rank)).is_some();
-        line.with(Table::cell(format!("disk-{rank}"), disk(row), of_disk))
-            .with(Table::cell(format!("cpu-{rank}"), processor(row, is_held_back), of_cpu))
+        line.with(Table::cell(format!("disk-{rank}"), disk_chip(row), of_disk))
+            .with(Table::cell(format!("cpu-{rank}"), cpu_chip(row, is_held_back), of_cpu))
             .with_all(self.ranks.iter().map(|to| self.link_cell(row, rank, *to)))
     }
 }

@@ -70,7 +70,7 @@ fn canvas(columns: usize, height: f64) -> SVG {
 }
 
 /// The SVG path of a step chart of `series`. A gap in the values is a gap in the path.
-fn steps(series: &Series, y: impl Fn(f64) -> f64, style: Style) -> String {
+fn step_chart_path(series: &Series, y: impl Fn(f64) -> f64, style: Style) -> String {
     let mut path = String::new();
     let mut first = 0;
     for run in series.chunk_by(|one, next| one.is_some() == next.is_some()) {
@@ -126,7 +126,7 @@ impl Plot {
             let line = ABOVE + 23.0 + 14.0 * place as f64;
             panel.add_to_axis(symbol.at(8.0 / MARGIN, line - 4.0, &class));
             panel.add_to_axis(text("21", line, name).set("class", "fill-quiet"));
-            let path = Path::new().set("d", steps(series, y, *style));
+            let path = Path::new().set("d", step_chart_path(series, y, *style));
             canvas = canvas.add(path.set("class", class));
         }
         panel.add(canvas);

@@ -7,14 +7,14 @@ use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use serde::Serialize;
 
 use crate::console::compliance;
-use crate::console::grid::{Grid, clock};
+use crate::console::grid::{Grid, format_time_of_day};
 use crate::console::heat::{MEASURES, Measure};
-use crate::console::markup::{Element, Html, quiet, tag};
+use crate::console::markup::{Element, Html, muted_text, tag};
 use crate::console::plot::{self, Curve, MARGIN, Plot, Readout, SHADES, Style};
 use crate::console::series::{
     Unit, latencies, minimum_messages, overdue, peak, ranks, rates, total,
 };
-use crate::console::verdict::{title, tone};
+use crate::console::verdict::{css_class_of_severity, title};
 
 /// The height of a member's lane, in pixels.
 const LANE: f64 = 14.0;
@@ -77,7 +77,7 @@ fn role(rank: u8, slice: &Slice) -> (&'static str, &'static str) {
 }
 
 /// One lane for each member, with its role over time. A gap means that it has no history there.
-fn lanes(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Panel {
+fn member_role_lanes(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Panel {
     let ranks = ranks(evidence);
     let mut panel = Panel::new(MARGIN, LANE * ranks.len() as f64);
     for (place, rank) in ranks.into_iter().enumerate() {
@@ -111,8 +111,8 @@ fn whole_seconds(period: Period) -> (u64, u64) {
 }
 
 /// The lane of a trouble, with a button for each time, and their shades behind all charts.
-fn incident(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Element>) {
-    let tone = tone(trouble.severity);
+fn trouble_lane(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Element>) {
+    let tone = css_class_of_severity(trouble.severity);
     let title = title(trouble);
     let mut buttons = Vec::new();
     let mut shades = Vec::new();
@@ -121,7 +121,7 @@ fn incident(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Element>
         let width = 100.0 * grid.share(period.until) - left;
         let place = format!("--left: {left:.2}%; width: {width:.2}%");
         let (from, to) = whole_seconds(*period);
-        let [began, ended] = [period.from, period.until].map(clock);
+        let [began, ended] = [period.from, period.until].map(format_time_of_day);
         let label = format!("{title}, {began} to {ended}\n{}", trouble.culprit);
         let button = tag("button").set("type", "button").set("style", &place);
         let button = button.set("data-from", from).set("data-to", to).set("aria-label", &label);
@@ -132,11 +132,14 @@ fn incident(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Element>
     (lane.with(tag("div").class("marks").with_all(buttons)), shades)
 }
 
-fn heat(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Element, Vec<Readout>) {
+fn heat_map(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Element, Vec<Readout>) {
     let rows = measure.rows(evidence, grid);
     let map = tag("div").class("heat");
     if rows.is_empty() {
-        return (map.with(quiet(format!("No prefix had {} in this time.", measure.name))), vec![]);
+        return (
+            map.with(muted_text(format!("No prefix had {} in this time.", measure.name))),
+            vec![],
+        );
     }
     let most = rows.iter().map(|row| peak(&row.rates)).fold(0.0, f64::max);
     let chart = Chart::new("heat", measure.name, vec![plot::heat_map(&rows, grid.count, most)]);
@@ -154,7 +157,7 @@ fn caveat(evidence: &Evidence) -> Option<Element> {
     let names = Vec::from_iter(without_history.map(|member| member.state.name())).join(", ");
     let words =
         format!("There is no history of {names}: the charts have their averages, and no errors.");
-    (!names.is_empty()).then(|| quiet(words))
+    (!names.is_empty()).then(|| muted_text(words))
 }
 
 /// All charts for `window`, which has these `troubles`.
@@ -162,7 +165,7 @@ pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> El
     let grid = Grid::of(window);
     let plots = plots(evidence, grid);
     let mut curves = Vec::from_iter(plots.iter().flat_map(Plot::readouts));
-    let mut panels = vec![lanes(evidence, grid, &mut curves)];
+    let mut panels = vec![member_role_lanes(evidence, grid, &mut curves)];
     panels.extend(plots.iter().map(Plot::panel));
     panels.extend(compliance::panels(evidence, grid, &mut curves));
     let mut ticks = Panel::new(MARGIN, 20.0);
@@ -172,8 +175,8 @@ pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> El
     let notable = troubles.iter().filter(|trouble| trouble.severity != Severity::Note);
     let incidents = notable.take(MAX_INCIDENTS).enumerate();
     let (incidents, shades): (Vec<_>, Vec<_>) =
-        incidents.map(|(row, trouble)| incident(row, trouble, grid)).unzip();
-    let (maps, heat): (Vec<_>, _) = MEASURES.iter().map(|it| heat(it, evidence, grid)).unzip();
+        incidents.map(|(row, trouble)| trouble_lane(row, trouble, grid)).unzip();
+    let (maps, heat): (Vec<_>, _) = MEASURES.iter().map(|it| heat_map(it, evidence, grid)).unzip();
     let choices = MEASURES.iter().enumerate().map(|(place, measure)| {
         let button = tag("button").set("type", "button").set("data-measure", place);
         button.set("data-key", format!("measure-{place}")).with(measure.name)

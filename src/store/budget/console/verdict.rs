@@ -17,7 +17,7 @@ pub enum PeriodChoice {
 }
 
 /// The CSS class for a severity.
-pub const fn tone(severity: Severity) -> &'static str {
+pub const fn css_class_of_severity(severity: Severity) -> &'static str {
     match severity {
         Severity::Hurt => "bad",
         Severity::Warning => "warn",
@@ -40,7 +40,8 @@ fn trouble(place: usize, trouble: &Trouble, verdict: &Verdict) -> Element {
     let lines = details(trouble, verdict).into_iter().flat_map(|(label, words)| {
         [tag("dt").with(format!("{label}: ")), sentence(tag("dd"), &words)]
     });
-    let entry = tag("details").class(format!("trouble {}", tone(trouble.severity)));
+    let entry =
+        tag("details").class(format!("trouble {}", css_class_of_severity(trouble.severity)));
     let entry = entry.set("data-trouble", format!("{} {}", trouble.kind, trouble.culprit));
     let is_unfolded = place == 0 && trouble.severity != Severity::Note;
     let entry = if is_unfolded { entry.set("open", "") } else { entry };

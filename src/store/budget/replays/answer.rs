@@ -58,7 +58,7 @@ impl Question {
     /// The change that does not fit, and why.
     pub fn check(&self, all: &[Observation]) -> Result<(), String> {
         let Some(observed) = Observed::of(all, Micros(0)) else { return Ok(()) };
-        what_if::changed(&observed.replay, &self.changes).map(|_| ())
+        what_if::with_changes(&observed.replay, &self.changes).map(|_| ())
     }
 }
 
@@ -75,7 +75,7 @@ impl Replays {
         let Some(observed) = Observed::of(all, basis.settings.latency_goal) else {
             return Err(ReplayError::Failed("no member knows the cluster's voters".to_owned()));
         };
-        let changed = what_if::changed(&observed.replay, &question.changes);
+        let changed = what_if::with_changes(&observed.replay, &question.changes);
         let changed = changed.map_err(ReplayError::BadChange)?;
 
         let replayed = observed.replay.run().map_err(ReplayError::Failed)?;

@@ -124,7 +124,7 @@ impl Trial {
     }
 }
 
-fn shown(length: Micros) -> String {
+fn format_duration(length: Micros) -> String {
     rough(length.0 as f64)
 }
 
@@ -136,7 +136,7 @@ fn change_words(before: &Trial, after: &Trial) -> String {
     } else if old.batch_wait != new.batch_wait {
         format!("--batch-wait={}ms", new.batch_wait.0 / 1_000)
     } else {
-        let goal = shown(new.failover.unwrap_or_default());
+        let goal = format_duration(new.failover.unwrap_or_default());
         format!("let the leader choose the timers, for a failover within {goal}")
     }
 }
@@ -174,11 +174,11 @@ impl Search<'_> {
             }
         };
 
-        take(self.timers(&present)?, &mut present);
+        take(self.try_adaptive_timers(&present)?, &mut present);
         take(self.leader(&present)?, &mut present);
         let waits = self.batch_waits(&present)?;
         let mut latency_goal = self.basis.settings.latency_goal;
-        if let Some((step, goal)) = self.batching(&present, &waits) {
+        if let Some((step, goal)) = self.try_batch_wait(&present, &waits) {
             latency_goal = goal;
             take(Some(step), &mut present);
         }
@@ -200,7 +200,7 @@ impl Search<'_> {
     /// Only the first step of [`Search::choose`].
     pub fn choose_timers(&self, unchanged: Replayed) -> Result<Option<Finding>, String> {
         let present = Trial { replay: self.observed.replay.clone(), result: unchanged };
-        Ok(self.timers(&present)?.map(|(finding, _)| finding))
+        Ok(self.try_adaptive_timers(&present)?.map(|(finding, _)| finding))
     }
 
     /// The finding for the step from `before` to `after`. Its counts are for the report's period.
@@ -242,7 +242,7 @@ impl Search<'_> {
     }
 
     /// Lets the leader choose the timers, for the operator's goal or else for the default one.
-    fn timers(&self, present: &Trial) -> Result<Step, String> {
+    fn try_adaptive_timers(&self, present: &Trial) -> Result<Step, String> {
         let goals = present.goals();
         let stated = self.observed.stated_failover.unwrap_or(Goals::FAILOVER);
         let with_goal =
@@ -265,15 +265,17 @@ impl Search<'_> {
             return Ok(None);
         }
 
-        let (heartbeat, interval) =
-            (shown(self.basis.settings.heartbeat), shown(best.result.heartbeat));
+        let (heartbeat, interval) = (
+            format_duration(self.basis.settings.heartbeat),
+            format_duration(best.result.heartbeat),
+        );
         let mut words = match storm {
             Some(messages) => format!(
                 "The cluster keeps holding elections, which took {} messages. --election-timeout \
                  pins the timeout to only {}. Remove that flag and --heartbeat-interval from all \
                  members, so that the leader chooses timers that suit these links and disks.",
                 count(messages),
-                shown(self.basis.settings.election_timeout),
+                format_duration(self.basis.settings.election_timeout),
             ),
             None if is_pinned => format!(
                 "Flags pin the heartbeat interval to {heartbeat}. Without --heartbeat-interval and \
@@ -288,7 +290,10 @@ impl Search<'_> {
             );
         }
         if let Some(failover) = best.replay.failover() {
-            words += &format!(" A silent leader would be replaced within {}.", shown(failover));
+            words += &format!(
+                " A silent leader would be replaced within {}.",
+                format_duration(failover)
+            );
         }
 
         let name = if is_pinned { "pinned_timers" } else { "failover_goal" };
@@ -327,7 +332,7 @@ impl Search<'_> {
             "The leader {from} is badly placed for these clients, links and disks. With {to} as \
              the leader, the median request would be about {} faster. Send `etcdctl move-leader \
              {:x}` to {from}.",
-            shown(median.since(best.latency(0.5))),
+            format_duration(median.since(best.latency(0.5))),
             self.observed.ids[new],
         );
         Ok(Some((self.finding("far_leader", words, present, &best), best)))
@@ -370,7 +375,12 @@ impl Search<'_> {
     }
 
     /// The cheapest of `waits` with which the writes meet `goal`.
-    fn cheapest<'a>(&self, present: &Trial, waits: &'a [Trial], goal: Micros) -> Option<&'a Trial> {
+    fn cheapest_batch_wait<'a>(
+        &self,
+        present: &Trial,
+        waits: &'a [Trial],
+        goal: Micros,
+    ) -> Option<&'a Trial> {
         // Whatever the replay does not explain of the observed p99 would remain.
         let observed = self.observed.figures.p99_us.unwrap_or_default();
         let unexplained = observed.since(present.latency(0.99)).max(self.measure.handling);
@@ -386,15 +396,21 @@ impl Search<'_> {
     }
 
     /// The step to another batch wait, and the latency goal that this wait meets.
-    fn batching(&self, present: &Trial, waits: &[Trial]) -> Option<((Finding, Trial), Micros)> {
+    fn try_batch_wait(
+        &self,
+        present: &Trial,
+        waits: &[Trial],
+    ) -> Option<((Finding, Trial), Micros)> {
         let stated = self.basis.settings.latency_goal;
         if present.goals().batch_wait > Micros(0) {
             return self.shorter_wait(present, waits);
         }
 
         let each_us = self.time_of_independent_write()?;
-        let within_goal = self.cheapest(present, waits, stated);
-        let doubled = self.cheapest(present, waits, stated + stated).filter(|_| self.accepts_price);
+        let within_goal = self.cheapest_batch_wait(present, waits, stated);
+        let doubled = self
+            .cheapest_batch_wait(present, waits, stated + stated)
+            .filter(|_| self.accepts_price);
         let wait_of = |trial: Option<&Trial>| trial.map(|it| it.goals().batch_wait);
         let (best, goal) = if wait_of(doubled) > wait_of(within_goal) {
             (doubled?, stated + stated)
@@ -415,8 +431,8 @@ impl Search<'_> {
              {} writes a second.",
             wait.0 / 1_000,
             percent(saved / present.syncs()),
-            shown(stated),
-            shown(wait),
+            format_duration(stated),
+            format_duration(wait),
             number(1e6 / each_us, 0),
             number(1e6 / (each_us + wait.0 as f64), 0),
         );
@@ -434,12 +450,14 @@ impl Search<'_> {
             return None;
         }
 
-        let best = self.cheapest(present, waits, goal).filter(|it| it.goals().batch_wait < wait)?;
+        let best = self
+            .cheapest_batch_wait(present, waits, goal)
+            .filter(|it| it.goals().batch_wait < wait)?;
         let words = format!(
             "Writes wait up to {} for each other, so they miss a latency goal of {}. With \
              --batch-wait={}ms they would meet it.",
-            shown(wait),
-            shown(goal),
+            format_duration(wait),
+            format_duration(goal),
             best.goals().batch_wait.0 / 1_000,
         );
         Some(((self.finding("batching", words, present, best), best.clone()), goal))

@@ -23,7 +23,7 @@ fn or_dash(length: Option<Micros>) -> String {
     }
 }
 
-fn daily(bytes_per_second: f64) -> String {
+fn format_bytes_per_day(bytes_per_second: f64) -> String {
     size((bytes_per_second * SECONDS_PER_DAY) as u64)
 }
 
@@ -33,7 +33,7 @@ impl Figures {
             name.to_owned(),
             number(self.messages_per_second, 1),
             number(self.syncs_per_second, 1),
-            daily(self.bytes_per_second),
+            format_bytes_per_day(self.bytes_per_second),
             or_dash(self.p50_us),
             or_dash(self.p99_us),
             or_dash(self.failover_us),
@@ -181,7 +181,7 @@ pub fn links(replays: &Replays) -> Vec<Block> {
     let row = |(from, to): (&String, &String)| {
         let cells = columns.iter().map(|(_, figures)| {
             let link = figures.links.iter().find(|link| link.from == *from && link.to == *to);
-            link.map_or("-".to_owned(), |link| daily(link.bytes_per_second))
+            link.map_or("-".to_owned(), |link| format_bytes_per_day(link.bytes_per_second))
         });
         [from.clone(), to.clone()].into_iter().chain(cells).collect()
     };

@@ -47,7 +47,7 @@ pub struct Measure {
     pub promises_latency: bool,
 }
 
-fn error(observed: f64, replayed: f64) -> Option<f64> {
+fn relative_error(observed: f64, replayed: f64) -> Option<f64> {
     (observed > 0.0).then(|| replayed / observed - 1.0)
 }
 
@@ -81,8 +81,9 @@ impl Measure {
         let has_true_latency =
             has_true_counts && is_near(nearest, MEDIAN_ERROR) && is_near(tails, P99_ERROR);
 
-        let of_times = |(real, ours): (Micros, Micros)| error(real.0 as f64, ours.0 as f64);
-        let [messages, syncs] = counts.map(|(real, ours)| error(real, ours));
+        let of_times =
+            |(real, ours): (Micros, Micros)| relative_error(real.0 as f64, ours.0 as f64);
+        let [messages, syncs] = counts.map(|(real, ours)| relative_error(real, ours));
         let accuracy = Accuracy {
             messages,
             syncs,

@@ -70,7 +70,7 @@ impl Voters<'_> {
     }
 
     /// The place of `rank`. A learner's requests count as those of the last voter.
-    fn place(&self, rank: u8) -> usize {
+    fn machine_index(&self, rank: u8) -> usize {
         self.ranks.iter().position(|it| *it == rank).unwrap_or(self.ranks.len() - 1)
     }
 
@@ -156,7 +156,7 @@ impl Voters<'_> {
                 }
                 None => Request::Read,
             };
-            Arrival { at: seen.at, member: self.place(observer.rank), request }
+            Arrival { at: seen.at, member: self.machine_index(observer.rank), request }
         };
         seen.iter().map(arrival).collect()
     }
@@ -177,7 +177,11 @@ fn latest(
 }
 
 /// Arrivals at random times, at the mean rates in `all`, and their span.
-fn drawn(all: &[Observation], totals: &Totals, longest: Micros) -> (Vec<ObservedArrival>, Micros) {
+fn random_arrivals(
+    all: &[Observation],
+    totals: &Totals,
+    longest: Micros,
+) -> (Vec<ObservedArrival>, Micros) {
     let requests = totals.tally.commits.saturating_add(totals.tally.reads);
     let share =
         part(MAX_ARRIVALS as u64, requests).min(longest.as_seconds() / totals.seconds).min(1.0);
@@ -199,7 +203,7 @@ fn drawn(all: &[Observation], totals: &Totals, longest: Micros) -> (Vec<Observed
 }
 
 /// The time outside the node, for requests of about the median's length.
-fn handling(totals: &Totals) -> Micros {
+fn time_outside_node(totals: &Totals) -> Micros {
     let half = totals.stage_times.values().map(|times| times.requests).sum::<u64>().div_ceil(2);
     let mut seen = 0;
     for times in totals.stage_times.values().filter(|times| times.requests > 0) {
@@ -229,7 +233,7 @@ impl Observed {
         let (seen, span) = if has_arrivals {
             latest(seen, length, longest)
         } else {
-            drawn(&all, &totals, longest)
+            random_arrivals(&all, &totals, longest)
         };
 
         let mut settings = Settings::with(leader.goals, leader.timeout);
@@ -250,7 +254,7 @@ impl Observed {
         let replay = Replay {
             machines: ranks.iter().map(machine).collect(),
             round_trips: voters.pairs().map(link).collect::<BTreeMap<_, _>>(),
-            leader: voters.place(leader.rank),
+            leader: voters.machine_index(leader.rank),
             settings,
             arrivals: voters.requests(&seen, &totals),
             span,
@@ -264,7 +268,7 @@ impl Observed {
             figures: Figures::observed(&all, &totals),
             ids: peers.iter().map(|(_, peer)| peer.id).collect(),
             stated_failover: leader.goals.failover.or(leader.profile_failover),
-            handling: handling(&totals),
+            handling: time_outside_node(&totals),
             has_arrivals,
             has_all_links: voters.pairs().all(is_probed),
             totals,

@@ -96,7 +96,7 @@ fn names(report: &Report) -> Vec<&str> {
 fn what_if(all: &[Observation], changes: &str) -> Result<Figures, String> {
     let changes = changes.split(' ').map(str::parse).collect::<Result<Vec<_>, _>>()?;
     let replay =
-        super::what_if::changed(&Observed::of(all, Goals::LATENCY).unwrap().replay, &changes)?;
+        super::what_if::with_changes(&Observed::of(all, Goals::LATENCY).unwrap().replay, &changes)?;
     let measure = super::measure::Measure { handling: Micros(0), promises_latency: true };
     Ok(measure.figures(&replay, &replay.run()?))
 }

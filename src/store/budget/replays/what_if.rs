@@ -103,7 +103,7 @@ fn remove_member(replay: &mut Replay) {
 }
 
 /// The middle one of `all`, by their medians.
-fn typical<'a>(all: impl Iterator<Item = &'a Times>) -> Option<Times> {
+fn median_distribution<'a>(all: impl Iterator<Item = &'a Times>) -> Option<Times> {
     let mut all = Vec::from_iter(all);
     all.sort_by_key(|times| times.median());
     all.get(all.len() / 2).copied().cloned()
@@ -115,8 +115,10 @@ fn resize(replay: &mut Replay, count: usize) {
         remove_member(replay);
     }
 
-    let syncs = typical(replay.machines.iter().map(|it| &it.syncs)).expect("a voter remains");
-    let trips = typical(replay.round_trips.values()).unwrap_or(Times::exactly(Micros(200)));
+    let syncs =
+        median_distribution(replay.machines.iter().map(|it| &it.syncs)).expect("a voter remains");
+    let trips =
+        median_distribution(replay.round_trips.values()).unwrap_or(Times::exactly(Micros(200)));
     for (number, place) in (1..).zip(replay.machines.len()..count) {
         replay.machines.push(Machine { name: format!("new{number}"), syncs: syncs.clone() });
         replay.round_trips.extend((0..place).map(|other| ((other, place), trips.clone())));
@@ -177,7 +179,7 @@ impl Edit {
 }
 
 /// The cluster of `replay` after `changes`, in their order.
-pub fn changed(replay: &Replay, changes: &[Change]) -> Result<Replay, String> {
+pub fn with_changes(replay: &Replay, changes: &[Change]) -> Result<Replay, String> {
     let mut replay = replay.clone();
     for change in changes {
         change.edit.apply(&mut replay).map_err(|cause| format!("{}: {cause}", change.text))?;

@@ -15,12 +15,12 @@ const SUBJECT: usize = 4;
 const KEY_INFO: usize = 5;
 
 /// The items of a sequence.
-fn parts(der: &[u8]) -> Option<Vec<Vec<u8>>> {
+fn sequence_items(der: &[u8]) -> Option<Vec<Vec<u8>>> {
     yasna::parse_der(der, |it| it.collect_sequence_of(|part| part.read_der())).ok()
 }
 
 fn field(certificate: &CertificateDer, place: usize) -> Option<Vec<u8>> {
-    let signed = parts(parts(certificate)?.first()?)?;
+    let signed = sequence_items(sequence_items(certificate)?.first()?)?;
     // Version 1 is the default, so such a certificate leaves the field out.
     let has_version = signed.first()?.first() == Some(&0xA0);
     signed.into_iter().nth(place + usize::from(has_version))
@@ -28,7 +28,7 @@ fn field(certificate: &CertificateDer, place: usize) -> Option<Vec<u8>> {
 
 /// The common name in `certificate`, which etcd takes as the name of a user.
 pub fn common_name(certificate: &CertificateDer) -> Option<String> {
-    let attributes = parts(&field(certificate, SUBJECT)?)?.into_iter().flat_map(|set| {
+    let attributes = sequence_items(&field(certificate, SUBJECT)?)?.into_iter().flat_map(|set| {
         yasna::parse_der(&set, |it| it.collect_set_of(|part| part.read_der())).unwrap_or_default()
     });
     let mut names = attributes.filter_map(|attribute| {
@@ -52,7 +52,7 @@ pub struct Validity {
 }
 
 /// Parses a time in a certificate, as seconds since 1970. An earlier time counts as 1970.
-fn seconds(der: &[u8]) -> Option<u64> {
+fn parse_unix_time(der: &[u8]) -> Option<u64> {
     let time = yasna::parse_der(der, |it| it.read_tagged_der()).ok()?;
     let digits = str::from_utf8(time.value()).ok().filter(|digits| digits.is_ascii())?;
     // Up to 2049, a year has two digits.
@@ -70,8 +70,8 @@ fn seconds(der: &[u8]) -> Option<u64> {
 
 /// When `certificate` is valid.
 pub fn validity(certificate: &CertificateDer) -> Option<Validity> {
-    let [from, until] = &parts(&field(certificate, VALIDITY)?)?[..] else { return None };
-    Some(Validity { from: seconds(from)?, until: seconds(until)? })
+    let [from, until] = &sequence_items(&field(certificate, VALIDITY)?)?[..] else { return None };
+    Some(Validity { from: parse_unix_time(from)?, until: parse_unix_time(until)? })
 }
 
 /// The public key of `certificate`, with its algorithm.
@@ -81,13 +81,13 @@ pub fn key_info(certificate: &CertificateDer) -> Option<Vec<u8>> {
 
 /// The key in `info` without its algorithm, which is the form that ring takes.
 pub fn bare_key(info: &[u8]) -> Option<Vec<u8>> {
-    Some(yasna::parse_der(parts(info)?.get(1)?, |it| it.read_bitvec_bytes()).ok()?.0)
+    Some(yasna::parse_der(sequence_items(info)?.get(1)?, |it| it.read_bitvec_bytes()).ok()?.0)
 }
 
 /// An ECDSA signature as two numbers of `width` bytes.
 pub fn fixed_width(signature: &[u8], width: usize) -> Option<Vec<u8>> {
     let mut both = Vec::new();
-    for number in parts(signature)? {
+    for number in sequence_items(signature)? {
         let number = yasna::parse_der(&number, |it| it.read_tagged_der()).ok()?;
         // DER drops leading zeros, and adds one before a high bit.
         let padded = [&vec![0; width], number.value()].concat();

@@ -97,7 +97,7 @@ impl TrustedAuthorities {
     }
 }
 
-fn explained(error: Error) -> Error {
+fn with_explanation(error: Error) -> Error {
     files::advice(&error).map_or(error, Error::General)
 }
 
@@ -160,7 +160,9 @@ impl ClientCertVerifier for Verifier {
     ) -> Result<ClientCertVerified, Error> {
         let trust = self.trust.as_ref().ok_or(Error::NoCertificatesPresented)?;
         match trust.clients.verify_client_cert(certificate, chain, now) {
-            Err(error) if !trust.is_trusted_authority(certificate, &error) => Err(explained(error)),
+            Err(error) if !trust.is_trusted_authority(certificate, &error) => {
+                Err(with_explanation(error))
+            }
             _ => trust.allowed.check(certificate).map(|()| ClientCertVerified::assertion()),
         }
     }
@@ -186,7 +188,7 @@ impl ServerCertVerifier for Verifier {
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
                 Ok(ServerCertVerified::assertion())
             }
-            verified => verified.map_err(explained),
+            verified => verified.map_err(with_explanation),
         }
     }
 

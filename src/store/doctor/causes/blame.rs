@@ -147,7 +147,7 @@ fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
 }
 
 /// Assigns each symptom to its most likely cause. Returns the symptoms that have none.
-pub fn assign(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> {
+pub fn assign_symptoms_to_causes(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> {
     let mut left = Vec::new();
     for symptom in symptoms {
         let causes = if symptom.is_delay() {

@@ -107,7 +107,7 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
     }
 }
 
-fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
+fn merge_effect_into_cause(cause: &mut Suspect, effect: Suspect, words: &str) {
     if !words.is_empty() {
         cause.add_sentence(words);
         cause.effects.push(effect.kind);
@@ -212,7 +212,7 @@ fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedCh
 
 /// Merges each suspect that follows from another into its cause, and likewise each change of
 /// leader.
-pub fn fold(context: &Context, suspects: &mut Vec<Suspect>) {
+pub fn merge_effects_into_causes(context: &Context, suspects: &mut Vec<Suspect>) {
     // Later suspects go first, so that of two that imply each other, the earlier one stays.
     for effect in (0..suspects.len()).rev() {
         let causes = (0..suspects.len()).filter(|cause| *cause != effect);
@@ -220,7 +220,11 @@ pub fn fold(context: &Context, suspects: &mut Vec<Suspect>) {
             causes.filter_map(|it| Some((it, consequence(&suspects[effect], &suspects[it])?)));
         if let Some((cause, words)) = causes.rev().max_by_key(|(it, _)| suspects[*it].severity) {
             let removed = suspects.remove(effect);
-            absorb(&mut suspects[cause - usize::from(cause > effect)], removed, &words);
+            merge_effect_into_cause(
+                &mut suspects[cause - usize::from(cause > effect)],
+                removed,
+                &words,
+            );
         }
     }
 

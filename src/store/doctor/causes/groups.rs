@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use laconic_history::{Event, Period, Wait, error_without_times};
 use laconic_raft::Micros;
 
-use super::blame::{assign, can_affect};
+use super::blame::{assign_symptoms_to_causes, can_affect};
 use crate::etcd::delays;
 use crate::model::advice::Advice;
 use crate::model::baseline::is_present;
 use crate::model::context::{Context, SECOND};
-use crate::model::expected::{Expected, covers};
+use crate::model::expected::{Expected, is_expected_trouble};
 use crate::model::kind::Kind;
 use crate::model::suspect::{Occurrence, Severity, Suspect, runs, runs_within, span};
 use crate::model::symptoms::{Symptom, are_an_incident};
@@ -47,7 +47,7 @@ impl Group {
         });
         Group {
             has_hurt: are_an_incident(context, &symptoms),
-            is_expected: covers(expected, suspects[0].kind, &suspects[0].culprit),
+            is_expected: is_expected_trouble(expected, suspects[0].kind, &suspects[0].culprit),
             is_simultaneous: suspects.iter().any(|it| it.culprit != suspects[0].culprit),
             suspects,
             symptoms,
@@ -107,7 +107,7 @@ impl Group {
 }
 
 /// A suspect for symptoms that have no known cause. Its description says where their time went.
-fn unexplained(context: &Context, run: &[Symptom]) -> Suspect {
+fn unexplained_symptoms_suspect(context: &Context, run: &[Symptom]) -> Suspect {
     let worst = run.iter().max_by_key(|it| (it.delay, it.failed())).expect("a run is not empty");
     let occurrences = run.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
     let mut suspect = Suspect::new(Kind::Unexplained, String::new(), occurrences);
@@ -156,12 +156,19 @@ fn unexplained(context: &Context, run: &[Symptom]) -> Suspect {
 }
 
 /// Groups the suspects of one family that are seen at the same time.
-fn simultaneous(context: &Context, suspects: Vec<Suspect>, expected: &[Expected]) -> Vec<Group> {
+fn group_simultaneous_suspects(
+    context: &Context,
+    suspects: Vec<Suspect>,
+    expected: &[Expected],
+) -> Vec<Group> {
     let mut families = BTreeMap::<_, Vec<Suspect>>::new();
     for suspect in suspects.into_iter().filter(|it| it.severity.is_some() || it.is_involved) {
         let culprit = (!suspect.is_shared).then(|| suspect.culprit.clone());
-        let family =
-            (suspect.kind.family(), culprit, covers(expected, suspect.kind, &suspect.culprit));
+        let family = (
+            suspect.kind.family(),
+            culprit,
+            is_expected_trouble(expected, suspect.kind, &suspect.culprit),
+        );
         families.entry(family).or_default().push(suspect);
     }
     let runs = families.into_values().flat_map(|all| runs_within(SECOND, all, Suspect::span));
@@ -173,9 +180,10 @@ fn simultaneous(context: &Context, suspects: Vec<Suspect>, expected: &[Expected]
 fn main_cause(context: &Context, slight: &[Suspect], incident: Vec<Symptom>) -> Suspect {
     let period = span(incident.iter().map(Symptom::window));
     let mut near = Vec::from_iter(slight.iter().filter(|it| can_affect(it, period)).cloned());
-    let is_explained = 2 * assign(&mut near, incident.clone()).len() < incident.len();
+    let is_explained =
+        2 * assign_symptoms_to_causes(&mut near, incident.clone()).len() < incident.len();
     let main = near.into_iter().max_by_key(|it| it.symptoms.len()).filter(|_| is_explained);
-    let main = main.unwrap_or_else(|| unexplained(context, &incident));
+    let main = main.unwrap_or_else(|| unexplained_symptoms_suspect(context, &incident));
     Suspect { symptoms: incident, ..main }
 }
 
@@ -204,7 +212,7 @@ pub fn groups(
     mut left: Vec<Symptom>,
     expected: &[Expected],
 ) -> Vec<Group> {
-    let mut groups = simultaneous(context, suspects, expected);
+    let mut groups = group_simultaneous_suspects(context, suspects, expected);
     let mut slight = Vec::new();
     for group in groups.extract_if(.., |group| !group.has_hurt && group.base_severity().is_none()) {
         left.extend(group.symptoms);
@@ -222,7 +230,7 @@ pub fn groups(
     }
     for symptoms in runs(left, |symptom| symptom.period) {
         if let Some(etcd) = context.etcd().filter(|etcd| delays::is_logged(etcd, &symptoms[0])) {
-            let suspect = delays::suspect(context, etcd, symptoms);
+            let suspect = delays::suspect_for_unexplained_delays(context, etcd, symptoms);
             groups.push(Group::new(context, vec![suspect], expected));
         } else if are_an_incident(context, &symptoms) {
             groups.push(Group::new(

@@ -42,7 +42,7 @@ struct LimitDifference {
 }
 
 /// The value of `flag` at `member`, if it is known and a limit.
-fn value(context: &Context, member: &MemberHistory, flag: &str) -> Option<u64> {
+fn limit_flag_value(context: &Context, member: &MemberHistory, flag: &str) -> Option<u64> {
     let quota =
         || Some(context.history_until_end(member).last()?.levels.get(&ResourceKind::Quota)?.limit);
     let value = if flag == QUOTA { quota() } else { member.flags.get(flag).copied() };
@@ -52,7 +52,7 @@ fn value(context: &Context, member: &MemberHistory, flag: &str) -> Option<u64> {
 impl LimitDifference {
     fn of(context: &Context, flag: &'static str) -> Option<LimitDifference> {
         let values = context.peers().filter_map(|(rank, _)| {
-            Some((rank, value(context, context.evidence.member(rank)?, flag)?))
+            Some((rank, limit_flag_value(context, context.evidence.member(rank)?, flag)?))
         });
         let mut values = Vec::from_iter(values);
         let highest = values.iter().map(|(_, value)| *value).max()?;
@@ -73,7 +73,7 @@ impl LimitDifference {
         self.low.iter().map(|rank| context.name(*rank)).collect()
     }
 
-    fn words(&self, context: &Context) -> String {
+    fn describe(&self, context: &Context) -> String {
         let LimitDifference { flag, lowest, .. } = self;
         let (names, highest) = (list(self.names(context)), self.highest_value());
         format!("{flag} is only {lowest} at {names}, but {highest} at the other members.")
@@ -115,7 +115,7 @@ impl LimitDifference {
 
     /// Puts this difference first in the description and the advice of `suspect`.
     fn blame(&self, context: &Context, suspect: &mut Suspect) {
-        suspect.words = format!("{} {}", self.words(context), suspect.words);
+        suspect.words = format!("{} {}", self.describe(context), suspect.words);
         if self.flag == QUOTA && !self.fits_highest_quota(context) {
             return suspect.advice.prepend_step(self.step(context));
         }
@@ -138,7 +138,7 @@ impl LimitDifference {
         suspect.is_shared = true;
         suspect.subject = self.flag.to_owned();
         suspect.members.clone_from(&self.low);
-        suspect.words = self.words(context);
+        suspect.words = self.describe(context);
         suspect.advice = self.step(context).into();
         suspect
     }

@@ -10,7 +10,7 @@ use super::trouble::Trouble;
 use crate::model::baseline::{is_loop, is_ongoing};
 use crate::model::context::{Context, GAP, SECOND};
 use crate::model::kind::Kind;
-use crate::model::phrases::{about, list, subject};
+use crate::model::phrases::{about, client_name_or_default, list};
 use crate::model::suspect::{Severity, span};
 use crate::model::thresholds::MANY_MOVES;
 
@@ -60,7 +60,9 @@ pub fn add_to(context: &Context, trouble: &mut Trouble) {
         _ => MAX_TRIGGER_DELAY,
     };
     let acts = admin_actions(context, action, period.widened(lead, Micros(0)));
-    let clients = list(BTreeSet::from_iter(acts.iter().map(|(_, who)| subject(who).to_owned())));
+    let clients = list(BTreeSet::from_iter(
+        acts.iter().map(|(_, who)| client_name_or_default(who).to_owned()),
+    ));
     let times = span(acts.iter().map(|(at, _)| Period::new(*at, *at)));
     trouble.words += &match acts.len() {
         0 => return,

@@ -11,7 +11,7 @@ use crate::model::advice::Advice;
 use crate::model::baseline::{is_ongoing, is_present};
 use crate::model::context::Context;
 use crate::model::kind::Kind;
-use crate::model::phrases::few;
+use crate::model::phrases::list_first_few;
 use crate::model::suspect::{Culprits, Resource, Severity, Suspect, runs, span};
 use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
@@ -74,7 +74,7 @@ fn reported_suspects(group: &Group) -> impl Iterator<Item = &Suspect> {
 }
 
 /// The distinct `sentences`, in their order.
-fn join<'a>(sentences: impl Iterator<Item = &'a String>) -> String {
+fn join_distinct_sentences<'a>(sentences: impl Iterator<Item = &'a String>) -> String {
     let mut seen = BTreeSet::new();
     let distinct =
         sentences.map(|text| text.trim()).filter(|it| !it.is_empty() && seen.insert(*it));
@@ -82,9 +82,9 @@ fn join<'a>(sentences: impl Iterator<Item = &'a String>) -> String {
 }
 
 /// Describes what was observed, and which other members or clients have the same trouble.
-fn words(group: &Group, culprits: &Culprits) -> String {
+fn describe_group(group: &Group, culprits: &Culprits) -> String {
     let main = &group.suspects[0];
-    let mut words = join(reported_suspects(group).map(|suspect| &suspect.words));
+    let mut words = join_distinct_sentences(reported_suspects(group).map(|suspect| &suspect.words));
     let mut others = culprits.names().to_vec();
     others.retain(|name| {
         !reported_suspects(group).any(|suspect| suspect.culprit.names().contains(name))
@@ -93,7 +93,7 @@ fn words(group: &Group, culprits: &Culprits) -> String {
     if others.is_empty() || main.kind == Kind::Transfer {
         return words;
     }
-    let others = few(&others);
+    let others = list_first_few(&others);
     words += &if main.kind.family() == Kind::SlowLeaderDisk && group.is_simultaneous {
         format!(" Syncs at {others} were slow too, so the disks may share a device or a limit.")
     } else {
@@ -110,7 +110,7 @@ fn advice(group: &Group, is_over: bool) -> Advice {
     for command in
         reported_suspects(group).flat_map(|suspect| &suspect.suggested_limit).filter(|_| !is_over)
     {
-        advice.push_step(suggested_limits::step(command));
+        advice.push_step(suggested_limits::advice_step(command));
     }
     advice
 }
@@ -171,12 +171,12 @@ impl Trouble {
             kind,
             headline: match culprit.names() {
                 [] => title.to_owned(),
-                names => format!("{title}: {}", few(names)),
+                names => format!("{title}: {}", list_first_few(names)),
             },
-            words: words(group, &culprit),
+            words: describe_group(group, &culprit),
             culprit,
             severity,
-            effect: join([&suspects[0].impact].into_iter().chain(&effect)),
+            effect: join_distinct_sentences([&suspects[0].impact].into_iter().chain(&effect)),
             advice: advice.to_string(),
             steps: advice.steps().to_vec(),
             containment: containment.filter(|_| !is_over),

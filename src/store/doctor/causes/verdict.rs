@@ -124,9 +124,9 @@ fn first_sentence(
 }
 
 /// A sentence on how many of the requests in `sum` were slow or failed.
-fn figures(context: &Context, sum: &Slice) -> String {
+fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
     if let Some(sources) = context.etcd() {
-        return etcd::figures(context, sources);
+        return etcd::describe_evidence_sources(context, sources);
     }
     // A member that only reports which peers it reaches has no history, and may have had any
     // requests.
@@ -178,7 +178,7 @@ impl Verdict {
         };
         let mut words = first_sentence(context, status, troubles, failed).to_owned();
         if context.period.length() > Micros(0) {
-            words += &figures(context, &sum);
+            words += &describe_evidence_sources(context, &sum);
         }
         if !context.evidence.is_live && context.etcd().is_none() && status == Status::Healthy {
             words += &format!(" Nothing is known after {}.", time_of_day(context.period.until));

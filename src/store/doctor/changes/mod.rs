@@ -12,7 +12,7 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::model::context::{Context, MINUTE};
-use crate::model::phrases::{about, few, under};
+use crate::model::phrases::{about, list_first_few, under};
 pub use figures::{Figure, Unit};
 use figures::{FigureGroup, Subject};
 use series::{AllSeries, TimeAxis};
@@ -163,7 +163,7 @@ impl Candidate<'_> {
         }
         words += if self.is_daily { ", as on the day before." } else { "." };
         if members.len() > 1 {
-            words += &format!(" It also rose for {}.", few(&members[1..]));
+            words += &format!(" It also rose for {}.", list_first_few(&members[1..]));
         }
         Change {
             figure: self.figure,

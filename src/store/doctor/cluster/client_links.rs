@@ -30,7 +30,11 @@ fn is_sustained(run: &[ClientLinkSample], shows: impl Fn(&Link) -> bool) -> bool
     seconds >= CLIENT_LINK_SECONDS && 3.0 * seconds >= whole
 }
 
-fn suspect(context: &Context, client: &str, run: &[ClientLinkSample]) -> Option<Suspect> {
+fn client_link_suspect(
+    context: &Context,
+    client: &str,
+    run: &[ClientLinkSample],
+) -> Option<Suspect> {
     let mut all = Link::default();
     run.iter().for_each(|(.., link)| all.merge(link));
     let period = span(run.iter().map(|(_, period, _)| *period));
@@ -157,7 +161,7 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = idle_timeouts(context);
     for (client, all) in by_client {
         let runs = runs(all, |(_, period, _)| *period);
-        found.extend(runs.iter().filter_map(|run| suspect(context, client, run)));
+        found.extend(runs.iter().filter_map(|run| client_link_suspect(context, client, run)));
     }
     found
 }

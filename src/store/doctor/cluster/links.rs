@@ -141,7 +141,7 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
 }
 
 /// The fault of a link that has stopped delivering, if its figures fit one.
-fn outage(context: &Context, run: &[LinkSample]) -> Option<Fault> {
+fn outage_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     // The peer must have been running. Otherwise the peer itself may have stopped, and not the
     // link.
     run.iter().find(|one| was_running(context, one.to, one.slice.period))?;
@@ -222,7 +222,9 @@ fn faults(context: &Context, run: Vec<LinkSample>) -> Vec<FaultyLink> {
     let (stopped, slow): (Vec<_>, Vec<_>) = run.into_iter().partition(is_stopped);
     let Some(fault) = degraded_link_fault(context, &slow) else {
         let all = Vec::from_iter(stopped.into_iter().chain(slow));
-        return Vec::from_iter(outage(context, &all).map(|fault| faulty(context, fault, &all)));
+        return Vec::from_iter(
+            outage_fault(context, &all).map(|fault| faulty(context, fault, &all)),
+        );
     };
     // A lossy or saturated link also has long silences, which are no separate fault.
     let is_part_of_it = fault != Fault::Distant
@@ -230,7 +232,7 @@ fn faults(context: &Context, run: Vec<LinkSample>) -> Vec<FaultyLink> {
     if is_part_of_it {
         return vec![faulty(context, fault, &Vec::from_iter(slow.into_iter().chain(stopped)))];
     }
-    let cut = outage(context, &stopped).map(|fault| faulty(context, fault, &stopped));
+    let cut = outage_fault(context, &stopped).map(|fault| faulty(context, fault, &stopped));
     cut.into_iter().chain([faulty(context, fault, &slow)]).collect()
 }
 
@@ -326,7 +328,7 @@ fn explain(
 }
 
 /// One suspect for the same fault on several links at the same time.
-fn suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
+fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
     all.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
     let pairs = BTreeSet::from_iter(all.iter().map(|it| (it.from.min(it.to), it.from.max(it.to))));
     let mut members = Vec::from_iter(BTreeSet::from_iter(pairs.iter().flat_map(|(a, b)| [*a, *b])));
@@ -427,5 +429,5 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     let period =
         |faulty: &FaultyLink| -> Period { span(faulty.occurrences.iter().map(|it| it.period)) };
     let together = by_fault.into_values().flat_map(|all| runs_within(SECOND, all, period));
-    together.map(|all| suspect(context, all)).collect()
+    together.map(|all| link_fault_suspect(context, all)).collect()
 }

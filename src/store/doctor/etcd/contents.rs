@@ -6,7 +6,7 @@ use laconic_history::{SnapshotContents, StorageUsage};
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{count, counted, size};
 
-use crate::model::phrases::subject;
+use crate::model::phrases::client_name_or_default;
 
 /// How many rows each table has without `--full`.
 const FEW_ROWS: usize = 3;
@@ -38,7 +38,7 @@ fn writers(contents: &SnapshotContents, most: usize) -> Vec<String> {
     keys.truncate(most);
     keys.extend(busiest.filter(|busiest| keys.iter().all(|row| 2 * row.writes < busiest.writes)));
     let line = |row: &StorageUsage| {
-        let who = subject(&row.who);
+        let who = client_name_or_default(&row.who);
         let times = counted(row.writes, "time", "times");
         format!("{who} wrote {} {times}, with {} in all.", row.what, size(row.written_bytes))
     };

@@ -76,7 +76,11 @@ const fn step_explanation(step: Step, is_single: bool) -> (&'static str, &'stati
 
 /// Builds the finding for a `run` of slow or failed requests in etcd's log that no measured fault
 /// explains. The finding names the member with the longest delay.
-pub fn suspect(context: &Context, etcd: &Etcd, run: Vec<Symptom>) -> Suspect {
+pub fn suspect_for_unexplained_delays(
+    context: &Context,
+    etcd: &Etcd,
+    run: Vec<Symptom>,
+) -> Suspect {
     let worst = run.iter().max_by_key(|it| (it.delay, it.failed())).expect("a run is not empty");
     let rank = worst.member;
     let period = span(run.iter().map(|symptom| symptom.period));

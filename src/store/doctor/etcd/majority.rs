@@ -7,7 +7,9 @@ use laconic_history::{Etcd, Event, LoggedMessage, Period};
 
 use super::messages::{MessageEffect, Row};
 use super::procedures::Procedure;
-use super::remarks::{during, have_others_a_leader, period_of, quotation, still_holds};
+use super::remarks::{
+    have_others_a_leader, messages_in_period, period_of, quote_logged_message, still_holds,
+};
 use crate::model::advice::Advice;
 use crate::model::context::{Context, GAP};
 use crate::model::kind::Kind;
@@ -162,7 +164,7 @@ impl<'a> Outage<'a> {
         suspect.impact = self.harm(context);
         suspect.words =
             format!("{} reached no majority, and had no leader.", list(self.names(context)));
-        suspect.add_sentence(&quotation(context, self.last));
+        suspect.add_sentence(&quote_logged_message(context, self.last));
         let links = context.sum(self.period).links;
         for (rank, link) in links.iter().filter(|(_, link)| !link.error.is_empty()).take(2) {
             suspect.add_sentence(&format!(
@@ -198,7 +200,7 @@ impl<'a> Outage<'a> {
 
 /// Adds these outages. They replace the suspects that show only a part of them.
 pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
-    let remarks = during(context, etcd).filter(|remark| is_outage(context, remark));
+    let remarks = messages_in_period(context, etcd).filter(|remark| is_outage(context, remark));
     for run in runs(remarks, |remark| period_of(context, remark)) {
         let outage = Outage::of(context, &run);
         let has_cause = suspects.iter().any(|suspect| outage.is_caused_by(suspect));

@@ -61,7 +61,7 @@ pub struct Row {
     pub refuses_change: bool,
     /// The kind of trouble as which the messages are reported.
     pub trouble: Option<Kind>,
-    /// The cause. `procedures::fill` lists the names that may stand in braces.
+    /// The cause. `procedures::fill_placeholders` lists the names that may stand in braces.
     pub(crate) cause: String,
     /// What to do first.
     #[serde(default)]

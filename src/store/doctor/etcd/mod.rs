@@ -34,7 +34,7 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
     remarks::add_causes(context, etcd, suspects);
     majority::add_suspects(context, etcd, suspects);
     delays::add_slow_disks_from_totals(context, etcd, suspects);
-    timers::quote(context, suspects);
+    timers::add_timer_advice(context, suspects);
 }
 
 /// The first sentence of a verdict without trouble. A source that sees little cannot prove health.
@@ -62,7 +62,7 @@ pub fn healthy_first_sentence(context: &Context, etcd: &Etcd) -> &'static str {
 }
 
 /// One sentence about each source of the evidence, each preceded by a space.
-pub fn figures(context: &Context, etcd: &Etcd) -> String {
+pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
     let mut words = String::new();
     if let Some(sampled) =
         etcd.sampled.filter(|it| it.overlaps(context.period) && !etcd.measured.is_empty())

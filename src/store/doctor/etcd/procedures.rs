@@ -5,7 +5,7 @@ use laconic_history::MemberSetup;
 use laconic_history::counts::bytes_of;
 use serde::Deserialize;
 
-use crate::model::advice::{Advice, quoted};
+use crate::model::advice::{Advice, shell_quote};
 use crate::model::context::Context;
 
 /// A series of steps that several kinds of trouble share in their advice.
@@ -113,9 +113,14 @@ impl Procedure {
 
 /// Replaces the placeholders in braces in `text` by their values. A value is never searched for
 /// further placeholders.
-pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &MemberSetup) -> String {
+pub fn fill_placeholders(
+    text: &str,
+    member: &str,
+    peer: Option<&str>,
+    setup: &MemberSetup,
+) -> String {
     let word = |value: &Option<String>, unknown: &str| match value {
-        Some(value) if !value.starts_with('-') => quoted(&bytes_of(value)),
+        Some(value) if !value.starts_with('-') => shell_quote(&bytes_of(value)),
         _ => unknown.to_owned(),
     };
     let part = |(place, part): (usize, &str)| match part {
@@ -135,5 +140,5 @@ pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &MemberSetup) -
 pub fn fill_for(context: &Context, rank: u8, peer: Option<u8>, text: &str) -> String {
     let setup = context.etcd().and_then(|etcd| etcd.setups.get(&rank)).cloned();
     let peer = peer.map(|peer| context.name(peer));
-    fill(text, &context.name(rank), peer.as_deref(), &setup.unwrap_or_default())
+    fill_placeholders(text, &context.name(rank), peer.as_deref(), &setup.unwrap_or_default())
 }

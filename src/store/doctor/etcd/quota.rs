@@ -7,7 +7,7 @@ use laconic_history::{Etcd, MemberHistory, ResourceKind, SnapshotContents, Stora
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted, percent, size};
 
-use crate::model::advice::{Advice, DISARM, REVISION, argument, quoted};
+use crate::model::advice::{Advice, DISARM, REVISION, shell_argument, shell_quote};
 use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::phrases::about;
@@ -103,7 +103,7 @@ fn reachable_urls(context: &Context) -> Vec<String> {
 
 /// The start of a command for these `urls`. etcdctl refuses the flag if the variable is set too.
 fn etcdctl_at(urls: &[String]) -> String {
-    format!("ETCDCTL_ENDPOINTS={} etcdctl", quoted(urls.join(",").as_bytes()))
+    format!("ETCDCTL_ENDPOINTS={} etcdctl", shell_quote(urls.join(",").as_bytes()))
 }
 
 /// The checks to make before a database of `file_bytes` is changed. `file_bytes` is 0 if the size
@@ -126,7 +126,7 @@ fn preconditions(context: &Context, file_bytes: u64) -> Advice {
 }
 
 /// The step that defragments. `--cluster` would wait for a member that is down.
-fn defragmentation(context: &Context) -> String {
+fn defragmentation_step(context: &Context) -> String {
     let urls = reachable_urls(context);
     let (command, place) = match urls.len() {
         0 => ("etcdctl defrag".to_owned(), ", at each member that answers"),
@@ -151,7 +151,7 @@ fn raise_quota_step(quota: u64) -> String {
 /// The step for a store whose current values fill the `quota`.
 fn step_for_live_data(etcd: &Etcd, quota: u64) -> String {
     let largest = etcd.contents.as_ref().and_then(|contents| contents.prefixes.first());
-    let prefix = argument(largest.map_or("", |row| &row.what));
+    let prefix = shell_argument(largest.map_or("", |row| &row.what));
     format!(
         "A compaction alone may free little, so {}. Or delete what is not needed, beginning with \
          the keys that `etcdctl get --prefix --keys-only --limit=20 {prefix}` shows.",
@@ -223,7 +223,7 @@ pub fn add_quota_breakdown(
         let compact = format!("etcdctl compact --physical --command-timeout=10m {REVISION}");
         suspect.advice.push_step(format!("Drop the old versions with `{compact}`."));
     }
-    suspect.advice.push_step(defragmentation(context));
+    suspect.advice.push_step(defragmentation_step(context));
     if is_full {
         suspect.advice.push_step(format!("Allow puts again with {DISARM}."));
     }

@@ -17,7 +17,10 @@ use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
 use crate::model::thresholds::UNKNOWN_WARNINGS;
 
 /// The logged messages of the diagnosed period.
-pub fn during<'a>(context: &Context, etcd: &'a Etcd) -> impl Iterator<Item = &'a LoggedMessage> {
+pub fn messages_in_period<'a>(
+    context: &Context,
+    etcd: &'a Etcd,
+) -> impl Iterator<Item = &'a LoggedMessage> {
     etcd.remarks.iter().filter(|remark| period_of(context, remark).overlaps(context.period))
 }
 
@@ -46,7 +49,7 @@ pub fn have_others_a_leader(context: &Context, remark: &LoggedMessage) -> bool {
 }
 
 /// A sentence that quotes `remark`.
-pub fn quotation(context: &Context, remark: &LoggedMessage) -> String {
+pub fn quote_logged_message(context: &Context, remark: &LoggedMessage) -> String {
     let (name, quote) = (context.name(remark.rank), &remark.quote);
     match remark.count {
         _ if quote.is_empty() => String::new(),
@@ -62,13 +65,17 @@ fn base_suspect(context: &Context, kind: Kind, remark: &LoggedMessage) -> Suspec
     suspect
 }
 
-fn known(context: &Context, remark: &LoggedMessage, row: &Row) -> Option<Suspect> {
+fn suspect_for_known_message(
+    context: &Context,
+    remark: &LoggedMessage,
+    row: &Row,
+) -> Option<Suspect> {
     let filled = |text: &String| fill_for(context, remark.rank, remark.peer, text);
     let mut suspect = base_suspect(context, row.trouble?, remark);
     suspect.subject.clone_from(&row.name);
     suspect.is_shared = remark.level < LogLevel::Fatal;
     suspect.words = filled(&row.cause);
-    suspect.add_sentence(&quotation(context, remark));
+    suspect.add_sentence(&quote_logged_message(context, remark));
 
     suspect.advice = row.steps.iter().map(filled).collect();
     if let Some(procedure) = row.procedure {
@@ -92,7 +99,7 @@ fn unknown_ending(context: &Context, remark: &LoggedMessage) -> Suspect {
     let mut suspect = base_suspect(context, Kind::Crash, remark);
     suspect.subject.clone_from(&remark.quote);
     suspect.words = format!("{name} has ended with an error that the doctor does not know.");
-    suspect.add_sentence(&quotation(context, remark));
+    suspect.add_sentence(&quote_logged_message(context, remark));
     suspect.advice = Advice::from([
         format!("Copy the data directory of {name}, and delete nothing in it."),
         "Search etcd's issues for this error. A panic is often a bug that a later patch release \
@@ -124,7 +131,9 @@ fn add_downtime(context: &Context, remark: &LoggedMessage, suspect: &mut Suspect
 fn cause(context: &Context, remark: &LoggedMessage) -> Option<Suspect> {
     let is_fatal = remark.level == LogLevel::Fatal;
     let mut suspect = match Row::of(remark) {
-        Some(row) if is_fatal || row.effect == MessageEffect::Fault => known(context, remark, row)?,
+        Some(row) if is_fatal || row.effect == MessageEffect::Fault => {
+            suspect_for_known_message(context, remark, row)?
+        }
         None if is_fatal => unknown_ending(context, remark),
         _ => return None,
     };
@@ -151,7 +160,7 @@ fn is_effect(other: &Suspect, cause: &Suspect) -> bool {
 /// Adds the causes that the logs name. They replace the suspects that only see their effects.
 pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
     // The lines that name the other member say more, so they become the main suspects.
-    let mut remarks = Vec::from_iter(during(context, etcd));
+    let mut remarks = Vec::from_iter(messages_in_period(context, etcd));
     remarks.sort_by_key(|remark| remark.peer.is_none());
     let mut causes = Vec::<Suspect>::new();
     for remark in remarks {
@@ -181,10 +190,10 @@ pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
     suspects.extend(causes);
 }
 
-fn unknown(context: &Context, remark: &LoggedMessage) -> Suspect {
+fn suspect_for_unknown_message(context: &Context, remark: &LoggedMessage) -> Suspect {
     let mut suspect = base_suspect(context, Kind::UnknownMessages, remark);
     suspect.subject.clone_from(&remark.quote);
-    suspect.words = quotation(context, remark);
+    suspect.words = quote_logged_message(context, remark);
     suspect.advice = "Read the log around these lines, and search etcd's issues for them.".into();
     if remark.level < LogLevel::Error && remark.count < UNKNOWN_WARNINGS {
         suspect.severity = Some(Severity::Note);
@@ -216,13 +225,16 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
                 let is_explained = causes.any(|it| {
                     is_serious(it) || is_measured(it) || (is_restart(it) && !remark.is_open)
                 });
-                known(context, remark, row).filter(|_| !is_explained)
+                suspect_for_known_message(context, remark, row).filter(|_| !is_explained)
             }
             Some(_) => None,
-            None => (!causes.any(is_serious)).then(|| unknown(context, remark)),
+            None => (!causes.any(is_serious)).then(|| suspect_for_unknown_message(context, remark)),
         }
     };
-    during(context, etcd).filter(|it| it.level < LogLevel::Fatal).filter_map(suspect).collect()
+    messages_in_period(context, etcd)
+        .filter(|it| it.level < LogLevel::Fatal)
+        .filter_map(suspect)
+        .collect()
 }
 
 /// The log lines of one member with one message that names no cause.
@@ -245,7 +257,7 @@ pub fn other_messages(context: &Context, etcd: &Etcd) -> Vec<MessageCount> {
         names_no_cause && it.level < LogLevel::Fatal && !it.quote.is_empty()
     };
     let mut counts = BTreeMap::new();
-    for remark in during(context, etcd).filter(is_other) {
+    for remark in messages_in_period(context, etcd).filter(is_other) {
         let LoggedMessage { rank, row, level, quote, period, .. } = remark;
         let is_unknown_error = row.is_none() && *level == LogLevel::Error;
         let new = MessageCount {

@@ -203,7 +203,7 @@ pub fn is_remote(context: &Context, etcd: &Etcd, rank: u8, round_trip_us: u64) -
 }
 
 /// Adds the advice on timers to the `suspects` that it bears on.
-pub fn quote(context: &Context, suspects: &mut [Suspect]) {
+pub fn add_timer_advice(context: &Context, suspects: &mut [Suspect]) {
     let Some(advice) = timer_advice(context.evidence, TimerFlags::default()) else { return };
     let mut step = advice.action();
     if advice.is_provisional() {

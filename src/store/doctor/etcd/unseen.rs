@@ -3,7 +3,7 @@
 use laconic_history::Etcd;
 use laconic_util::words::counted;
 
-use crate::model::advice::quoted;
+use crate::model::advice::shell_quote;
 use crate::model::context::Context;
 use crate::model::phrases::{about, list};
 
@@ -65,7 +65,7 @@ fn of_sampling(context: &Context, etcd: &Etcd) -> Vec<String> {
 }
 
 fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
-    let url = quoted(context.endpoint().unwrap_or("127.0.0.1:2379").as_bytes());
+    let url = shell_quote(context.endpoint().unwrap_or("127.0.0.1:2379").as_bytes());
     let sample = format!("`laconic doctor --endpoints={url}`");
     if etcd.logged.is_empty() && etcd.contents.is_none() {
         return vec![format!(
@@ -102,7 +102,7 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
 }
 
 /// Lists what the doctor could not see, each with the way to see it.
-pub fn unseen(context: &Context, etcd: &Etcd) -> Vec<String> {
+pub fn missing_evidence_notes(context: &Context, etcd: &Etcd) -> Vec<String> {
     let mut lines =
         if etcd.sampled.is_some() { of_sampling(context, etcd) } else { of_files(context, etcd) };
     if etcd.unknown_writer.is_some() {

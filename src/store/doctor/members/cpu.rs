@@ -106,7 +106,7 @@ fn explain_etcd(figures: &Processor, seconds: f64) -> (Kind, String, &'static st
     (Kind::PausedProcess, words, advice)
 }
 
-fn suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Suspect {
+fn cpu_suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Suspect {
     let mut figures = Processor::default();
     let mut seconds = 0.0;
     for (slice, _) in run {
@@ -142,7 +142,7 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
         let slices = context.around(member).iter();
         let seen = slices.filter_map(|slice| Some((slice, occurrence(context, slice)?)));
         let runs = runs_by_size(seen.collect(), |(_, occurrence)| *occurrence);
-        found.extend(runs.iter().map(|run| suspect(context, rank, run)));
+        found.extend(runs.iter().map(|run| cpu_suspect(context, rank, run)));
     }
     found
 }

@@ -230,7 +230,12 @@ fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
 
 /// The suspect for a member that does not answer now. `silence` is what the other members have
 /// noticed.
-fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
+fn missing_member_suspect(
+    context: &Context,
+    rank: u8,
+    reason: &str,
+    silence: Option<Silence>,
+) -> Suspect {
     let name = context.name(rank);
     let period = silence.as_ref().map_or(context.end(), |it| it.period.joined(context.end()));
     let link = silence.as_ref().map(|silence| &silence.link);
@@ -279,7 +284,12 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
 
 /// The suspect for a member that did not answer, and whose own history does not say why. `all` are
 /// all its silences.
-fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> Suspect {
+fn silent_member_suspect(
+    context: &Context,
+    rank: u8,
+    silence: &Silence,
+    all: &[&Silence],
+) -> Suspect {
     let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [silence.period]);
     let length = time(silence.period.length().0);
     suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
@@ -317,7 +327,7 @@ fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> S
 }
 
 /// The suspect for a member whose own history ends with a failure that no other member has noticed.
-fn failed(context: &Context, rank: u8) -> Option<Suspect> {
+fn failed_member_suspect(context: &Context, rank: u8) -> Option<Suspect> {
     let (at, ExitKind::Failure(failure)) = reported_exit(context, rank)? else { return None };
     let period = Period::new(at.since(SECOND), at + Micros(1));
     let mut suspect = Suspect::of_process(Kind::Crash, context, rank, [period]);
@@ -340,7 +350,7 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
     });
     let mut found = restarts::suspects(context, rank, &restarts);
     if let Some(absent) = absent {
-        let mut missing = missing(context, rank, &absent.reason, last_silence);
+        let mut missing = missing_member_suspect(context, rank, &absent.reason, last_silence);
         // A member that keeps crashing is one trouble, whether it is up or down at this moment.
         let recently = missing.span().widened(GAP, Micros(0));
         if let Some(crashes) = found.pop_if(|it| it.kind == Kind::Crash && it.was_seen_in(recently))
@@ -374,9 +384,9 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
     };
     let long = silences.iter().filter(|it| it.period.length() > SECOND && !is_founding(it));
     let long = Vec::from_iter(long);
-    found.extend(long.iter().map(|silence| silent(context, rank, silence, &long)));
+    found.extend(long.iter().map(|silence| silent_member_suspect(context, rank, silence, &long)));
     if found.iter().all(|suspect| suspect.kind != Kind::MissingMember) {
-        found.extend(failed(context, rank));
+        found.extend(failed_member_suspect(context, rank));
     }
     found
 }

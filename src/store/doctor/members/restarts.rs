@@ -169,7 +169,7 @@ pub fn stalemate(failure: &str) -> Option<(&str, String)> {
     (ErrorCause::of(failure) == Some(ErrorCause::Stalemate)).then(|| (cause, format!("{advice}.")))
 }
 
-fn remedy(failure: &str) -> &'static str {
+fn advice_for_failure(failure: &str) -> &'static str {
     match ErrorCause::of(failure) {
         Some(ErrorCause::NoInode) => {
             "Delete small files outside its data directory, which `du --inodes` finds"
@@ -182,7 +182,7 @@ fn remedy(failure: &str) -> &'static str {
 
 /// What to do about a member that has ended with `failure`.
 pub fn advice_after(failure: &str) -> String {
-    format!("{}, and start it again.", remedy(failure))
+    format!("{}, and start it again.", advice_for_failure(failure))
 }
 
 fn add_memory(suspect: &mut Suspect, last: &Restart) {
@@ -223,7 +223,7 @@ fn add_memory(suspect: &mut Suspect, last: &Restart) {
     }
 }
 
-fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
+fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
     let last = restarts.last()?;
     let name = context.name(rank);
     let away = restarts.iter().map(|it| it.started_at.since(it.period.from).0).max();
@@ -266,7 +266,7 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
         }
         ExitKind::Failure(failure) => {
             suspect.words = format!("{name} failed{how_often}. It ended with: {failure}.");
-            suspect.advice = format!("{}.", remedy(failure)).into();
+            suspect.advice = format!("{}.", advice_for_failure(failure)).into();
         }
         ExitKind::Crash | ExitKind::Never | ExitKind::Unknown => {
             suspect.words = format!("{name} crashed or was killed{how_often}.");
@@ -298,5 +298,5 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
 pub fn suspects(context: &Context, rank: u8, restarts: &[Restart]) -> Vec<Suspect> {
     let (orderly, others): (Vec<_>, _) =
         restarts.iter().partition(|it| it.ending == ExitKind::Stop);
-    [orderly, others].iter().filter_map(|same| suspect(context, rank, same)).collect()
+    [orderly, others].iter().filter_map(|same| restart_suspect(context, rank, same)).collect()
 }

@@ -80,7 +80,7 @@ impl fmt::Display for Advice {
 }
 
 /// Quotes `word` for a shell. A backtick is escaped too, because it ends a command in a step.
-pub fn quoted(word: &[u8]) -> String {
+pub fn shell_quote(word: &[u8]) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "/:._-+=@,".contains(letter);
     let is_visible = |letter: char| {
         letter == ' ' || letter.is_alphanumeric() || (letter.is_ascii_graphic() && letter != '`')
@@ -93,15 +93,15 @@ pub fn quoted(word: &[u8]) -> String {
 }
 
 /// Quotes a key or a user, in the form that the evidence shows, as the last argument of a command.
-pub fn argument(name: &str) -> String {
+pub fn shell_argument(name: &str) -> String {
     let end_of_flags = if name.starts_with('-') { "-- " } else { "" };
-    format!("{end_of_flags}{}", quoted(&bytes_of(name)))
+    format!("{end_of_flags}{}", shell_quote(&bytes_of(name)))
 }
 
 #[test]
 fn a_shell_reads_back_each_quoted_word() {
     for word in [&b"/jobs/"[..], b"", b"a b'c $HOME;\\", b"`id`'\n\xff\"", "größe".as_bytes()] {
-        let script = format!("printf %s {}", quoted(word));
+        let script = format!("printf %s {}", shell_quote(word));
         let printed = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
         assert_eq!(printed.stdout, word);
         assert!(!script.contains(['`', '\n']));

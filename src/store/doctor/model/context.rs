@@ -9,7 +9,7 @@ use laconic_history::{
 };
 use laconic_raft::Micros;
 
-use super::advice::quoted;
+use super::advice::shell_quote;
 use super::thresholds::{Delay, LONG_PAUSE};
 
 pub const SECOND: Micros = Micros::from_seconds(1);
@@ -228,7 +228,7 @@ impl<'a> Context<'a> {
 
     /// The `--endpoints` flag for this cluster, preceded by a space, or empty if no URL is known.
     pub fn endpoints_flag(&self) -> String {
-        let flag = |url: &str| format!(" --endpoints={}", quoted(url.as_bytes()));
+        let flag = |url: &str| format!(" --endpoints={}", shell_quote(url.as_bytes()));
         self.endpoint().map(flag).unwrap_or_default()
     }
 

@@ -37,7 +37,7 @@ impl FromStr for Expected {
 }
 
 /// Whether `expected` covers this `kind` for all these `culprits`.
-pub fn covers(expected: &[Expected], kind: Kind, culprits: &Culprits) -> bool {
+pub fn is_expected_trouble(expected: &[Expected], kind: Kind, culprits: &Culprits) -> bool {
     let has = |culprit: Option<&String>| {
         expected.iter().any(|it| it.kind == kind && it.culprit.as_ref() == culprit)
     };

@@ -37,7 +37,7 @@ pub fn list(items: impl IntoIterator<Item = String>) -> String {
 }
 
 /// A list of the first few `names`, and how many others there are.
-pub fn few(names: &[String]) -> String {
+pub fn list_first_few(names: &[String]) -> String {
     match names {
         [first, second, rest @ ..] if rest.len() > 1 => {
             format!("{first}, {second} and {} others", rest.len())
@@ -58,7 +58,7 @@ pub fn byte_rate(count: u64, seconds: f64) -> String {
 }
 
 /// The client `who` at the start of a sentence. Most sources of etcd do not name it.
-pub fn subject(who: &str) -> &str {
+pub fn client_name_or_default(who: &str) -> &str {
     if who.is_empty() { "A client" } else { who }
 }
 
@@ -90,8 +90,11 @@ pub fn top_writer(sum: &Slice) -> Option<(UsageRow, String)> {
         .filter(|key| key.who == source.who && 2 * key.tally.bytes_written > written);
     let place = key.map_or_else(|| under(&source.what), |key| format!(" to the key {}", key.what));
     let share = percent(part(written, sum.total.bytes_written).min(1.0));
-    let words =
-        format!("{} wrote {}{place}, {share} of the bytes.", subject(&source.who), size(written));
+    let words = format!(
+        "{} wrote {}{place}, {share} of the bytes.",
+        client_name_or_default(&source.who),
+        size(written)
+    );
     Some((source.clone(), words))
 }
 
@@ -138,7 +141,7 @@ pub fn maintenance(sum: &Slice) -> String {
     let jobs = [(Operation::Defragment, "a defragmentation"), (Operation::Backup, "a backup")];
     let found = jobs.into_iter().find_map(|(operation, job)| {
         let source = sum.sources.iter().find(|source| source.operation == operation)?;
-        Some(format!("{} ran {job} at that time.", subject(&source.who)))
+        Some(format!("{} ran {job} at that time.", client_name_or_default(&source.who)))
     });
     found.unwrap_or_default()
 }

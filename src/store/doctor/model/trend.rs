@@ -45,13 +45,13 @@ impl Growth {
     }
 }
 
-fn points(slices: &[Slice], resource_kind: ResourceKind) -> Vec<Point> {
+fn level_samples(slices: &[Slice], resource_kind: ResourceKind) -> Vec<Point> {
     let point = |slice: &Slice| Some((slice.period.until, slice.levels.get(&resource_kind)?.value));
     slices.iter().filter_map(point).collect()
 }
 
 /// The growth of `points`, if it is steady: each third of their time must contribute to it.
-fn steady(points: &[Point]) -> Option<Growth> {
+fn steady_growth(points: &[Point]) -> Option<Growth> {
     let (&(from, first), &(until, last)) = points.first().zip(points.last())?;
     let period = Period::new(from, until);
     let grown = last.checked_sub(first).filter(|grown| *grown > 0)?;
@@ -70,13 +70,13 @@ fn longest_steady(points: &[Point]) -> Option<Growth> {
     let (end, _) = *points.last()?;
     HORIZONS.into_iter().find_map(|seconds| {
         let from = end.since(Micros::from_seconds(seconds));
-        steady(&points[points.partition_point(|(at, _)| *at < from)..])
+        steady_growth(&points[points.partition_point(|(at, _)| *at < from)..])
     })
 }
 
 /// How `resource_kind` has grown up to the end of `slices`, if steadily.
 pub fn growth(slices: &[Slice], resource_kind: ResourceKind) -> Option<Growth> {
-    longest_steady(&points(slices, resource_kind))
+    longest_steady(&level_samples(slices, resource_kind))
 }
 
 /// When the history was compacted: the index of each slice that has fewer revisions than the one
@@ -127,7 +127,7 @@ pub fn lasting_growth(slices: &[Slice], resource_kind: ResourceKind, limit: u64)
     recent.or_else(|| {
         // The space is freed a moment after the compaction.
         let troughs = compactions.windows(2).filter_map(|pair| {
-            points(&slices[pair[0]..pair[1]], resource_kind)
+            level_samples(&slices[pair[0]..pair[1]], resource_kind)
                 .into_iter()
                 .min_by_key(|(_, value)| *value)
         });

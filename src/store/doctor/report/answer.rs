@@ -25,7 +25,7 @@ const MAX_MOMENTS: usize = 30;
 const MAX_MESSAGES: usize = 5;
 
 /// Since when a trouble was seen, and whether it is over.
-fn when(trouble: &Trouble, verdict: &Verdict) -> String {
+fn describe_time_span(trouble: &Trouble, verdict: &Verdict) -> String {
     let first = trouble.periods[0];
     let last = trouble.periods[trouble.periods.len() - 1];
     let began = time_of_day(first.from);
@@ -65,7 +65,7 @@ pub fn label(trouble: &Trouble) -> &'static str {
 pub fn details(trouble: &Trouble, verdict: &Verdict) -> Vec<(&'static str, String)> {
     let remedy = if trouble.severity == Severity::Note { "If it matters" } else { "What to do" };
     let mut lines = vec![
-        ("When", when(trouble, verdict)),
+        ("When", describe_time_span(trouble, verdict)),
         ("Effect", trouble.effect.clone()),
         ("Evidence", trouble.words.clone()),
         (remedy, trouble.advice.clone()),
@@ -91,7 +91,7 @@ fn entries(troubles: &[Trouble], verdict: &Verdict) -> Vec<Block> {
 }
 
 /// The verdict, the first `count` of the `current` troubles in full, and the others' headlines.
-fn screen(verdict: &Verdict, current: &[Trouble], count: usize) -> Vec<Block> {
+fn first_screen(verdict: &Verdict, current: &[Trouble], count: usize) -> Vec<Block> {
     let (whole, rest) = current.split_at(count);
     let mut blocks = vec![Block::Paragraph(verdict.words.clone())];
     blocks.extend(entries(whole, verdict));
@@ -118,12 +118,13 @@ pub const fn no_changes(diagnosis: &Diagnosis) -> &'static str {
 pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
     let Diagnosis { verdict, troubles, changes, .. } = diagnosis;
     let (current, others) = troubles.split_at(troubles.partition_point(Trouble::is_current));
-    let fits =
-        |count: &usize| text(&screen(verdict, current, *count)).lines().count() <= SCREEN_LINES;
+    let fits = |count: &usize| {
+        text(&first_screen(verdict, current, *count)).lines().count() <= SCREEN_LINES
+    };
     // A single trouble needs no list of headlines, however long it is.
     let least = usize::from(current.len() == 1);
     let count = (least..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(least);
-    let mut blocks = screen(verdict, current, count);
+    let mut blocks = first_screen(verdict, current, count);
     blocks.extend(entries(&current[count..], verdict));
     blocks.extend(entries(others, verdict));
     // Most sources of etcd have no past, and the answer ends by saying so.

@@ -11,7 +11,7 @@ use crate::diagnosis::Diagnosis;
 use crate::model::phrases::{about, time, under};
 use crate::summary::{LevelRow, LinkRow, MemberRow, SymptomRow};
 
-fn symptoms(rows: &[SymptomRow]) -> Vec<Block> {
+fn symptom_table(rows: &[SymptomRow]) -> Vec<Block> {
     if rows.is_empty() {
         return Vec::new();
     }
@@ -34,7 +34,7 @@ fn symptoms(rows: &[SymptomRow]) -> Vec<Block> {
     blocks
 }
 
-fn link(row: &LinkRow) -> Option<String> {
+fn describe_link(row: &LinkRow) -> Option<String> {
     match (row.is_open, row.figures.closes) {
         (true, 0) => None,
         (true, closes) => {
@@ -44,7 +44,7 @@ fn link(row: &LinkRow) -> Option<String> {
     }
 }
 
-fn members(rows: &[MemberRow]) -> Vec<Block> {
+fn member_table(rows: &[MemberRow]) -> Vec<Block> {
     let shown = |us: u64| if us == 0 { "-".to_owned() } else { time(us) };
     let row = |row: &MemberRow| {
         vec![
@@ -63,7 +63,7 @@ fn members(rows: &[MemberRow]) -> Vec<Block> {
     let links = rows.iter().flat_map(|row| {
         row.links
             .iter()
-            .filter_map(link)
+            .filter_map(describe_link)
             .map(|words| format!("The link from {} {words}.", row.name))
     });
     let links = Vec::from_iter(links);
@@ -114,7 +114,7 @@ pub const fn resource_label(resource_kind: ResourceKind) -> &'static str {
     }
 }
 
-fn level(row: &LevelRow) -> Vec<String> {
+fn level_row(row: &LevelRow) -> Vec<String> {
     let LevelRow { name, value, limit, .. } = *row;
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let (now, left) = match name {
@@ -133,7 +133,7 @@ fn level(row: &LevelRow) -> Vec<String> {
     ]
 }
 
-fn holders(row: &LevelRow) -> Option<String> {
+fn describe_holders(row: &LevelRow) -> Option<String> {
     let holder = |Holder { who, what, amount: held }: &Holder| {
         let name = if who.is_empty() { what.clone() } else { format!("{who}{}", under(what)) };
         match row.name {
@@ -163,9 +163,9 @@ pub fn limits_table(limits: &[PrefixLimit]) -> Block {
 /// The tables of a diagnosis.
 pub fn overview(diagnosis: &Diagnosis) -> Vec<Block> {
     let Diagnosis { member_states, levels, prefix_limits, .. } = diagnosis;
-    let mut blocks = symptoms(&diagnosis.symptoms);
+    let mut blocks = symptom_table(&diagnosis.symptoms);
     if !member_states.is_empty() {
-        blocks.extend(members(member_states));
+        blocks.extend(member_table(member_states));
     }
     // etcd does not remember its backups.
     if diagnosis.unseen.is_empty() {
@@ -178,8 +178,8 @@ pub fn overview(diagnosis: &Diagnosis) -> Vec<Block> {
     if !levels.is_empty() {
         let head = ["level", "highest at", "now", "of the limit", "trend", "left"];
         blocks.push(heading("Levels"));
-        blocks.push(table(&head, 2, levels.iter().map(|row| level(row)).collect()));
-        let largest = Vec::from_iter(levels.into_iter().filter_map(holders));
+        blocks.push(table(&head, 2, levels.iter().map(|row| level_row(row)).collect()));
+        let largest = Vec::from_iter(levels.into_iter().filter_map(describe_holders));
         if !largest.is_empty() {
             blocks.extend([heading("Largest holders"), Block::List(largest)]);
         }

@@ -6,7 +6,7 @@ use laconic_util::words::counted;
 
 use crate::model::context::{Context, GAP, SECOND};
 use crate::model::kind::Kind;
-use crate::model::phrases::{byte_rate, maintenance, subject, time};
+use crate::model::phrases::{byte_rate, client_name_or_default, maintenance, time};
 use crate::model::suspect::{
     Occurrence, Resource, Suspect, runs_by_size, runs_within, span, warning_if,
 };
@@ -180,8 +180,10 @@ fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
         suspect.advice.push_step(ADVICE);
     }
     if let Some(source) = sum.sources.iter().find(|source| source.operation == Operation::Compact) {
-        suspect
-            .add_sentence(&format!("{} compacted the history at that time.", subject(&source.who)));
+        suspect.add_sentence(&format!(
+            "{} compacted the history at that time.",
+            client_name_or_default(&source.who)
+        ));
     }
     suspect
 }

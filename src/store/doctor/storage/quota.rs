@@ -236,7 +236,11 @@ pub fn add_quota_breakdown<'a>(
     }
     if let Some(UsageRow { who, what, .. }) = source {
         suspect.advice.push_step(format!("If those writes are a fault, correct or stop {who}."));
-        suspect.suggested_limit =
-            suggested_limits::command(context, suspect, Target::Prefix(&what), &written);
+        suspect.suggested_limit = suggested_limits::suggest_limit_command(
+            context,
+            suspect,
+            Target::Prefix(&what),
+            &written,
+        );
     }
 }

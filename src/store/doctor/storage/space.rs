@@ -29,7 +29,7 @@ const RESERVED_BYTES: u64 = 128 << 20;
 const PLENTY_BYTES: u64 = 4 << 30;
 
 /// The part of the period in which the slices of any member satisfy `shows`.
-fn times(context: &Context, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
+fn period_where(context: &Context, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
     let slices = context.members().flat_map(|member| member.during(context.period));
     let period = slices.filter(|it| shows(it)).map(|it| it.period).reduce(Period::joined)?;
 
@@ -82,7 +82,7 @@ fn fullness(context: &Context, quota: &Level) -> (bool, i128) {
 /// The suspect for the alarm NOSPACE, with the reason why it is active.
 fn no_space(context: &Context) -> Option<Suspect> {
     let shows = |it: &Slice| it.standing.no_space_us > 0 || has_error(it, ErrorKind::NoSpace);
-    let period = times(context, shows)?;
+    let period = period_where(context, shows)?;
     let quotas = context.members().filter_map(|member| {
         let levels = Slice::sum(member.during(period)).levels;
         Some((member, levels.get(&ResourceKind::Quota)?.clone()))
@@ -254,10 +254,10 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
 }
 
 /// The suspect for the alarm CORRUPT, which a migration raises too.
-fn corruption(context: &Context) -> Option<Suspect> {
-    let corrupt = times(context, |it| it.standing.corrupt_us > 0);
-    let closed = times(context, |it| it.standing.closed_us > 0);
-    let refusing = times(context, |it| has_error(it, ErrorKind::Corrupt));
+fn corruption_suspect(context: &Context) -> Option<Suspect> {
+    let corrupt = period_where(context, |it| it.standing.corrupt_us > 0);
+    let closed = period_where(context, |it| it.standing.closed_us > 0);
+    let refusing = period_where(context, |it| has_error(it, ErrorKind::Corrupt));
     let period = [corrupt, closed, refusing].into_iter().flatten().reduce(Period::joined)?;
     let mut suspect = Suspect::warning(Kind::CorruptCluster, String::new(), period);
     suspect.severity = Some(Severity::Hurt);
@@ -302,7 +302,7 @@ fn closed_for_move(context: &Context, mut suspect: Suspect) -> Suspect {
     suspect
 }
 
-fn damage(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+fn damage_suspect(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let mut periods = Vec::new();
     let mut lines = BTreeSet::new();
     let mut lost = 0;
@@ -366,8 +366,8 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
         suspects.extend(context.members().filter_map(|member| filling_disk(context, member)));
     }
     suspects.extend(full);
-    suspects.extend(corruption(context));
-    let harm = |member| lost_directory(context, member).or_else(|| damage(context, member));
+    suspects.extend(corruption_suspect(context));
+    let harm = |member| lost_directory(context, member).or_else(|| damage_suspect(context, member));
     suspects.extend(context.members().filter_map(harm));
 }
 

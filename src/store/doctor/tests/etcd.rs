@@ -4,7 +4,7 @@ use laconic_history::{LogLevel, LoggedMessage, MemberSetup, MetricTotals, Period
 use strum::IntoEnumIterator;
 
 use super::world::{World, slow, time};
-use crate::etcd::procedures::{Procedure, fill};
+use crate::etcd::procedures::{Procedure, fill_placeholders};
 use crate::messages::{MessageEffect, Row};
 
 fn log(world: &mut World, second: u64, remark: LoggedMessage) {
@@ -60,7 +60,7 @@ fn each_name_in_braces_can_be_filled_in() {
     let of_procedures = Procedure::iter().flat_map(Procedure::steps).copied();
 
     for text in of_rows.map(String::as_str).chain(of_procedures) {
-        let filled = fill(text, "MEMBER", None, &MemberSetup::default());
+        let filled = fill_placeholders(text, "MEMBER", None, &MemberSetup::default());
         assert_eq!(filled != text, text.contains('{'), "{text}");
     }
 }

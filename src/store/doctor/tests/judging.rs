@@ -99,7 +99,11 @@ fn the_network_to_a_client_is_named_only_if_it_stays_bad() {
     let troubles = |link: Link, every: u64| {
         let diagnosis = cluster(30, 1, |rank, second, slice| {
             if rank == 1 && second % every == 0 {
-                slice.add_client_link("10.0.0.7".into(), link.clone(), Micros::from_millis(100));
+                slice.add_client_link_if_degraded(
+                    "10.0.0.7".into(),
+                    link.clone(),
+                    Micros::from_millis(100),
+                );
             }
         });
         Vec::from_iter(diagnosis.troubles.iter().map(|trouble| trouble.kind))

@@ -28,14 +28,14 @@ pub fn silent_clients(world: &mut World, leases: u64) {
 pub fn distant_client(world: &mut World, tcp_round_trip_us: u64) {
     let link = Link { tcp_round_trip_us, ..Default::default() };
     world.each(LEADER, LATE, |_, it| {
-        it.add_client_link(CLIENT.into(), link.clone(), Micros(100_000))
+        it.add_client_link_if_degraded(CLIENT.into(), link.clone(), Micros(100_000))
     });
 }
 
 pub fn lossy_client_link(world: &mut World, tcp_segments: u64) {
     let link = Link { tcp_segments, tcp_retransmissions: 1, ..Default::default() };
     world.each(LEADER, LATE, |_, it| {
-        it.add_client_link(CLIENT.into(), link.clone(), Micros(100_000))
+        it.add_client_link_if_degraded(CLIENT.into(), link.clone(), Micros(100_000))
     });
 }
 

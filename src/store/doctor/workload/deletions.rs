@@ -7,7 +7,7 @@ use laconic_history::{Event, Period, ResourceKind, Slice};
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted};
 
-use crate::model::advice::argument;
+use crate::model::advice::shell_argument;
 use crate::model::baseline::{BASELINE_AGE, MIN_BASELINE_TIME};
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
@@ -15,7 +15,7 @@ use crate::model::phrases::under;
 use crate::model::suspect::{Severity, Suspect};
 use crate::model::thresholds::{LARGE_DELETION, MIN_VOTERS};
 
-fn deletion(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
+fn deletion_suspect(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
     let Event::Deleted { who, what, keys, left, revision } = event else { return None };
     let mut suspect =
         Suspect::warning(Kind::MassDeletion, who.clone(), Period::new(at, at + Micros(1)));
@@ -29,7 +29,7 @@ fn deletion(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
     let slices = context.evidence.authoritative_member().map_or(&[][..], |member| &member.slices);
     let (before, since) =
         slices.split_at(slices.partition_point(|it| it.period.until < at).saturating_sub(1));
-    let read = format!("`etcdctl get --prefix --rev={} {}`", revision - 1, argument(what));
+    let read = format!("`etcdctl get --prefix --rev={} {}`", revision - 1, shell_argument(what));
     let step = if since.is_sorted_by_key(history) {
         format!(
             "If that was a mistake, stop all compaction. Until the next one, {read} reads them."
@@ -63,7 +63,7 @@ fn deletion(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
     Some(suspect)
 }
 
-fn removal(context: &Context, at: Micros, rank: u8, name: &str) -> Suspect {
+fn member_removal_suspect(context: &Context, at: Micros, rank: u8, name: &str) -> Suspect {
     let period = Period::new(at, at + Micros(1));
     let mut suspect = Suspect::warning(Kind::MemberRemoved, name.to_owned(), period);
     let before = context.sum(Period::new(at.since(SECOND + SECOND), at.since(SECOND) + Micros(1)));
@@ -110,11 +110,16 @@ fn dead_endpoints(context: &Context) -> Option<Suspect> {
 pub fn suspects(context: &Context) -> Vec<Suspect> {
     let slices = context.members().flat_map(|member| member.during(context.period));
     let events = slices.flat_map(|slice| &slice.events);
-    let mut found = Vec::from_iter(events.filter_map(|(at, event)| deletion(context, *at, event)));
+    let mut found =
+        Vec::from_iter(events.filter_map(|(at, event)| deletion_suspect(context, *at, event)));
     // Every member records a removal, so duplicates are dropped.
     let removals = context.evidence.removals().map(|(at, rank, name)| (name, (at, rank)));
     let removals = BTreeMap::from_iter(removals);
-    found.extend(removals.into_iter().map(|(name, (at, rank))| removal(context, at, rank, name)));
+    found.extend(
+        removals
+            .into_iter()
+            .map(|(name, (at, rank))| member_removal_suspect(context, at, rank, name)),
+    );
     found.extend(dead_endpoints(context));
     found
 }

@@ -239,7 +239,7 @@ impl LeakKind {
         has_fallen || is_far_off || peak.is_spread
     }
 
-    fn words(&self, name: &str, peak: &Peak, lasts: bool) -> String {
+    fn describe_leak(&self, name: &str, peak: &Peak, lasts: bool) -> String {
         let Level { peak: height, limit, .. } = *peak.level;
         let subject = if self.resource_kind == ResourceKind::Leases { "The cluster" } else { name };
         let [has, are, gains] =
@@ -289,7 +289,7 @@ impl LeakKind {
         let name = member.state.name();
         let culprit = peak.holder.as_ref().map_or_else(|| name.clone(), |it| it.who.clone());
         let mut suspect = Suspect {
-            words: self.words(&name, &peak, peak.period.overlaps(context.end())),
+            words: self.describe_leak(&name, &peak, peak.period.overlaps(context.end())),
             advice: advice.into(),
             errors: self.errors,
             is_normal: self.is_normal(context, member, &peak),

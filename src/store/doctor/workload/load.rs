@@ -13,7 +13,7 @@ use super::suggested_limits::Target;
 use crate::model::baseline::is_new;
 use crate::model::context::Context;
 use crate::model::kind::Kind;
-use crate::model::phrases::{byte_rate, largest, list, rate, subject, time, under};
+use crate::model::phrases::{byte_rate, client_name_or_default, largest, list, rate, time, under};
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
 use crate::model::thresholds::*;
 
@@ -110,7 +110,11 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         min_seconds: 5.0,
         delays: |_| false,
         words: |seen| {
-            let verb = if seen.senders == subject(&seen.all.who) { "rewrites" } else { "rewrite" };
+            let verb = if seen.senders == client_name_or_default(&seen.all.who) {
+                "rewrites"
+            } else {
+                "rewrite"
+            };
             format!(
                 "{} {verb} {} {} times a second. That is {} of the bytes.",
                 seen.senders,
@@ -329,8 +333,9 @@ impl LoadPattern {
             Kind::HeavyWriter => Some(Target::Prefix(&seen.all.what)),
             _ => None,
         };
-        suspect.suggested_limit =
-            target.and_then(|it| suggested_limits::command(context, &suspect, it, &seen.cluster));
+        suspect.suggested_limit = target.and_then(|it| {
+            suggested_limits::suggest_limit_command(context, &suspect, it, &seen.cluster)
+        });
         if is_encrypted {
             suspect.add_sentence(
                 "Kubernetes encrypts these values, so their controller cannot be named.",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use laconic_history::{HeldLock, Period};
 use laconic_util::words::counted;
 
-use crate::model::advice::{Advice, argument};
+use crate::model::advice::{Advice, shell_argument};
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::time;
@@ -15,7 +15,7 @@ use crate::model::thresholds::MANY_WAITERS;
 /// The step that shows which key holds the lock with this `prefix`.
 pub fn holder_step(prefix: &str) -> String {
     let read = "etcdctl get --prefix --sort-by=CREATE --limit=1 --keys-only";
-    format!("See which key holds the lock with `{read} {}`.", argument(prefix))
+    format!("See which key holds the lock with `{read} {}`.", shell_argument(prefix))
 }
 
 /// The suspect for a lock that is held by a key of some other program.
@@ -28,10 +28,10 @@ fn stray_key_suspect(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
              prefix. No client of the lock has put it.",
             what.trim_end_matches('/'),
         ),
-        impact: waiting(*waiters, *waited_us),
+        impact: describe_waiters(*waiters, *waited_us),
         subject: what.clone(),
         advice: Advice::from([
-            format!("If that key is not needed, run `etcdctl del {}`.", argument(stray_key)),
+            format!("If that key is not needed, run `etcdctl del {}`.", shell_argument(stray_key)),
             "Keep other keys out of the lock's prefix.".to_owned(),
         ]),
         severity: Some(Severity::Hurt),
@@ -42,12 +42,12 @@ fn stray_key_suspect(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
 }
 
 /// A sentence about this many `waiters`.
-pub fn waiting(waiters: u64, waited_us: u64) -> String {
+pub fn describe_waiters(waiters: u64, waited_us: u64) -> String {
     let clients = counted(waiters, "client has waited", "clients have waited");
     format!("{clients} for the lock, for up to {}.", time(waited_us))
 }
 
-fn suspect(occurrence: Occurrence, lock: &HeldLock, holder: Option<&str>) -> Suspect {
+fn held_lock_suspect(occurrence: Occurrence, lock: &HeldLock, holder: Option<&str>) -> Suspect {
     if !lock.stray_key.is_empty() {
         return stray_key_suspect(occurrence, lock);
     }
@@ -84,7 +84,7 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
         let end = rows.iter().map(|(period, _)| period.until).max()?;
         let latest = rows.iter().filter(|(period, _)| period.until + SECOND > end);
         let (period, lock) = latest.max_by_key(|(_, lock)| lock.waited_us)?;
-        Some(suspect(Occurrence::of_delay(*period, lock.waited_us), lock, holder))
+        Some(held_lock_suspect(Occurrence::of_delay(*period, lock.waited_us), lock, holder))
     };
     seen.into_values().filter_map(of_lock).collect()
 }

@@ -7,11 +7,11 @@ use laconic_raft::Micros;
 use laconic_util::words::counted;
 
 use super::rollbacks;
-use crate::model::advice::{Advice, argument};
+use crate::model::advice::{Advice, shell_argument};
 use crate::model::context::{Context, GAP, LONGEST_BACKOFF};
-use crate::model::expected::{Expected, covers};
+use crate::model::expected::{Expected, is_expected_trouble};
 use crate::model::kind::Kind;
-use crate::model::phrases::{few, list, under};
+use crate::model::phrases::{list, list_first_few, under};
 use crate::model::suspect::{Occurrence, Severity, Suspect, runs_within, span};
 use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
@@ -256,7 +256,7 @@ fn describe_errors(
     let others = same.iter().map(|row| row.who.clone()).filter(|it| it != who && !it.is_empty());
     let others = Vec::from_iter(BTreeSet::from_iter(others));
     if !others.is_empty() {
-        words += &format!(" So did attempts from {}.", few(&others));
+        words += &format!(" So did attempts from {}.", list_first_few(&others));
     }
     // The rows begin with the latest error.
     if let Some(Failures { count, text, .. }) = different.first() {
@@ -266,7 +266,11 @@ fn describe_errors(
     words
 }
 
-fn suspect(context: &Context, class: ErrorClass, errors: Vec<Symptom>) -> Option<Suspect> {
+fn error_class_suspect(
+    context: &Context,
+    class: ErrorClass,
+    errors: Vec<Symptom>,
+) -> Option<Suspect> {
     let errors = class.incidents(errors);
     let mut rows = Vec::new();
     for failures in errors.iter().rev().flat_map(|symptom| symptom.failures.clone()) {
@@ -304,7 +308,7 @@ fn suspect(context: &Context, class: ErrorClass, errors: Vec<Symptom>) -> Option
             .push_step(format!("If the learner should vote, run `{promote}` at a voter."));
     }
     if class.error == ErrorKind::Denied && !main.who.is_empty() {
-        let look = format!("etcdctl user get --detail {}", argument(&main.who));
+        let look = format!("etcdctl user get --detail {}", shell_argument(&main.who));
         suspect.advice.prepend_step(format!("See the roles of that user with `{look}`."));
     }
     // The operator has asked for these errors by setting a limit, so they must not page anyone.
@@ -321,10 +325,12 @@ pub fn suspects(context: &Context, errors: Vec<Symptom>, expected: &[Expected]) 
     for symptom in errors {
         let failures = symptom.failures.as_ref().expect("it is no delay");
         let class = ErrorClass::of(failures);
-        let is_expected = covers(expected, class.kind(), &failures.who.clone().into());
+        let is_expected = is_expected_trouble(expected, class.kind(), &failures.who.clone().into());
         classes.entry((class, is_expected)).or_default().push(symptom);
     }
-    let found = classes.into_iter().filter_map(|((class, _), all)| suspect(context, class, all));
+    let found = classes
+        .into_iter()
+        .filter_map(|((class, _), all)| error_class_suspect(context, class, all));
     let mut found = Vec::from_iter(found);
     fold_old_tokens(&mut found);
     found

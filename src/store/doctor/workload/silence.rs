@@ -9,7 +9,7 @@ use laconic_util::words::counted;
 use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count};
 use crate::model::context::{Context, DAY, GAP, HOUR, MINUTE, SECOND};
 use crate::model::kind::Kind;
-use crate::model::phrases::{about, few, rate, under};
+use crate::model::phrases::{about, list_first_few, rate, under};
 use crate::model::suspect::{Resource, Severity, Suspect, runs_within, span};
 use crate::model::thresholds::*;
 
@@ -18,7 +18,7 @@ use crate::model::thresholds::*;
 const LEFTOVER: f64 = 0.2;
 
 /// The periods after an active slice in which no member had a slice that satisfies `is_active`.
-fn pauses(context: &Context, is_active: impl Fn(&Slice) -> bool) -> Vec<Period> {
+fn periods_without_activity(context: &Context, is_active: impl Fn(&Slice) -> bool) -> Vec<Period> {
     let active = context.past().filter(|slice| is_active(slice)).map(|slice| slice.period);
     let active = Vec::from_iter(runs_within(SECOND, active, |it| *it).into_iter().map(span));
     let ends = active.iter().skip(1).map(|next| next.from).chain([context.period.until]);
@@ -51,7 +51,7 @@ fn minute_before(context: &Context, pause: Period) -> Slice {
 }
 
 /// The suspect of `pause`, which is one of `all`, unless most requests have gone on.
-fn silence(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> {
+fn client_silence_suspect(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> {
     let mut before = minute_before(context, pause);
     let usual_rate = client_request_count(&before) as f64 / before.period.seconds();
     let requests = count_in(context, pause, client_request_count);
@@ -65,7 +65,7 @@ fn silence(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> 
         "The members were ready, but got {} in {}. Before, {} sent {} a second.",
         counted(requests, "request", "requests"),
         about(pause.seconds()),
-        few(&clients),
+        list_first_few(&clients),
         rate(client_request_count(&before), before.period.seconds()),
     );
     suspect.advice = "If those clients should be running, try `etcdctl endpoint health` on one of \
@@ -81,11 +81,13 @@ fn silence(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> 
 
 /// The suspects for silences in which the leases of the clients have expired.
 fn with_lapsed_leases(context: &Context) -> Vec<Suspect> {
-    let all =
-        pauses(context, |it| it.operations.iter().any(|row| row.operation == Operation::KeepAlive));
+    let all = periods_without_activity(context, |it| {
+        it.operations.iter().any(|row| row.operation == Operation::KeepAlive)
+    });
     let outage = |pause: &Period| {
         let lapsed = count_in(context, *pause, lapsed_with_keys);
-        let mut suspect = (lapsed >= LAPSED_LEASES).then(|| silence(context, *pause, &all))??;
+        let mut suspect =
+            (lapsed >= LAPSED_LEASES).then(|| client_silence_suspect(context, *pause, &all))??;
         suspect.severity = Some(Severity::Hurt);
         suspect.errors = &[ErrorKind::LeaseLost];
         suspect.impact = format!("{lapsed} of their leases expired, with all their keys.");
@@ -103,7 +105,7 @@ fn with_lapsed_leases(context: &Context) -> Vec<Suspect> {
 
 /// The suspects for silences of Kubernetes, whose leases are ordinary keys.
 fn of_kubernetes(context: &Context) -> Vec<Suspect> {
-    let all = pauses(context, |slice| {
+    let all = periods_without_activity(context, |slice| {
         let mut writes = slice.sources.iter().filter(|row| row.tally.commits > 0);
         writes.any(|row| is_lease_of_kubernetes(&row.what))
     });
@@ -111,7 +113,8 @@ fn of_kubernetes(context: &Context) -> Vec<Suspect> {
     let long = all
         .iter()
         .filter(|it| it.overlaps(context.period) && ready_time(context, **it) >= lease_duration);
-    let mut found = Vec::from_iter(long.filter_map(|pause| silence(context, *pause, &all)));
+    let mut found =
+        Vec::from_iter(long.filter_map(|pause| client_silence_suspect(context, *pause, &all)));
     for suspect in &mut found {
         suspect.severity = Some(Severity::Hurt);
         suspect.impact = "Kubernetes has not renewed the leases of its nodes and leaders.".into();
@@ -121,7 +124,7 @@ fn of_kubernetes(context: &Context) -> Vec<Suspect> {
 
 /// The suspect for a present silence that is far longer than any before.
 fn unusual_silence(context: &Context) -> Option<Suspect> {
-    let all = pauses(context, |slice| client_request_count(slice) > 0);
+    let all = periods_without_activity(context, |slice| client_request_count(slice) > 0);
     let (last, earlier) = all.split_last().filter(|(last, _)| last.overlaps(context.end()))?;
     let longest = earlier.iter().map(|pause| ready_time(context, *pause).0).max().unwrap_or(0);
     let least = (SILENCE_FACTOR * longest).max(SILENCE_SECONDS * SECOND.0);
@@ -134,7 +137,7 @@ fn unusual_silence(context: &Context) -> Option<Suspect> {
     if ready_time(context, *last).0 < least || past < MIN_BASELINE_TIME {
         return None;
     }
-    let mut suspect = silence(context, *last, &all)?;
+    let mut suspect = client_silence_suspect(context, *last, &all)?;
     // Without a whole day, this may be the end of a job, or the first night.
     suspect.is_normal = past < DAY;
     Some(suspect)

@@ -8,11 +8,11 @@ use laconic_raft::Micros;
 use laconic_util::words::{count, counted};
 
 use super::leaks::{lease_holder, lease_ttl};
-use super::locks::{holder_step, waiting};
-use crate::model::advice::{Advice, argument};
+use super::locks::{describe_waiters, holder_step};
+use crate::model::advice::{Advice, shell_argument};
 use crate::model::context::{Context, GAP, SECOND};
 use crate::model::kind::Kind;
-use crate::model::phrases::{about, few, under};
+use crate::model::phrases::{about, list_first_few, under};
 use crate::model::suspect::{Severity, Suspect, span};
 use crate::model::thresholds::{MANY_WAITERS, OVERDUE_LEASES, RHYTHM_STEPS, SILENCE_FACTOR};
 
@@ -83,7 +83,7 @@ fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect>
     let mut suspect = Suspect::warning(Kind::StuckLock, prefix.to_owned(), stall.period);
     suspect.severity = Some(if count >= MANY_WAITERS { Severity::Hurt } else { Severity::Note });
     suspect.subject = prefix.to_owned();
-    suspect.impact = waiting(count, waited.length().0);
+    suspect.impact = describe_waiters(count, waited.length().0);
     suspect.words = format!(
         "The lock {} changed hands about {}, but not in the last {}. The oldest key under its \
          prefix holds it, even a key without a lease.",
@@ -120,9 +120,9 @@ fn failing_retries(context: &Context, prefix: &str) -> Option<Suspect> {
         stall.usual_gap_words(),
         stall.length(),
         counted(failed, "transaction", "transactions"),
-        few(&clients),
+        list_first_few(&clients),
     );
-    let read = format!("etcdctl get --prefix --keys-only --limit=20 {}", argument(prefix));
+    let read = format!("etcdctl get --prefix --keys-only --limit=20 {}", shell_argument(prefix));
     suspect.advice = Advice::from([
         format!("Look for a key that a former owner has left behind, with `{read}`."),
         "Let those clients read the key again before each retry.".to_owned(),

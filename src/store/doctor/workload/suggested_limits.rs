@@ -6,7 +6,7 @@ use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{Operation, PrefixLimit, ResourceKind, Slice, UsageRow};
 use laconic_util::words::{percent, size};
 
-use crate::model::advice::quoted;
+use crate::model::advice::shell_quote;
 use crate::model::context::Context;
 use crate::model::suspect::{SuggestedLimit, Suspect};
 use crate::model::thresholds::Percent;
@@ -58,19 +58,19 @@ fn is_leaf_key(key: &str, sum: &Slice) -> bool {
 }
 
 /// The live and the old bytes of the largest known prefix that overlaps `prefix`.
-fn stored(context: &Context, prefix: &str) -> (u64, u64) {
+fn bytes_stored_under(context: &Context, prefix: &str) -> (u64, u64) {
     let rows = context.members().flat_map(|it| &it.state.storage).flat_map(|it| &it.prefixes);
     let own = rows.filter(|(it, ..)| prefix.starts_with(it) || it.starts_with(prefix));
     own.map(|&(_, live, old)| (live, old)).max_by_key(|(live, old)| live + old).unwrap_or_default()
 }
 
 /// The part of the quota that the other prefixes leave to `prefix`.
-fn room(context: &Context, prefix: &str) -> Option<u64> {
+fn quota_left_for(context: &Context, prefix: &str) -> Option<u64> {
     let levels = context
         .members()
         .filter_map(|it| context.history_until_end(it).last()?.levels.get(&ResourceKind::Quota));
     let quota = levels.min_by_key(|level| level.limit)?;
-    let (live, old) = stored(context, prefix);
+    let (live, old) = bytes_stored_under(context, prefix);
     Some((quota.limit + live + old).saturating_sub(quota.value).min(quota.limit))
 }
 
@@ -92,7 +92,7 @@ fn round_size(bytes: u64) -> String {
 }
 
 /// The command for the culprits of `suspect`, if there is a safe one.
-pub fn command(
+pub fn suggest_limit_command(
     context: &Context,
     suspect: &Suspect,
     target: Target,
@@ -109,7 +109,7 @@ pub fn command(
         return None;
     }
 
-    let allowance = SHARE_OF_ROOM.of(room(context, prefix)?);
+    let allowance = SHARE_OF_ROOM.of(quota_left_for(context, prefix)?);
     let share = share_under(sum, prefix);
 
     let mut flags = vec![format!("--bytes={}", round_size(allowance))];
@@ -127,8 +127,8 @@ pub fn command(
 }
 
 /// The step of the advice that sets this limit.
-pub fn step(SuggestedLimit { words, share }: &SuggestedLimit) -> String {
-    let command = Vec::from_iter(words.iter().map(|word| quoted(word.as_bytes()))).join(" ");
+pub fn advice_step(SuggestedLimit { words, share }: &SuggestedLimit) -> String {
+    let command = Vec::from_iter(words.iter().map(|word| shell_quote(word.as_bytes()))).join(" ");
     format!(
         "Until that writer is corrected, contain it with `{command}`. That limit covers {} of the \
          bytes that were written. It does not stop puts to other keys, or the four further updates \

@@ -11,7 +11,7 @@ use crate::model::kind::Kind;
 use crate::model::phrases::{time, under};
 use crate::model::suspect::{Occurrence, Severity, Suspect, runs};
 
-fn suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)]) -> Suspect {
+fn watch_suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)]) -> Suspect {
     let worst = run.iter().map(|(_, late)| *late).max_by_key(|late| late.late_us);
     let worst = worst.expect("a run is not empty");
     let LateStream { who, what, watchers, revisions, late_us, is_blocked, is_ahead } = worst;
@@ -98,7 +98,7 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
     for ((rank, ..), all) in streams {
         let runs = runs(all, |(occurrence, _)| occurrence.period);
-        found.extend(runs.iter().map(|run| suspect(context, rank, run)));
+        found.extend(runs.iter().map(|run| watch_suspect(context, rank, run)));
     }
     found
 }

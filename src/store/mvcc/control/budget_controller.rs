@@ -71,7 +71,8 @@ impl RequiredGap {
         // Aim slightly above the minimum, because saving the last few percent would cost the
         // longest waits.
         let aim = allowed.max(least * (1.0 + TOLERANCE / 2.0));
-        let shortfall = Shortfall { smallest: least, obstacle: forecast.obstacle(resource) };
+        let shortfall =
+            Shortfall { smallest: least, obstacle: forecast.obstacle_to_saving(resource) };
         let shortfall = Some(shortfall).filter(|_| least > allowed * (1.0 + TOLERANCE));
         RequiredGap {
             compliance: LimitCompliance { resource, allowed, spent, shortfall },
@@ -237,7 +238,7 @@ impl BudgetController {
         Some(BudgetDecision {
             choice: BudgetSetting::Batches { gap_us: gap.0, wait_us: self.max_batch_wait().0 },
             reason,
-            predicted_saving: reason.spent - forecast.spending(reason.resource, gap),
+            predicted_saving: reason.spent - forecast.predicted_usage(reason.resource, gap),
             measured_saving: None,
             writes_per_second: (load.writes_per_second(), None),
         })

@@ -91,7 +91,7 @@ impl Forecast<'_> {
     }
 
     /// The predicted usage of `resource` with this `gap` between batches.
-    pub fn spending(&self, resource: Resource, gap: Micros) -> f64 {
+    pub fn predicted_usage(&self, resource: Resource, gap: Micros) -> f64 {
         let Cost { total, for_batches } = self.load.cost(resource);
         total + for_batches * (self.batch_factor(gap) - 1.0)
     }
@@ -102,11 +102,11 @@ impl Forecast<'_> {
 
     /// The lowest usage of `resource` that batching could reach.
     pub fn min_spending(&self, resource: Resource) -> f64 {
-        self.spending(resource, self.longest_gap())
+        self.predicted_usage(resource, self.longest_gap())
     }
 
     /// The reason why the usage of `resource` cannot fall any further.
-    pub fn obstacle(&self, resource: Resource) -> Obstacle {
+    pub fn obstacle_to_saving(&self, resource: Resource) -> Obstacle {
         let Cost { total, for_batches } = self.load.cost(resource);
         if self.load.writes == 0.0 || total - for_batches > self.min_spending(resource) / 2.0 {
             if resource == Resource::Messages {
@@ -125,7 +125,7 @@ impl Forecast<'_> {
     pub fn shortest_gap(&self, resource: Resource, aim: f64) -> Micros {
         let steps = (0..self.longest_gap().0).step_by(GAP_STEP_US as usize);
         let gaps = Vec::from_iter(steps.map(Micros));
-        let first = gaps.partition_point(|gap| self.spending(resource, *gap) > aim);
+        let first = gaps.partition_point(|gap| self.predicted_usage(resource, *gap) > aim);
         gaps.get(first).copied().unwrap_or(self.longest_gap())
     }
 }

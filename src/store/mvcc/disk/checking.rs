@@ -7,7 +7,7 @@ use laconic_wal::StoreError;
 use laconic_wal::checking::{check_log, read_log};
 use laconic_wal::names::STATE;
 
-use super::opening::{handle, owner_of, read_state};
+use super::opening::{owner_of, read_state, writable_files};
 use super::state_file;
 use crate::apply::replay;
 use crate::state::{Members, State};
@@ -48,7 +48,7 @@ pub fn read_whole_log(
     me: Member,
     initial: &Members,
 ) -> Result<State, StoreError> {
-    let state = read_state(&mut handle(values)?, values, initial)?.snapshot.state;
+    let state = read_state(&mut writable_files(values)?, values, initial)?.snapshot.state;
     let log = read_log(values.volume(), &owner_of(me), |_, _| {})?.log;
     if state.index < log.cleaned_through() {
         let file = values.volume().path_of(&STATE.name(log.cleaned_through()));

@@ -99,12 +99,12 @@ impl Layout {
         let present = files.names()?;
         let is_present = |name: &&String| present.contains(name);
         for name in list.certain.iter().filter(is_present) {
-            link(files, name)?;
+            link_into_subdirectory(files, name)?;
             files.remove(name)?;
             files.sync_folder()?;
         }
         for name in list.possible.iter().filter(is_present) {
-            link(files, name)?;
+            link_into_subdirectory(files, name)?;
         }
         write_marker(files, IDENTITY, MARKER)?;
         Ok(list.possible)
@@ -128,7 +128,7 @@ fn begin_conversion(files: &mut dyn Files, mut claims: OwnedFiles) -> io::Result
         files.sync_folder()?;
     }
     if claims.certain.iter().chain(&claims.possible).any(|name| name == IDENTITY) {
-        link(files, IDENTITY)?;
+        link_into_subdirectory(files, IDENTITY)?;
     }
     claims.certain.retain(|name| name != RESERVE && name != IDENTITY);
     claims.possible.retain(|name| name != IDENTITY);
@@ -143,7 +143,7 @@ fn begin_conversion(files: &mut dyn Files, mut claims: OwnedFiles) -> io::Result
 }
 
 /// Gives a file its name in the subdirectory too, and syncs that.
-fn link(files: &mut dyn Files, name: &str) -> io::Result<()> {
+fn link_into_subdirectory(files: &mut dyn Files, name: &str) -> io::Result<()> {
     // Where a file system has no links, an interruption may have left a part of a copy.
     remove_if_present(files, &format!("{SUBDIRECTORY}/{name}"))?;
     files.keep_in(SUBDIRECTORY, name)?;

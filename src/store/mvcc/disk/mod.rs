@@ -41,4 +41,4 @@ pub use restart::{IntactPrefix, RecoveryStep, Restart, StartupFailure, TermBound
 pub(crate) use saving::versions_in;
 pub use saving::{SaveJob, SaveResult, SavedSnapshot, save};
 pub use writing::{Disk, WriteJob};
-pub(crate) use writing::{empty_write, failed};
+pub(crate) use writing::{empty_write, file_error};

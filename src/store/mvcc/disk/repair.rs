@@ -16,10 +16,10 @@ use laconic_wal::repair::parity_repair::repair_from_parity;
 use laconic_wal::{Files, Flag, StoreError, aside, is_damage, trailer};
 
 use super::damaged::{Repair, max_quarantine_bytes};
-use super::opening::{RecoveredState, handle, read_state};
+use super::opening::{RecoveredState, read_state, writable_files};
 use super::restart::{IntactPrefix, Restart, StartupFailure, TermBound};
 use super::state_file::StateFile;
-use super::writing::{Disk, failed};
+use super::writing::{Disk, file_error};
 use crate::state::{Members, State};
 use crate::values::{FileId, ValueFiles};
 
@@ -45,7 +45,7 @@ impl<F: Files> Disk<F> {
         let Restart { me, first_incarnation: since, initial_members: initial, .. } = restart;
         // The log exists, so it needs no new ID.
         let open = || Disk::open_repaired(directory()?, values, me, since, initial, 0);
-        let mut files = handle(values)?;
+        let mut files = writable_files(values)?;
         if !restart.accepts_loss {
             check_flags(&mut files)?;
         }
@@ -97,7 +97,7 @@ pub fn readable_end(
     values: &Arc<ValueFiles>,
     restart: Restart<'_>,
 ) -> Result<Position, StoreError> {
-    let mut files = handle(values)?;
+    let mut files = writable_files(values)?;
     let rows = read_base(&mut files, values, restart.initial_members)?.map(|base| base.rows);
     let rows = rows.unwrap_or_default();
     Ok(match Salvage::read(&mut files, &restart.owner(), rows.last_index())? {
@@ -134,7 +134,7 @@ fn check_flags(files: &mut Box<dyn Files>) -> Result<(), StartupFailure> {
     for (flag, unusable) in
         [(Flag::Forked, StartupFailure::Forked), (Flag::Outdated, StartupFailure::Outdated)]
     {
-        if flag.is_set(files).map_err(|source| failed(files, "", source))? {
+        if flag.is_set(files).map_err(|source| file_error(files, "", source))? {
             return Err(unusable);
         }
     }
@@ -158,11 +158,11 @@ fn rebuild(
     restart: Restart<'_>,
     cause: StoreError,
 ) -> Result<Vec<u64>, StartupFailure> {
-    let mut files = handle(values)?;
+    let mut files = writable_files(values)?;
     values
         .space()
         .make_room(max_quarantine_bytes(values))
-        .map_err(|source| failed(&files, "", source))?;
+        .map_err(|source| file_error(&files, "", source))?;
     let base = read_base(&mut files, values, restart.initial_members)?;
     let has_bad_state_file = base.is_none();
     let StateFileBase { rows, state, segments } = base.unwrap_or_else(|| StateFileBase {
@@ -193,12 +193,13 @@ fn rebuild(
 
     // The new log may need any amount of space, so release the reserve. The start creates the
     // reserve again.
-    values.space().make_room(u64::MAX).map_err(|source| failed(&files, "", source))?;
+    values.space().make_room(u64::MAX).map_err(|source| file_error(&files, "", source))?;
     // Remove an unusable state file, because the new log does not continue it.
     if has_bad_state_file {
         for index in state_files(&mut files)? {
             let name = STATE.name(index);
-            aside::quarantine(&mut files, &name).map_err(|source| failed(&files, &name, source))?;
+            aside::quarantine(&mut files, &name)
+                .map_err(|source| file_error(&files, &name, source))?;
         }
     }
     let last_used = segments.last().copied().unwrap_or(0);
@@ -207,7 +208,7 @@ fn rebuild(
 }
 
 fn state_files(files: &mut impl Files) -> Result<Vec<Index>, StoreError> {
-    let names = files.names().map_err(|source| failed(files, "", source))?;
+    let names = files.names().map_err(|source| file_error(files, "", source))?;
     Ok(STATE.numbers(&names))
 }
 
@@ -235,13 +236,13 @@ fn read_base(
     let name = STATE.name(state_files(files)?.into_iter().max().unwrap_or(0));
     let found = match files.read_pages(&name) {
         Err(error) if is_damage(&error) => return Ok(None),
-        read => read.map_err(|source| failed(files, &name, source))?,
+        read => read.map_err(|source| file_error(files, &name, source))?,
     };
     if found.content.len() as u64 <= max_quarantine_bytes(values) {
         let kept = aside::quarantine_copy(files, &name, &found.content);
-        kept.map_err(|source| failed(files, &name, source))?;
+        kept.map_err(|source| file_error(files, &name, source))?;
     }
-    if trailer::restore(files, &name, &found).map_err(|source| failed(files, &name, source))? {
+    if trailer::restore(files, &name, &found).map_err(|source| file_error(files, &name, source))? {
         return read(files);
     }
     // A state file of version 0.2.0 ends with an error-locating code, which can find one damaged
@@ -251,7 +252,7 @@ fn read_base(
     let mut toggle = |files: &mut Box<dyn Files>| {
         correction.apply(&mut content);
         let stored = correction.store(files, &name, &content);
-        stored.map_err(|source| failed(files, &name, source))
+        stored.map_err(|source| file_error(files, &name, source))
     };
     toggle(files)?;
     let base = read(files)?;

@@ -7,8 +7,8 @@ use laconic_wal::repair::fragment_scan::restore_term_file;
 use laconic_wal::{Flag, Owner, StoreError};
 use prost::Message;
 
-use super::opening::{handle, owner_of};
-use super::writing::failed;
+use super::opening::{owner_of, writable_files};
+use super::writing::file_error;
 use crate::apply::replay;
 use crate::state::{Members, Revision, State};
 use crate::values::ValueFiles;
@@ -170,8 +170,8 @@ impl TermBound {
     ) -> Result<(), StoreError> {
         let incarnation = self.incarnation.max(restart.first_incarnation) + MAX_UNSEEN_STARTS;
         let promised = (self.term, Micros(self.promise_us));
-        let mut files = handle(values)?;
+        let mut files = writable_files(values)?;
         restore_term_file(&mut files, &restart.owner(), id, incarnation, promised)?;
-        Flag::Outdated.clear(&mut files).map_err(|source| failed(&files, "", source))
+        Flag::Outdated.clear(&mut files).map_err(|source| file_error(&files, "", source))
     }
 }

@@ -17,7 +17,7 @@ use laconic_wal::trailer::{self, Trailer};
 use laconic_wal::{Files, ReadAt, Volume, is_damage};
 use prost::encoding::{decode_varint, encode_varint};
 
-use crate::chunks::{self, ChunkReader, Magic, invalid};
+use crate::chunks::{self, ChunkReader, Magic, invalid_data_error};
 use crate::snapshot::Snapshot;
 use crate::state::Restorer;
 use crate::values::{FileId, ValueFiles, ValueLocation, Version, VersionMetadata};
@@ -215,11 +215,11 @@ pub fn check(values: &ValueFiles, name: &str) -> io::Result<()> {
     let mut reader = Reader::open(values.device(), name)?;
     let mut chunks = ChunkReader::open(&mut reader)?;
     if chunks.magic != MAGIC {
-        return Err(invalid(WRONG_MAGIC));
+        return Err(invalid_data_error(WRONG_MAGIC));
     }
     while chunks.next()?.is_some() {}
     if reader.finish() == TrailerState::DamagedParity {
-        Err(invalid(DAMAGED_PARITY))
+        Err(invalid_data_error(DAMAGED_PARITY))
     } else {
         Ok(())
     }
@@ -243,7 +243,7 @@ fn has_magic(start: &[u8]) -> bool {
 fn stated_index(input: impl Read) -> io::Result<Index> {
     let mut chunks = ChunkReader::open(input)?;
     if !has_magic(&chunks.magic) {
-        return Err(invalid(WRONG_MAGIC));
+        return Err(invalid_data_error(WRONG_MAGIC));
     }
     Snapshot::read_index(&mut chunks)
 }
@@ -282,14 +282,14 @@ pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet
         return Ok(files);
     }
     if chunks.magic != MAGIC {
-        return Err(invalid(WRONG_MAGIC));
+        return Err(invalid_data_error(WRONG_MAGIC));
     }
     let _head = chunks.next()?;
     let mut last = PreviousVersion::default();
     while let Some(body) = chunks.next()? {
         let mut rest = &body[..];
         while !rest.is_empty() {
-            let version = last.decode(&mut rest).ok_or_else(|| invalid(CUT_OFF))?;
+            let version = last.decode(&mut rest).ok_or_else(|| invalid_data_error(CUT_OFF))?;
             files.extend(version.location().map(ValueLocation::file));
         }
     }
@@ -313,13 +313,13 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
         return read(values, index);
     }
     if chunks.magic != MAGIC {
-        return Err(invalid(WRONG_MAGIC));
+        return Err(invalid_data_error(WRONG_MAGIC));
     }
     let mut last = PreviousVersion::default();
     let mut lengths = BTreeMap::new();
     let add = |mut body: &[u8], keys: &mut Restorer| {
         while !body.is_empty() {
-            let version = last.decode(&mut body).ok_or_else(|| invalid(CUT_OFF))?;
+            let version = last.decode(&mut body).ok_or_else(|| invalid_data_error(CUT_OFF))?;
             if let Some(location) = version.location() {
                 let end = location.offset().saturating_add(version.metadata().value_bytes);
                 let length = lengths.entry(location.file()).or_default();

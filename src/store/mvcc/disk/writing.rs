@@ -96,7 +96,7 @@ pub(crate) fn empty_write(stored: &Stored) -> Unstored {
     Unstored { term, voted_for, longest_promise, commit, after, entries: Arc::default() }
 }
 
-pub(crate) fn failed(directory: &impl Files, name: &str, source: io::Error) -> StoreError {
+pub(crate) fn file_error(directory: &impl Files, name: &str, source: io::Error) -> StoreError {
     StoreError::System { file: directory.path(name), source }
 }
 
@@ -127,7 +127,7 @@ impl<F: Files> Disk<F> {
 
         let last_write = empty_write(stored);
         let is_in_doubt = Flag::DroppedTornWrite.is_set(log.files());
-        let is_in_doubt = is_in_doubt.map_err(|source| failed(log.files(), "", source))?;
+        let is_in_doubt = is_in_doubt.map_err(|source| file_error(log.files(), "", source))?;
         let mut disk = Disk {
             log,
             values: values.clone(),
@@ -188,14 +188,14 @@ impl<F: Files> Disk<F> {
             // is durable.
             self.log.sync()?;
             damaged::remove_repair_leftovers(&self.values)
-                .map_err(|source| failed(self.log.files(), "", source))?;
+                .map_err(|source| file_error(self.log.files(), "", source))?;
         }
 
         // The flag may go only when the entries with which the member has caught up are durable.
         if self.has_dropped_torn_write && job.has_caught_up {
             self.log.sync()?;
             let lowered = Flag::DroppedTornWrite.clear(self.log.files());
-            lowered.map_err(|source| failed(self.log.files(), "", source))?;
+            lowered.map_err(|source| file_error(self.log.files(), "", source))?;
             self.has_dropped_torn_write = false;
         }
 
@@ -213,7 +213,7 @@ impl<F: Files> Disk<F> {
 
         let smallest = self.values.segment_bytes();
         let free = self.values.space().make_room((bytes + smallest) as u64);
-        let free = free.map_err(|source| failed(self.log.files(), "", source))?;
+        let free = free.map_err(|source| file_error(self.log.files(), "", source))?;
 
         let size = self.segment_bytes(bytes.max(self.recent_bytes), free);
         self.log.set_segment_bytes(size.max(smallest));
@@ -261,7 +261,7 @@ impl<F: Files> Disk<F> {
             }
             Ok(with_values.into_iter().map(FileId::name).chain([STATE.name(saved_index)]).collect())
         });
-        measured.map_err(|source| failed(self.log.files(), "", source))
+        measured.map_err(|source| file_error(self.log.files(), "", source))
     }
 
     /// Saves a snapshot, and then replaces the whole log with it (rule R46). Returns its size.
@@ -424,7 +424,8 @@ impl<F: Files> Disk<F> {
     /// The files that neither the log nor the state needs. `used` has the files with the state's
     /// values.
     fn unused_files(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
-        let mut all = self.values.list().map_err(|source| failed(self.log.files(), "", source))?;
+        let mut all =
+            self.values.list().map_err(|source| file_error(self.log.files(), "", source))?;
         // A file that was deleted from outside keeps its disk space until it is closed.
         all.extend(self.values.list_open());
         Ok(all.difference(used).copied().filter(|file| !self.is_in_log(*file)).collect())
@@ -432,9 +433,9 @@ impl<F: Files> Disk<F> {
 
     fn remove(&mut self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), StoreError> {
         let directory = self.log.files();
-        let names = directory.names().map_err(|source| failed(directory, "", source))?;
+        let names = directory.names().map_err(|source| file_error(directory, "", source))?;
         for name in names.iter().filter(|name| is_obsolete(name)) {
-            directory.remove(name).map_err(|source| failed(directory, "", source))?;
+            directory.remove(name).map_err(|source| file_error(directory, "", source))?;
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use prost::Message;
 use crate::api::{AlarmMember, KeyValue, Limit, Role, User};
 use crate::command::Lease;
 use crate::state::{Auth, NEVER_COMPACTED, Revision};
-use page::{HEADER_BYTES, MAGIC, Meta, damaged};
+use page::{HEADER_BYTES, MAGIC, Meta, corruption_error};
 use reader::Reader;
 use writer::{Pair, Writer};
 
@@ -66,11 +66,11 @@ fn revision_of(key: &[u8]) -> io::Result<Revision> {
     let first = key.first_chunk().filter(|_| key.len() >= REVISION_BYTES);
     let revision = first.map(|bytes| Revision::from_be_bytes(*bytes));
     let revision = revision.filter(|revision| (0..=MAX_REVISION).contains(revision));
-    revision.ok_or_else(|| damaged("a revision is invalid"))
+    revision.ok_or_else(|| corruption_error("a revision is invalid"))
 }
 
 fn decode<T: Message + Default>(bytes: Vec<u8>) -> io::Result<T> {
-    T::decode(prost::bytes::Bytes::from(bytes)).map_err(damaged)
+    T::decode(prost::bytes::Bytes::from(bytes)).map_err(corruption_error)
 }
 
 /// The page layout of a database file, computed by a dry run of the writer.
@@ -278,7 +278,8 @@ impl<R: Read + Seek> Database<R> {
     /// # Errors
     /// If the input fails or is damaged.
     pub fn versions(&mut self) -> io::Result<impl Iterator<Item = io::Result<KeyValue>>> {
-        let pairs = self.0.bucket("key")?.ok_or_else(|| damaged("it has no bucket of keys"))?;
+        let pairs =
+            self.0.bucket("key")?.ok_or_else(|| corruption_error("it has no bucket of keys"))?;
         let version = |(key, value): Pair| {
             let mod_revision = revision_of(&key)?;
             let stored = decode::<KeyValue>(value)?;
@@ -289,7 +290,9 @@ impl<R: Read + Seek> Database<R> {
                 _ if stored.key.is_empty() => Ok(None),
                 b"t" => Ok(Some(KeyValue { key: stored.key, mod_revision, ..KeyValue::default() })),
                 b"" if is_valid => Ok(Some(stored)),
-                _ => Err(damaged(format!("a version of revision {mod_revision} is invalid"))),
+                _ => Err(corruption_error(format!(
+                    "a version of revision {mod_revision} is invalid"
+                ))),
             }
         };
         Ok(pairs.filter_map(move |pair| pair.and_then(version).transpose()))

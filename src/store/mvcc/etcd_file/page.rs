@@ -26,13 +26,13 @@ pub const BUCKET_BYTES: usize = 16;
 pub const MAGIC: [u8; 8] = [0xed, 0xda, 0x0c, 0xed, 2, 0, 0, 0];
 pub const META_BYTES: usize = 64;
 
-pub fn damaged(what: impl std::fmt::Display) -> io::Error {
+pub fn corruption_error(what: impl std::fmt::Display) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, format!("the snapshot is damaged: {what}"))
 }
 
 /// The number in the `size` bytes from `at` on.
-pub fn number(bytes: &[u8], at: usize, size: usize) -> io::Result<u64> {
-    let digits = bytes.get(at..at + size).ok_or_else(|| damaged("a page is too short"))?;
+pub fn read_integer(bytes: &[u8], at: usize, size: usize) -> io::Result<u64> {
+    let digits = bytes.get(at..at + size).ok_or_else(|| corruption_error("a page is too short"))?;
     Ok(digits.iter().rev().fold(0, |sum, digit| sum << 8 | u64::from(*digit)))
 }
 
@@ -63,9 +63,9 @@ impl Meta {
 
     /// Decodes a meta page. Returns `None` if the page was not written completely.
     pub fn decode(bytes: &[u8; META_BYTES]) -> Option<Meta> {
-        let word = |at| number(bytes, at, 8).ok();
+        let word = |at| read_integer(bytes, at, 8).ok();
         let meta = Meta {
-            page_bytes: number(bytes, 8, 4).ok()?,
+            page_bytes: read_integer(bytes, 8, 4).ok()?,
             root: word(16)?,
             free_list: word(32)?,
             pages: word(40)?,

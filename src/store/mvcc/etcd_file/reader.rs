@@ -3,7 +3,8 @@
 use std::io::{self, Read, Seek, SeekFrom};
 
 use super::page::{
-    BRANCH, BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, LEAF, META_BYTES, Meta, damaged, number,
+    BRANCH, BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, LEAF, META_BYTES, Meta, corruption_error,
+    read_integer,
 };
 
 const META_PAGES: u64 = 2;
@@ -39,7 +40,7 @@ impl<R: Read + Seek> Reader<R> {
     pub fn open(input: R) -> io::Result<Reader<R>> {
         match Reader::open_truncated(input)? {
             (reader, 0) => Ok(reader),
-            _ => Err(damaged("it is truncated")),
+            _ => Err(corruption_error("it is truncated")),
         }
     }
 
@@ -58,7 +59,7 @@ impl<R: Read + Seek> Reader<R> {
             None => (9..=16).find_map(|power| meta_at(1 << power)),
         };
         let meta = first.into_iter().chain(second).max_by_key(|meta| meta.transaction);
-        let meta = meta.ok_or_else(|| damaged("it has no valid meta page"))?;
+        let meta = meta.ok_or_else(|| corruption_error("it has no valid meta page"))?;
         let pages = meta.pages.min(length / meta.page_bytes);
         let missing = (meta.pages - pages).saturating_mul(meta.page_bytes);
         Ok((Reader { input, meta: Meta { pages, ..meta } }, missing))
@@ -71,7 +72,7 @@ impl<R: Read + Seek> Reader<R> {
 
     /// The size of the pages that belong to no tree. It reads only the header of each leaf.
     pub fn free_bytes(&mut self) -> io::Result<u64> {
-        let buckets = self.tree(self.meta.root, &[])?.map(|pair| number(&pair?.1, 0, 8));
+        let buckets = self.tree(self.meta.root, &[])?.map(|pair| read_integer(&pair?.1, 0, 8));
         let mut unread = buckets.collect::<io::Result<Vec<u64>>>()?;
         // A small bucket is stored in its parent, and has no root.
         unread.retain(|root| *root != 0);
@@ -79,18 +80,18 @@ impl<R: Read + Seek> Reader<R> {
         let Meta { page_bytes, pages, .. } = self.meta;
         let mut free = pages.saturating_sub(META_PAGES);
         while let Some(page) = unread.pop() {
-            let wrong = || damaged(format!("page {page} is not a part of its tree"));
+            let wrong = || corruption_error(format!("page {page} is not a part of its tree"));
             let mut header = [0; HEADER_BYTES];
             read_at(&mut self.input, page.min(pages) * page_bytes, &mut header)?;
-            free = free.checked_sub(1 + number(&header, 12, 4)?).ok_or_else(wrong)?;
-            if number(&header, 0, 8)? != page || unread.len() as u64 > pages {
+            free = free.checked_sub(1 + read_integer(&header, 12, 4)?).ok_or_else(wrong)?;
+            if read_integer(&header, 0, 8)? != page || unread.len() as u64 > pages {
                 return Err(wrong());
             }
-            if number(&header, 8, 2)? as u16 == BRANCH {
-                let mut elements = vec![0; number(&header, 10, 2)? as usize * ELEMENT_BYTES];
+            if read_integer(&header, 8, 2)? as u16 == BRANCH {
+                let mut elements = vec![0; read_integer(&header, 10, 2)? as usize * ELEMENT_BYTES];
                 self.input.read_exact(&mut elements)?;
                 for element in elements.chunks(ELEMENT_BYTES) {
-                    unread.push(number(element, 8, 8)?);
+                    unread.push(read_integer(element, 8, 8)?);
                 }
             }
         }
@@ -104,7 +105,8 @@ impl<R: Read + Seek> Reader<R> {
         };
         let found = self.tree(self.meta.root, &[])?.find(is_wanted).transpose()?;
         let Some((_, value)) = found else { return Ok(None) };
-        self.tree(number(&value, 0, 8)?, value.get(BUCKET_BYTES..).unwrap_or_default()).map(Some)
+        self.tree(read_integer(&value, 0, 8)?, value.get(BUCKET_BYTES..).unwrap_or_default())
+            .map(Some)
     }
 
     /// The tree at the page `root`, or in `inline` if that is 0.
@@ -123,12 +125,12 @@ impl<R: Read + Seek> Reader<R> {
 impl<R: Read + Seek> Pairs<'_, R> {
     fn descend(&mut self, page: u64) -> io::Result<()> {
         let Reader { input, meta: Meta { page_bytes, pages, .. } } = self.reader;
-        let wrong = || damaged(format!("page {page} is not a part of its tree"));
+        let wrong = || corruption_error(format!("page {page} is not a part of its tree"));
         let room = pages.checked_sub(page).filter(|room| *room > 0).ok_or_else(wrong)?;
         let mut bytes = vec![0; *page_bytes as usize];
         read_at(input, page * *page_bytes, &mut bytes)?;
-        let taken = 1 + number(&bytes, 12, 4)?;
-        if number(&bytes, 0, 8)? != page || taken > room.min(self.pages_left) {
+        let taken = 1 + read_integer(&bytes, 12, 4)?;
+        if read_integer(&bytes, 0, 8)? != page || taken > room.min(self.pages_left) {
             return Err(wrong());
         }
         self.pages_left -= taken;
@@ -140,10 +142,10 @@ impl<R: Read + Seek> Pairs<'_, R> {
 
     fn advance(&mut self) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
         while let Some(node) = self.path.last_mut() {
-            let kind = number(&node.bytes, 8, 2)? as u16;
-            let count = number(&node.bytes, 10, 2)?;
+            let kind = read_integer(&node.bytes, 8, 2)? as u16;
+            let count = read_integer(&node.bytes, 10, 2)?;
             if kind != BRANCH && kind != LEAF {
-                return Err(damaged("a tree has a page of another kind"));
+                return Err(corruption_error("a tree has a page of another kind"));
             }
             if node.next == count as usize {
                 self.path.pop();
@@ -151,7 +153,7 @@ impl<R: Read + Seek> Pairs<'_, R> {
             }
             let element = HEADER_BYTES + node.next * ELEMENT_BYTES;
             node.next += 1;
-            let field = |at, size| number(&node.bytes, element + at, size);
+            let field = |at, size| read_integer(&node.bytes, element + at, size);
             if kind == BRANCH {
                 let child = field(8, 8)?;
                 self.descend(child)?;
@@ -163,10 +165,10 @@ impl<R: Read + Seek> Pairs<'_, R> {
             // Elements that overlap could make a small file yield any amount of data.
             let pair = node.bytes.get(start..end).filter(|_| start >= node.read_to);
             let (key, value) =
-                pair.ok_or_else(|| damaged("a leaf is invalid"))?.split_at(key_bytes);
+                pair.ok_or_else(|| corruption_error("a leaf is invalid"))?.split_at(key_bytes);
             node.read_to = end;
             if self.last_key.as_deref().is_some_and(|last| last >= key) {
-                return Err(damaged("its keys are out of order"));
+                return Err(corruption_error("its keys are out of order"));
             }
             self.last_key = Some(key.into());
             return Ok(Some((key.into(), value.into())));

@@ -144,7 +144,7 @@ fn members(bits: u64) -> Option<MemberSet> {
 }
 
 /// A command's bytes, without a copy.
-fn shared(command: &Arc<[u8]>) -> Bytes {
+fn command_as_bytes(command: &Arc<[u8]>) -> Bytes {
     Bytes::from_owner(command.clone())
 }
 
@@ -180,7 +180,7 @@ impl FrameFields {
                 FrameFields { kind, cause, ..head }.with(message)
             }
             Body::Forward(commands) => {
-                let commands = commands.iter().map(shared).collect();
+                let commands = commands.iter().map(command_as_bytes).collect();
                 FrameFields { kind: FORWARD, commands, ..head }
             }
             Body::ReadIndexRequest(ask) => {
@@ -253,7 +253,11 @@ impl FrameFields {
                 route: append.route.iter().map(|hop| hop.0.into()).collect(),
                 promise_us: append.promise.0,
                 terms: append.entries.iter().map(|entry| entry.term).collect(),
-                commands: append.entries.iter().map(|entry| shared(&entry.command)).collect(),
+                commands: append
+                    .entries
+                    .iter()
+                    .map(|entry| command_as_bytes(&entry.command))
+                    .collect(),
                 election_timeout_us: append.election_timeout.0,
                 inquiries: append.inquiries,
                 loss_ppm: append.loss_ppm,

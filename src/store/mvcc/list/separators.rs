@@ -20,7 +20,7 @@ pub(super) struct Separators {
 }
 
 /// The first eight bytes, filled up with zeros. A lower head means a lower key.
-fn head(bytes: &[u8]) -> u64 {
+fn key_prefix_as_u64(bytes: &[u8]) -> u64 {
     let mut head = [0; 8];
     let length = bytes.len().min(head.len());
     head[..length].copy_from_slice(&bytes[..length]);
@@ -33,7 +33,7 @@ impl Separators {
         let (first, last) = (keys.first()?, keys.last()?);
         let pairs = first.iter().zip(*last).take(MAX_PREFIX_BYTES);
         let shared = pairs.take_while(|(one, other)| one == other).count();
-        let heads = keys.iter().map(|key| head(&key[shared..])).collect();
+        let heads = keys.iter().map(|key| key_prefix_as_u64(&key[shared..])).collect();
         Some(Separators { prefix: first[..shared].into(), heads })
     }
 
@@ -42,7 +42,7 @@ impl Separators {
     pub fn with_inserted(&self, place: usize, key: &[u8]) -> Option<Separators> {
         let rest = key.strip_prefix(&*self.prefix)?;
         let (lower, upper) = self.heads.split_at(place);
-        let heads = [lower, &[head(rest)], upper].concat();
+        let heads = [lower, &[key_prefix_as_u64(rest)], upper].concat();
         Some(Separators { prefix: self.prefix.clone(), heads })
     }
 
@@ -54,7 +54,7 @@ impl Separators {
             Ordering::Less => 0..0,
             Ordering::Greater => self.heads.len()..self.heads.len(),
             Ordering::Equal => {
-                let wanted = head(rest);
+                let wanted = key_prefix_as_u64(rest);
                 let lower = self.heads.partition_point(|head| *head < wanted);
                 let equal = self.heads[lower..].iter().take_while(|head| **head == wanted).count();
                 lower..lower + equal

@@ -38,7 +38,7 @@ impl Node {
         }
         // A state can be large, so only one member is asked at a time.
         let others = Vec::from_iter(self.other_members().iter());
-        if let Some(member) = self.log_repair.choose(&others) {
+        if let Some(member) = self.log_repair.next_member_in_rotation(&others) {
             self.send(member, Body::StateRequest(wanted));
         }
     }

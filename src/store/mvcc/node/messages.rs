@@ -189,7 +189,7 @@ impl Node {
     /// Whether so many voters refuse this member's connections that the rest are no majority.
     pub fn is_refused_by_majority(&self) -> bool {
         let voters = self.raft.configuration().voters;
-        2 * voters.without(self.liveness.refusing()).len() <= voters.len()
+        2 * voters.without(self.liveness.members_refusing_connections()).len() <= voters.len()
     }
 
     /// If `member` leads and its process seems to have ended, this starts an election as soon as no

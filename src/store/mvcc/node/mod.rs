@@ -200,7 +200,7 @@ impl Node {
         self.allow_for_pauses();
         self.expire_requests();
         self.react_to_slow_write();
-        self.tune();
+        self.run_tuning_controller();
         self.stats.count_idle_time(now, &self.raft, &self.settings);
         // The core's first tick can make this member the leader. The second pass then proposes the
         // waiting writes, and its tick sends them. Any further work has a deadline, and is done in

@@ -69,7 +69,7 @@ impl Node {
     }
 
     /// Lets a leader's controller decide. It needs no timer, because heartbeats wake the leader.
-    pub(super) fn tune(&mut self) {
+    pub(super) fn run_tuning_controller(&mut self) {
         if !self.timers.is_due(self.now) {
             return;
         }

@@ -31,7 +31,7 @@ impl ValueLoader {
 
     /// Counts the next version of the response with its value, and returns its position.
     fn admit(&mut self, version: &Version) -> Result<usize, Error> {
-        self.limit.spend(version.key().len() as u64 + version.metadata().value_bytes)?;
+        self.limit.charge_for_bytes(version.key().len() as u64 + version.metadata().value_bytes)?;
         self.count += 1;
         Ok(self.count - 1)
     }
@@ -66,7 +66,7 @@ impl ValueLoader {
 
     /// The next version of a response that leaves its value out.
     pub fn load_key(&mut self, version: &Version) -> Result<KeyValue, Error> {
-        self.limit.spend(version.key().len() as u64)?;
+        self.limit.charge_for_bytes(version.key().len() as u64)?;
         self.count += 1;
         Ok(version.with_value(Default::default()))
     }

@@ -78,7 +78,7 @@ impl Members {
         self.current().find(|(_, member)| member.id == id).ok_or(Error::MemberNotFound)
     }
 
-    fn slot(&mut self, id: u64) -> Result<&mut MemberSlot, Error> {
+    fn member_slot_mut(&mut self, id: u64) -> Result<&mut MemberSlot, Error> {
         let (rank, _) = self.find(id)?;
         Ok(&mut self.slots[rank.rank()])
     }
@@ -124,7 +124,7 @@ impl Members {
     pub(super) fn update(&mut self, new: MemberInfo) -> Result<(), Error> {
         self.find(new.id)?;
         self.check_urls(&new)?;
-        let member = &mut self.slot(new.id)?.member;
+        let member = &mut self.member_slot_mut(new.id)?.member;
         if new.peer_urls.is_empty() {
             // The member announces itself after a start.
             member.name = new.name;
@@ -141,12 +141,12 @@ impl Members {
         if !self.current().any(|(_, other)| other.id != id && is_running_voter(other)) {
             return Err(Error::NotEnoughStarted);
         }
-        self.slot(id)?.removed_at = index;
+        self.member_slot_mut(id)?.removed_at = index;
         Ok(())
     }
 
     pub(super) fn promote(&mut self, id: u64) -> Result<(), Error> {
-        let member = &mut self.slot(id)?.member;
+        let member = &mut self.member_slot_mut(id)?.member;
         if !member.is_learner {
             return Err(Error::NotLearner);
         }

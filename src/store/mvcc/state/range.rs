@@ -95,7 +95,9 @@ pub(super) fn measure(
     let is_by_value = request.sort_target == sort_target::VALUE;
     let mut after_sorting = *limit;
     if is_by_value {
-        found.iter().try_for_each(|version| after_sorting.spend(whole_bytes(version)))?;
+        found
+            .iter()
+            .try_for_each(|version| after_sorting.charge_for_bytes(whole_bytes(version)))?;
     }
     let sorted_bytes = after_sorting.bytes_since(*limit);
 
@@ -110,7 +112,7 @@ pub(super) fn measure(
         found.truncate(request.max_keys());
     }
 
-    found.iter().try_for_each(|version| limit.spend(shown_bytes(version)))?;
+    found.iter().try_for_each(|version| limit.charge_for_bytes(shown_bytes(version)))?;
     Ok(sorted_bytes)
 }
 
@@ -129,10 +131,10 @@ fn find<'a>(
         let has_enough = found.len() > request.max_keys() && !request.sorts_whole_range();
         if request.count_only || has_enough {
             let (count, visits) = keys.count_range(&request.key, &request.range_end, revision);
-            limit.visit(visits)?;
+            limit.charge_for_keys(visits)?;
             return Ok((found, count));
         }
-        limit.visit(1)?;
+        limit.charge_for_keys(1)?;
         seen += 1;
         if request.passes_filters(version) {
             found.push(version);

@@ -46,13 +46,13 @@ impl ReadLimit {
     }
 
     /// Charges the request for visiting `count` keys.
-    pub fn visit(&mut self, count: usize) -> Result<(), Error> {
+    pub fn charge_for_keys(&mut self, count: usize) -> Result<(), Error> {
         self.visits = self.visits.checked_sub(count as u64).ok_or(Error::ReadsTooMuch)?;
         Ok(())
     }
 
     /// Charges the request for one version, of which the response has this many `bytes`.
-    pub fn spend(&mut self, bytes: u64) -> Result<(), Error> {
+    pub fn charge_for_bytes(&mut self, bytes: u64) -> Result<(), Error> {
         self.bytes =
             self.bytes.checked_sub(bytes + RESPONSE_OVERHEAD_BYTES).ok_or(Error::ReadsTooMuch)?;
         Ok(())
@@ -69,7 +69,7 @@ impl ReadLimit {
         let Request::Txn(txn) = request else { return count_operation(request, self) };
         for compare in txn.compare.iter().filter(|compare| !compare.range_end.is_empty()) {
             let (count, _) = keys.count_range(&compare.key, &compare.range_end, keys.revision());
-            self.visit(count)?;
+            self.charge_for_keys(count)?;
         }
         let before_branch = *self;
         for branch in [&txn.success, &txn.failure] {

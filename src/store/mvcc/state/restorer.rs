@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::keys::{Keys, NEVER_COMPACTED};
 use crate::api::KeyValue;
-use crate::chunks::invalid;
+use crate::chunks::invalid_data_error;
 use crate::values::{Revision, ValueCopier, ValueFiles, Version};
 
 /// No index, term or revision gets this large. Larger ones could overflow later.
@@ -32,7 +32,7 @@ impl Restorer {
     /// Any I/O error, or if `compacted` is out of range.
     pub fn new(compacted: Revision, files: Option<&Arc<ValueFiles>>) -> io::Result<Restorer> {
         if !(NEVER_COMPACTED..=MAX_NUMBER as i64).contains(&compacted) {
-            return Err(invalid("the snapshot's compacted revision is out of range"));
+            return Err(invalid_data_error("the snapshot's compacted revision is out of range"));
         }
         let keys = Keys::new(compacted, files);
         let copier = files.map(ValueCopier::new).transpose()?;
@@ -80,7 +80,10 @@ impl Restorer {
             keys.close_restored_revision();
         }
         if revision > keys.next_revision() {
-            return Err(invalid(&format!("the snapshot lacks revision {}", keys.next_revision())));
+            return Err(invalid_data_error(&format!(
+                "the snapshot lacks revision {}",
+                keys.next_revision()
+            )));
         }
         // Revision 1 is that of the empty store, so it is before every history.
         let is_before_history = (1..keys.compacted().max(2)).contains(&revision);
@@ -88,7 +91,7 @@ impl Restorer {
         let is_in_order = is_in_base || revision == keys.next_revision();
         let has_valid_version = (0..=MAX_NUMBER as i64).contains(&version.metadata().version);
         if !is_in_order || !has_valid_version {
-            return Err(invalid("the snapshot's revisions are out of order"));
+            return Err(invalid_data_error("the snapshot's revisions are out of order"));
         }
         let (slot, _) = keys.slot(version.key());
         keys.insert(slot, version);

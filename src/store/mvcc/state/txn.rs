@@ -146,9 +146,9 @@ impl<'a> Txn<'a> {
     }
 
     /// Whether all comparisons of `txn` hold.
-    fn succeeds(&self, txn: &TxnRequest) -> Result<bool, BlockedOnValue> {
+    fn comparisons_hold(&self, txn: &TxnRequest) -> Result<bool, BlockedOnValue> {
         for compare in &txn.compare {
-            if !holds(self.before(), compare)? {
+            if !comparison_holds(self.before(), compare)? {
                 return Ok(false);
             }
         }
@@ -165,7 +165,7 @@ impl<'a> Txn<'a> {
             Request::Put(put) => self.check_put(put)?,
             Request::DeleteRange(_) => {}
             Request::Txn(txn) => {
-                for operation in branch(txn, self.succeeds(txn)?) {
+                for operation in branch(txn, self.comparisons_hold(txn)?) {
                     self.check(operation)?;
                 }
             }
@@ -197,7 +197,7 @@ impl<'a> Txn<'a> {
     }
 
     fn transaction(&mut self, txn: &TxnRequest) -> Result<TxnResponse, ApplyError> {
-        let succeeded = self.succeeds(txn)?;
+        let succeeded = self.comparisons_hold(txn)?;
         let mut responses = Vec::new();
         for operation in branch(txn, succeeded) {
             let mut response = self.execute(operation)?;
@@ -297,7 +297,7 @@ impl<'a> Txn<'a> {
 }
 
 /// Whether `compare` holds for every key in its range. An empty range counts as one missing key.
-fn holds(keys: &Keys, compare: &Compare) -> Result<bool, BlockedOnValue> {
+fn comparison_holds(keys: &Keys, compare: &Compare) -> Result<bool, BlockedOnValue> {
     let mut found = keys.range(&compare.key, &compare.range_end, keys.revision()).peekable();
     if found.peek().is_none() {
         return holds_for(keys, compare, None);

@@ -32,7 +32,7 @@ const MAX_SCANS: u64 = 8;
 const LIST_TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The resource of Kubernetes that `key` belongs to; empty for any other key.
-fn resource(key: &[u8]) -> &[u8] {
+fn kubernetes_resource_of(key: &[u8]) -> &[u8] {
     let mut prefixes = prefixes(key);
     if prefixes.next() != Some(b"/registry/") {
         return &[];
@@ -47,7 +47,7 @@ fn flow_of(served: &ServedRequest) -> Flow {
         client: FxBuildHasher.hash_one(&served.client),
         subflow: FxBuildHasher.hash_one((
             served.connection,
-            resource(&served.key),
+            kubernetes_resource_of(&served.key),
             &served.controller,
         )),
     }
@@ -219,7 +219,10 @@ impl Admission {
 
 #[test]
 fn only_kubernetes_has_resources() {
-    assert_eq!(resource(b"/registry/pods/shop/a"), b"/registry/pods/");
-    assert_eq!(resource(b"/registry/acme.io/orders/shop/a"), b"/registry/acme.io/orders/");
-    assert_eq!(resource(b"/jobs/a/b"), b"");
+    assert_eq!(kubernetes_resource_of(b"/registry/pods/shop/a"), b"/registry/pods/");
+    assert_eq!(
+        kubernetes_resource_of(b"/registry/acme.io/orders/shop/a"),
+        b"/registry/acme.io/orders/"
+    );
+    assert_eq!(kubernetes_resource_of(b"/jobs/a/b"), b"");
 }

@@ -341,7 +341,7 @@ impl Session {
             None => Box::pin(self.answer_http(request)).await,
         };
         if let Some(origin) = origin {
-            browsers::allow(origin, answer.headers_mut());
+            browsers::add_cors_headers(origin, answer.headers_mut());
         }
         answer
     }

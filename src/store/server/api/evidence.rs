@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use hyper::{Response, StatusCode, Uri};
 use laconic_history::counts::{Observation, Peer, Storage};
-use laconic_history::{CompressedSlice, Detail, MemberHistory, Quorum, directory, unix_now};
+use laconic_history::{
+    CompressedSlice, MemberHistory, ObservationDetail, Quorum, directory, unix_now,
+};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::MemberInfo;
 use laconic_raft::Micros;
@@ -37,7 +39,7 @@ const LONGEST_PROBING: Micros = Micros::from_seconds(60);
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 
 /// Collects all statistics that this member has counted since its start.
-async fn observe(api: &Api, detail: Detail) -> Result<Observation, Error> {
+async fn observe(api: &Api, detail: ObservationDetail) -> Result<Observation, Error> {
     let usage = api.profiler.with_usage(|usage| usage.observe(detail));
     let mut node = api.node.ask(DriverEvent::ReadNode).await?;
     count_disk_writes(&mut node.spent);
@@ -97,10 +99,10 @@ async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
         let encoded = tasks::blocking(move || serde_json::to_vec(&history).ok()).await;
         return encoded.flatten().ok_or(Error::Stopped);
     }
-    let detail = if has("details") { Detail::Full } else { Detail::Summary };
+    let detail = if has("details") { ObservationDetail::Full } else { ObservationDetail::Summary };
     if has("probe") {
         api.meters.profile_until(api.profiler.clock.now() + LONGEST_PROBING);
-    } else if detail == Detail::Full {
+    } else if detail == ObservationDetail::Full {
         api.meters.profile_until(Micros(0));
     }
     let mut observation = observe(api, detail).await?;
@@ -157,7 +159,7 @@ pub async fn save(api: &Api, storage: StorageCount) -> Result<(), Error> {
     if directories.is_empty() {
         return Ok(());
     }
-    let mut observation = observe(api, Detail::Full).await?;
+    let mut observation = observe(api, ObservationDetail::Full).await?;
     if storage == StorageCount::Include {
         observation = with_storage(api, observation).await?;
     }

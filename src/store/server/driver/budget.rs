@@ -11,7 +11,7 @@ use crate::telemetry::metrics::families::{
     BATCH_WAIT, BUDGET_DECISIONS, BUDGET_LIMIT, BUDGET_SMALLEST,
 };
 
-pub fn report(event: BudgetEvent, profiler: &Profiler) {
+pub fn report_budget_event(event: BudgetEvent, profiler: &Profiler) {
     let words = event_words(&event);
     match event {
         BudgetEvent::Decision(decision) if decision.measured_saving.is_none() => {
@@ -35,7 +35,7 @@ pub fn report(event: BudgetEvent, profiler: &Profiler) {
 }
 
 /// Refreshes the gauges. A follower has them too, so that no former leader's figures remain.
-pub fn publish(node: &Node) {
+pub fn publish_metrics(node: &Node) {
     gauge!(BATCH_WAIT.name)
         .set(node.budget_controller().map_or(0.0, |it| it.max_batch_wait().as_seconds()));
     for (resource, allowed) in node.goals().budget.limits() {

@@ -55,7 +55,7 @@ impl Retention {
     }
 
     /// Compacts regularly, for as long as the member runs.
-    pub async fn enforce(self, handle: Arc<NodeHandle>) {
+    pub async fn compact_periodically(self, handle: Arc<NodeHandle>) {
         let (interval, min_age, kept_revisions) = self.schedule();
         // Revisions have no time, so each member notes when it saw which. A follower does so too,
         // because it may lead later.

@@ -247,7 +247,7 @@ impl Driver {
             // A timer would take a millisecond.
             tokio::task::yield_now().await;
         } else {
-            let _ = timeout(wait, self.handle.inbox.until_filled(&self.events)).await;
+            let _ = timeout(wait, self.handle.inbox.wait_until_nonempty(&self.events)).await;
         }
 
         arrived.append(&mut self.own_results);
@@ -465,7 +465,7 @@ impl Driver {
     fn apply(&mut self, mut job: Box<ApplyJob>) {
         let began = Instant::now();
         if job.can_run_inline() {
-            self.own_results.push(workers::applied(job.run(), began));
+            self.own_results.push(workers::apply_finished_event(job.run(), began));
         } else {
             self.workers.apply(job);
         }
@@ -499,8 +499,8 @@ impl Driver {
             Action::Record(_) if self.telemetry.profiler.is_off => {}
             Action::Record(record) => self.record(record),
             Action::TuningChanged(adjustment) => self.on_adjusted(adjustment),
-            Action::Budget(news) => budget::report(*news, &self.telemetry.profiler),
-            Action::Placement(news) => placement::report(news, &self.node),
+            Action::Budget(news) => budget::report_budget_event(*news, &self.telemetry.profiler),
+            Action::Placement(news) => placement::report_placement_event(news, &self.node),
             Action::LeaderChanged(change) => {
                 let name = |rank| name_of(&self.node.state().members, Member(rank));
                 tracing::info!(term = change.term, "{}", explain(change, name).words);

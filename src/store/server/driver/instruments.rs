@@ -226,8 +226,8 @@ impl Instruments {
             sink.publish_measured(&family::PEER_LAG, &[&peer.to_string()], lag);
         }
         publish_for_etcd(node, pending_writes);
-        budget::publish(node);
-        placement::publish(node);
+        budget::publish_metrics(node);
+        placement::publish_metrics(node);
         NodeStatus { json: self.status_json(now, node), metrics: self.sinks.metrics.handle() }
     }
 

@@ -9,11 +9,11 @@ use metrics::counter;
 use crate::telemetry::account::name_of;
 use crate::telemetry::metrics::families::{PLACEMENTS, SPARE_MESSAGES};
 
-fn shown(time_us: u64) -> String {
+fn format_duration(time_us: u64) -> String {
     format!("{:.1} ms", time_us as f64 / 1e3)
 }
 
-pub fn report(event: PlacementEvent, node: &Node) {
+pub fn report_placement_event(event: PlacementEvent, node: &Node) {
     match event {
         PlacementEvent::TransferStarted { to, gain: LatencyGain { before_us, predicted_us } } => {
             counter!(PLACEMENTS.name).increment(1);
@@ -22,8 +22,8 @@ pub fn report(event: PlacementEvent, node: &Node) {
                 predicted_us,
                 "moving the lead to {}, where a request should take {} instead of {}",
                 name_of(&node.state().members, to),
-                shown(predicted_us),
-                shown(before_us)
+                format_duration(predicted_us),
+                format_duration(before_us)
             );
         }
         PlacementEvent::TransferMeasured { kind, before, after } => {
@@ -35,8 +35,8 @@ pub fn report(event: PlacementEvent, node: &Node) {
                 before_us = before.0,
                 measured_us = after.0,
                 "since the lead has moved, a {request} at this member takes {} instead of {}",
-                shown(after.0),
-                shown(before.0)
+                format_duration(after.0),
+                format_duration(before.0)
             );
         }
         PlacementEvent::TransferReverted { to, harmed_member } => {
@@ -51,7 +51,7 @@ pub fn report(event: PlacementEvent, node: &Node) {
 }
 
 /// Refreshes the counters. They exist from the start, so that Prometheus sees their first rise.
-pub fn publish(node: &Node) {
+pub fn publish_metrics(node: &Node) {
     counter!(SPARE_MESSAGES.name).absolute(node.costs().spare_messages);
     counter!(PLACEMENTS.name).increment(0);
 }

@@ -88,7 +88,7 @@ fn spawn<J: Send + 'static>(
 }
 
 /// Runs `job`, and records in `meter` that it is running.
-fn timed<T>(clock: MonotonicClock, meter: &Mutex<WorkMeter>, job: impl FnOnce() -> T) -> T {
+fn run_metered<T>(clock: MonotonicClock, meter: &Mutex<WorkMeter>, job: impl FnOnce() -> T) -> T {
     locked(meter).begin(clock.now());
     let result = job();
     locked(meter).end(clock.now());
@@ -96,7 +96,7 @@ fn timed<T>(clock: MonotonicClock, meter: &Mutex<WorkMeter>, job: impl FnOnce() 
 }
 
 /// The event that ends an apply job, which `began` then.
-pub fn applied(applied: ApplyResult, began: Instant) -> DriverEvent {
+pub fn apply_finished_event(applied: ApplyResult, began: Instant) -> DriverEvent {
     SERIES.apply_time.observe(began.elapsed());
     DriverEvent::call(move |node, now| node.on_applied(now, applied))
 }
@@ -181,7 +181,8 @@ fn run_log_writer(
         match job {
             LogJob::Write(job) => {
                 let syncs = &telemetry.meters.syncs;
-                let written = timed(telemetry.profiler.clock, syncs, || write(&mut disk, &job))?;
+                let written =
+                    run_metered(telemetry.profiler.clock, syncs, || write(&mut disk, &job))?;
                 // A write to a deleted file succeeds, but must not be acknowledged.
                 if is_lost(directory, handle) {
                     break;
@@ -406,8 +407,9 @@ fn run_repairer(jobs: Receiver<Box<RepairJob>>, handle: &NodeHandle) {
 fn run_applier(jobs: Receiver<Box<ApplyJob>>, handle: &NodeHandle, telemetry: &Telemetry) {
     for job in jobs {
         let began = Instant::now();
-        let result = timed(telemetry.profiler.clock, &telemetry.meters.applying, || job.run());
-        handle.inbox.blocking_send(applied(result, began));
+        let result =
+            run_metered(telemetry.profiler.clock, &telemetry.meters.applying, || job.run());
+        handle.inbox.blocking_send(apply_finished_event(result, began));
     }
 }
 

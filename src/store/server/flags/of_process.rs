@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, CommandFactory};
 use laconic_common::Failure;
 
-use super::sources::{Environment, combined, find_flag, from_arguments};
+use super::sources::{Environment, effective_settings, find_flag, from_arguments};
 use super::supported::Flags;
 use super::unsupported;
 
@@ -63,7 +63,7 @@ pub fn merged_variables(
     let command = Flags::command();
     let given = from_arguments(arguments, &command)?;
     let mut variables = Environment::new();
-    for (name, setting) in combined(given, environment, base, &mut Vec::new())? {
+    for (name, setting) in effective_settings(given, environment, base, &mut Vec::new())? {
         let plain = name.trim_start_matches("experimental-");
         let flag = find_flag(&command, plain);
         let is_only_ours = flag.and_then(Arg::get_help_heading) == Some("Laconic only");

@@ -58,7 +58,7 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
         return Ok(Invocation::Print(format!("etcd Version: {ETCD_VERSION}\nLaconic {own}\n")));
     }
     let mut warnings = Vec::new();
-    let settings = combined(given, environment, Path::new(""), &mut warnings)?;
+    let settings = effective_settings(given, environment, Path::new(""), &mut warnings)?;
     let supported = supported_arguments(&settings, &command, &mut warnings)?;
     let mut flags = Flags::try_parse_from(supported).map_err(|error| as_one_line(&error))?;
     flags.adopt_listed_peer_urls();
@@ -80,7 +80,7 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
 }
 
 /// The effective settings of a process that runs in the directory `base`.
-pub(super) fn combined(
+pub(super) fn effective_settings(
     mut given: Settings,
     environment: &Environment,
     base: &Path,

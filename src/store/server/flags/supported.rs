@@ -91,7 +91,7 @@ pub struct Flags {
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(50..=50_000))]
     pub election_timeout: Option<u64>,
     /// Log the requests that take this long
-    #[arg(long, value_name = "TIME", default_value = "300ms", value_parser = duration)]
+    #[arg(long, value_name = "TIME", default_value = "300ms", value_parser = parse_duration)]
     pub warning_unary_request_duration: Duration,
     /// The least severe messages to log
     #[arg(long, value_name = "LEVEL", default_value = "info")]
@@ -131,7 +131,7 @@ pub struct Flags {
     pub auto_compaction_retention: String,
     /// The time between progress notifications to an idle watcher
     #[arg(long, value_name = "TIME", default_value = "10m")]
-    #[arg(value_parser = duration, help_heading = "Limits")]
+    #[arg(value_parser = parse_duration, help_heading = "Limits")]
     pub watch_progress_notify_interval: Duration,
 
     /// The certificate for client connections, in PEM
@@ -247,29 +247,29 @@ pub struct Flags {
     pub distributed_tracing_sampling_rate: u64,
 
     /// The budget for the messages between all members
-    #[arg(long, value_name = "N", value_parser = limit, help_heading = "Laconic only")]
+    #[arg(long, value_name = "N", value_parser = parse_limit, help_heading = "Laconic only")]
     pub budget_messages_per_second: Option<u64>,
     /// The budget for the syncs of all members together
-    #[arg(long, value_name = "N", value_parser = limit, help_heading = "Laconic only")]
+    #[arg(long, value_name = "N", value_parser = parse_limit, help_heading = "Laconic only")]
     pub budget_syncs_per_second: Option<u64>,
     /// The budget for what each member writes to its disk, such as 20GB
     #[arg(long, value_name = "SIZE", value_parser = parse_size, help_heading = "Laconic only")]
     pub budget_bytes_per_day: Option<u64>,
     /// Replace a dead leader within this time [default: 3s]
-    #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
+    #[arg(long, value_name = "TIME", value_parser = parse_goal, help_heading = "Laconic only")]
     pub failover_goal: Option<Duration>,
     /// Read all stored data once in this time, to find damage early [default: 168h]
-    #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
+    #[arg(long, value_name = "TIME", value_parser = parse_goal, help_heading = "Laconic only")]
     pub scrub_period: Option<Duration>,
     /// Let a backup leave out the keys whose values no member can read, instead of failing
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub backup_without_lost_values: bool,
     /// Let a write wait this long to share its messages and its sync with others [default: 0]
-    #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
+    #[arg(long, value_name = "TIME", value_parser = parse_goal, help_heading = "Laconic only")]
     pub batch_wait: Option<Duration>,
     /// A request is slow after this time; a budget may use half of it [default: 100ms]
-    #[arg(long, value_name = "TIME", value_parser = goal, help_heading = "Laconic only")]
+    #[arg(long, value_name = "TIME", value_parser = parse_goal, help_heading = "Laconic only")]
     pub latency_goal: Option<Duration>,
     /// Keep no metrics of calls, records, budget or history; only to measure what they cost
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
@@ -280,7 +280,7 @@ pub struct Flags {
     pub profile: Option<Profile>,
     /// Open spans for one request in N, and one message of each type in N
     #[arg(long, value_name = "1/N", default_value = "1/100", env = "LACONIC_SPANS")]
-    #[arg(value_parser = sampling, help_heading = "Laconic only")]
+    #[arg(value_parser = parse_sampling, help_heading = "Laconic only")]
     pub spans: u64,
     /// Write those spans to DIR/NAME.json, as a Chrome trace
     #[arg(long, value_name = "DIR", help_heading = "Laconic only")]
@@ -365,16 +365,16 @@ fn named_url(text: &str) -> Result<(String, Url), &'static str> {
 }
 
 /// etcd's configuration file writes a time as nanoseconds.
-fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
+fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
     text.parse().map(Duration::from_nanos).or_else(|_| humantime::parse_duration(text))
 }
 
 /// A goal needs its unit, so that nobody sets 50 ns for 50 ms.
-fn goal(text: &str) -> Result<Duration, &'static str> {
+fn parse_goal(text: &str) -> Result<Duration, &'static str> {
     humantime::parse_duration(text).map_err(|_| "must be a time with its unit, such as 50ms or 3s")
 }
 
-fn limit(text: &str) -> Result<u64, &'static str> {
+fn parse_limit(text: &str) -> Result<u64, &'static str> {
     text.parse().ok().filter(|count| *count > 0).ok_or("must be a whole number above 0")
 }
 
@@ -382,7 +382,7 @@ fn trace_size(text: &str) -> Result<u64, &'static str> {
     Some(parse_size(text)?).filter(|bytes| *bytes >= 100_000).ok_or("must be at least 100kB")
 }
 
-fn sampling(text: &str) -> Result<u64, &'static str> {
+fn parse_sampling(text: &str) -> Result<u64, &'static str> {
     let every =
         if text == "1" { Some(1) } else { text.strip_prefix("1/").and_then(|n| n.parse().ok()) };
     every.filter(|every| *every > 0).ok_or("must be 1 or 1/N, such as 1/100")

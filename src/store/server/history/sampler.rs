@@ -218,7 +218,7 @@ impl Sampler {
 
     /// Ends the current slice, and answers the readers.
     fn sample(&mut self) {
-        let slice = self.measure();
+        let slice = self.measure_slice();
         self.tick = self.tick_after(&slice);
         self.peers.probe_suspicious(&slice, self.flags.latency_goal());
 
@@ -238,7 +238,7 @@ impl Sampler {
         }
 
         for SliceRequest { age, reply } in std::mem::take(&mut self.waiting_requests) {
-            reply.send(Ok(self.excerpt(age)));
+            reply.send(Ok(self.recent_history(age)));
         }
     }
 
@@ -254,7 +254,7 @@ impl Sampler {
         }
     }
 
-    fn measure(&mut self) -> Slice {
+    fn measure_slice(&mut self) -> Slice {
         let Telemetry { profiler, meters } = &self.telemetry;
         let flags = &self.flags;
         let now = self.now();
@@ -370,7 +370,7 @@ impl Sampler {
     }
 
     /// The member's state, and its slices up to this `age`.
-    fn excerpt(&self, age: Micros) -> (MemberHistory, Vec<CompressedSlice>) {
+    fn recent_history(&self, age: Micros) -> (MemberHistory, Vec<CompressedSlice>) {
         let mut state = self.state();
         let from = state.now.since(age);
         state.suffered_before = self.history.last_impact_before(from);
@@ -450,7 +450,7 @@ fn mark_covering_keys(keys: &Keys, slice: &mut Slice) {
 fn measure_client_links(latency_goal: Micros, slice: &mut Slice) {
     let observed = client_links::take();
     for (address, link) in observed.links {
-        slice.add_client_link(address.to_string(), link, latency_goal);
+        slice.add_client_link_if_degraded(address.to_string(), link, latency_goal);
     }
 
     for (address, silence) in observed.abrupt_closes {

@@ -104,7 +104,7 @@ impl<'a> NewMember<'a> {
         id_of(&Vec::from_iter(numbers.flat_map(u64::to_be_bytes)))
     }
 
-    fn others(&self) -> impl Iterator<Item = &MemberInfo> {
+    fn other_members(&self) -> impl Iterator<Item = &MemberInfo> {
         let all = self.listed_members.current().map(|(_, member)| member);
         all.filter(|member| member.peer_urls != self.own_urls)
     }
@@ -119,7 +119,7 @@ impl<'a> NewMember<'a> {
     /// member has run before and lost its directory, and it must not vote again then.
     async fn found_cluster(&self) -> Result<Identity, Failure> {
         let mut refusal = None;
-        for other in self.others() {
+        for other in self.other_members() {
             // The others may not have started yet.
             let Ok(cluster) = self.ask(other).await else { continue };
             if ids_of(&cluster.initial) == ids_of(&self.listed_members) {
@@ -154,7 +154,7 @@ impl<'a> NewMember<'a> {
         let mut refusal = None;
         let mut unreachable = "--initial-cluster lists no other member".to_owned();
         loop {
-            for other in self.others() {
+            for other in self.other_members() {
                 match self.ask(other).await.map(|cluster| self.identity_in(cluster)) {
                     Ok(Ok(identity)) => return Ok(identity),
                     Ok(Err(cause)) => refusal = Some(cause),
@@ -189,7 +189,7 @@ impl<'a> NewMember<'a> {
         // A founding member brings its own first state. A later member gets its state from the
         // cluster.
         let is_founder = since == 0;
-        if is_founder && let Some(conflict) = origin.conflict(self.origin) {
+        if is_founder && let Some(conflict) = origin.conflict_with(self.origin) {
             return Err(conflict.to_owned());
         }
         Ok(Identity {

@@ -43,7 +43,7 @@ pub fn file_problems(flags: &Flags) -> Vec<Failure> {
     let mut found = Vec::from_iter(restore::check_file(flags).err());
     for file in logging::files(flags) {
         let place = if file.exists() { file.to_owned() } else { file.with_file_name(".") };
-        found.extend(unwritable("--log-outputs", &place));
+        found.extend(check_writable("--log-outputs", &place));
     }
     let directory = flags.directory();
     let nearest = directory.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
@@ -53,7 +53,7 @@ pub fn file_problems(flags: &Flags) -> Vec<Failure> {
     }
     // A supervisor may make the directory, so only one that exists must be writable.
     if directory.exists() {
-        found.extend(unwritable("--data-dir", &directory));
+        found.extend(check_writable("--data-dir", &directory));
     }
     found.extend(data_directory::check_path(&directory).err());
     if !data_directory::has_store(&directory) {
@@ -64,7 +64,7 @@ pub fn file_problems(flags: &Flags) -> Vec<Failure> {
     found
 }
 
-fn unwritable(flag: &str, path: &Path) -> Option<Failure> {
+fn check_writable(flag: &str, path: &Path) -> Option<Failure> {
     let error = access(path, Access::WRITE_OK).err()?;
     Some(Failure::input(flag, format!("cannot write to {}: {error}", path.display())))
 }

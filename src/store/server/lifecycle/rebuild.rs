@@ -82,9 +82,10 @@ pub async fn open(
                 .await
         }
     };
-    let Some(all) = all else { return Err(explain(cause, &directory.name())) };
+    let Some(all) = all else { return Err(explain_startup_failure(cause, &directory.name())) };
     let opened = Disk::open_with_term(handle, values, restart, &cause, all, random());
-    let (disk, recovered) = opened.map_err(|cause| explain(cause, &directory.name()))?;
+    let (disk, recovered) =
+        opened.map_err(|cause| explain_startup_failure(cause, &directory.name()))?;
     Ok(ReopenedFiles { disk, recovered, has_own_term: step == RecoveryStep::AskOthers })
 }
 
@@ -133,7 +134,7 @@ pub async fn check_majority_is_down(
 }
 
 /// Why the member with this `directory` does not start, and what would start it.
-fn explain(unusable: StartupFailure, directory: &str) -> Failure {
+fn explain_startup_failure(unusable: StartupFailure, directory: &str) -> Failure {
     let alone = "there is no other member with a copy";
     Failure::Environment(match unusable {
         StartupFailure::Failed(error) => return error.into(),

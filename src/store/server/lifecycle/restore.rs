@@ -112,7 +112,7 @@ impl Reader<'_> {
         if start.starts_with(b"laconic") {
             let mut state = Snapshot::decode(BufReader::new(file), self.values)?.state;
             if self.revision_bump > 0 {
-                let compacted = self.bumped(state.keys.revision())?;
+                let compacted = self.bumped_revision(state.keys.revision())?;
                 state.keys = self.keys_of(compacted, state.keys.versions())?;
             }
             return Ok(state);
@@ -133,7 +133,7 @@ impl Reader<'_> {
             database.metadata()?;
         if self.revision_bump > 0 {
             let last = database.versions()?.try_fold(1, |_, it| it.map(|it| it.mod_revision))?;
-            compacted = self.bumped(compacted.max(last))?;
+            compacted = self.bumped_revision(compacted.max(last))?;
         }
         let keys = self.keys_of(compacted, database.versions()?)?;
         Ok(State {
@@ -146,7 +146,7 @@ impl Reader<'_> {
         })
     }
 
-    fn bumped(&self, revision: Revision) -> io::Result<Revision> {
+    fn bumped_revision(&self, revision: Revision) -> io::Result<Revision> {
         let sum = revision.checked_add_unsigned(self.revision_bump).filter(|it| *it < MAX_REVISION);
         sum.ok_or_else(|| io::Error::other("--bump-revision is too large"))
     }

@@ -258,7 +258,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let drained = client_ports.serve(&api, max_connections, elected_by, client_threads);
     tasks::spawn_on(client_threads, evidence::save_periodically(api.clone()));
     if let Some(retention) = retention {
-        tasks::spawn(retention.enforce(handle.clone()));
+        tasks::spawn(retention.compact_periodically(handle.clone()));
     }
     if let Some(readable) = loss_after {
         tasks::spawn(rebuild::report_recovery(handle.clone(), readable));

@@ -41,7 +41,7 @@ impl TermReplies<'_> {
     }
 
     /// The current members other than this one, with their ranks.
-    fn others(&self) -> Vec<(u32, MemberSlot)> {
+    fn other_members(&self) -> Vec<(u32, MemberSlot)> {
         let mut others = Vec::from_iter(self.slots.clone());
         others.retain(|(rank, slot)| {
             *rank != self.identity.rank && !slot.is_removed() && slot.member.has_started()
@@ -51,14 +51,14 @@ impl TermReplies<'_> {
 
     /// The names of the members that have never answered.
     fn missing_members(&self) -> Vec<String> {
-        let members = self.others().into_iter().map(|(_, slot)| slot.member);
+        let members = self.other_members().into_iter().map(|(_, slot)| slot.member);
         members.filter(|it| !self.peer_statuses.contains_key(&it.id)).map(|it| it.name).collect()
     }
 
     /// Asks each other member. Those that have answered are asked again, because they may remove a
     /// member that is missing.
     async fn ask(&mut self, hello: &Hello, tls: Option<&Tls>) {
-        for (_, MemberSlot { member, .. }) in self.others() {
+        for (_, MemberSlot { member, .. }) in self.other_members() {
             let Ok(DialledConnection { hello_response, .. }) =
                 dial(&member.peer_urls, tls, hello).await
             else {
@@ -66,7 +66,7 @@ impl TermReplies<'_> {
             };
             let is_expected = hello_response.cluster_id == self.identity.cluster_id
                 && hello_response.member_id == member.id
-                && self.identity.origin.conflict(hello_response.origin).is_none();
+                && self.identity.origin.conflict_with(hello_response.origin).is_none();
             if let Some(term_bound) = hello_response.term_bound.filter(|_| is_expected) {
                 self.term_bound = Some(term_bound.merge(self.term_bound.unwrap_or_default()));
                 self.peer_statuses.insert(member.id, hello_response.peer_status);
@@ -82,7 +82,7 @@ impl TermReplies<'_> {
         let id = self.identity.member_id;
         let mut parties =
             vec![MemberLog { name: own_name.into(), id, end: own_end, is_waiting: true }];
-        for (rank, MemberSlot { member, .. }) in self.others() {
+        for (rank, MemberSlot { member, .. }) in self.other_members() {
             let (end, is_waiting) = match self.peer_statuses.get(&member.id) {
                 Some(peer_status) => (peer_status.as_ref()?.end, false),
                 None => {

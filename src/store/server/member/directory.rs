@@ -180,7 +180,7 @@ impl OwnDirectory {
     /// who can repair it (rule R67).
     pub fn remember_members(&self, members: &Members) {
         let mut stored = locked(&self.identity);
-        if stored.knows(members) || lacks_identity(&self.path) {
+        if stored.knows_addresses_of(members) || lacks_identity(&self.path) {
             return;
         }
         let current = Identity { known_members: members.clone(), ..stored.clone() };

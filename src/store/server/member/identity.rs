@@ -35,7 +35,7 @@ pub struct Origin {
 
 impl Origin {
     /// Why members with these origins must refuse each other, if they must.
-    pub const fn conflict(self, other: Origin) -> Option<&'static str> {
+    pub const fn conflict_with(self, other: Origin) -> Option<&'static str> {
         let are_both_known = self.initial_state_hash != 0 && other.initial_state_hash != 0;
         if self.forced_cluster_nonce != other.forced_cluster_nonce {
             Some(
@@ -138,7 +138,7 @@ impl Identity {
     }
 
     /// Whether [`Identity::known_members`] says how to reach all these `members`, and no others.
-    pub fn knows(&self, members: &Members) -> bool {
+    pub fn knows_addresses_of(&self, members: &Members) -> bool {
         fn contact(slot: &MemberSlot) -> (u64, &[String], bool, bool) {
             (slot.member.id, &slot.member.peer_urls, slot.member.has_started(), slot.is_removed())
         }

@@ -61,7 +61,7 @@ impl<E> Inbox<E> {
     }
 
     /// Waits until `events`, the driver's end, is not empty.
-    pub async fn until_filled(&self, events: &mpsc::Receiver<E>) {
+    pub async fn wait_until_nonempty(&self, events: &mpsc::Receiver<E>) {
         while events.is_empty() {
             self.wakeup.notified().await;
         }
@@ -82,7 +82,7 @@ mod tests {
             let inbox = Arc::new(inbox);
             let own = inbox.clone();
             let driver = tokio::spawn(async move {
-                own.until_filled(&events).await;
+                own.wait_until_nonempty(&events).await;
                 events.len()
             });
             let own = inbox.clone();

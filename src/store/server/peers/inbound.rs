@@ -36,7 +36,7 @@ use crate::telemetry::damage::NO_SPACE_FOR_SNAPSHOT;
 use crate::telemetry::metrics::{DiskFigures, Rejection, families};
 use crate::telemetry::spans::{Parent, span_below};
 
-fn invalid(why: impl Into<String>) -> io::Error {
+fn invalid_data_error(why: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why.into())
 }
 
@@ -107,7 +107,7 @@ impl Peers {
     pub(super) async fn keep_calling_back(self: Arc<Peers>, rank: Member, traffic: TrafficKind) {
         loop {
             self.link(rank).callbacks.until_requested(traffic).await;
-            let Some(slot) = self.slot(rank) else { continue };
+            let Some(slot) = self.member_at_rank(rank) else { continue };
             let Some(input) = self.call_back(slot.clone(), traffic).await else { continue };
 
             let peers = self.clone();
@@ -126,7 +126,7 @@ impl Peers {
             slot.member.peer_urls.retain(|url| url.parse().is_ok_and(|url: Url| url.is_tls));
         }
 
-        let hello = Hello { is_callback: true, ..self.hello(&slot, traffic) };
+        let hello = Hello { is_callback: true, ..self.build_hello(&slot, traffic) };
         let DialledConnection { stream, hello_response, .. } =
             self.connect(&slot, &hello, None).await.ok()?;
         hello_response.takes_callback.then(|| Receiver::new(stream, hello_response.version, None))
@@ -184,7 +184,9 @@ impl Peers {
         let mut magic = [0; MAGIC.len()];
         stream.read_exact(&mut magic).await?;
         if magic != *MAGIC {
-            return Err(invalid("it is not a Laconic member, and this is the peer port"));
+            return Err(invalid_data_error(
+                "it is not a Laconic member, and this is the peer port",
+            ));
         }
         let hello = Hello::decode(&*read_message(stream).await?)?;
         let identity = &self.handle.identity;
@@ -218,7 +220,7 @@ impl Peers {
         write_message(stream, &hello_response.encode_to_vec()).await?;
         stream.flush().await?;
         if !hello_response.refusal.is_empty() {
-            return Err(invalid(hello_response.refusal));
+            return Err(invalid_data_error(hello_response.refusal));
         }
         Ok(greeted)
     }
@@ -232,8 +234,9 @@ impl Peers {
 
         // Frames that are queued for this rank are not meant for an earlier member that had the
         // rank.
-        let Some(to) =
-            self.slot(rank).filter(|known| known.first_incarnation == slot.first_incarnation)
+        let Some(to) = self
+            .member_at_rank(rank)
+            .filter(|known| known.first_incarnation == slot.first_incarnation)
         else {
             return HandshakeOutcome::Done;
         };
@@ -255,7 +258,7 @@ impl Peers {
     async fn admit(&self, hello: &Hello, slot: &MemberSlot, caller: &ConnectionInfo) -> Admission {
         let identity = &self.handle.identity;
         // Founders with different snapshots have different cluster IDs, but get the advice below.
-        let conflict = identity.origin.conflict(hello.origin);
+        let conflict = identity.origin.conflict_with(hello.origin);
         let has_other_origin = hello.to == identity.member_id && conflict.is_some();
         if hello.cluster_id != identity.cluster_id && !has_other_origin {
             return Admission::Refused(format!(

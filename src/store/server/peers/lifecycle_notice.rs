@@ -108,7 +108,7 @@ impl Peers {
         let connected = self.handle.view().connected;
         let others = connected.iter().filter(|rank| *rank != self.handle.identity.me());
         let mut calls = JoinSet::new();
-        for slot in others.filter_map(|rank| self.slot(rank)) {
+        for slot in others.filter_map(|rank| self.member_at_rank(rank)) {
             calls.spawn(self.clone().send_hello(slot));
         }
         // The notice is best effort, so do not wait for slow members.
@@ -117,6 +117,6 @@ impl Peers {
 
     async fn send_hello(self: Arc<Peers>, slot: MemberSlot) {
         // Only the `Hello` matters.
-        let _ = self.connect(&slot, &self.hello(&slot, TrafficKind::SideChannel), None).await;
+        let _ = self.connect(&slot, &self.build_hello(&slot, TrafficKind::SideChannel), None).await;
     }
 }

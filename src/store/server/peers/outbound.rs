@@ -29,7 +29,7 @@ use super::handshake::{
 use super::incoming::IncomingConnections;
 use super::meter::LinkMeter;
 use super::stalemate::WaitingMembers;
-use super::wire::{MAX_FRAME_BYTES, translate};
+use super::wire::{MAX_FRAME_BYTES, frame_for_version};
 use crate::flags::Flags;
 use crate::member::contact::{Links, PeerLiveness};
 use crate::member::events::DriverEvent;
@@ -226,7 +226,7 @@ impl Peers {
     /// Tries the URLs in `slot` first, if it is the known member of `rank`. Until the state shows
     /// which URLs are current, the known ones stay too.
     fn add_urls(&self, rank: Member, slot: &MemberSlot) {
-        let Some(mut known) = self.slot(rank) else { return };
+        let Some(mut known) = self.member_at_rank(rank) else { return };
         if known.member.id != slot.member.id {
             return;
         }
@@ -237,7 +237,7 @@ impl Peers {
         self.set_slot(rank, &known);
     }
 
-    pub(super) fn slot(&self, rank: Member) -> Option<MemberSlot> {
+    pub(super) fn member_at_rank(&self, rank: Member) -> Option<MemberSlot> {
         self.links[rank.rank()].slot.borrow().clone()
     }
 
@@ -250,11 +250,11 @@ impl Peers {
     }
 
     /// This member's first message in a call to the member in `to`.
-    pub(super) fn hello(&self, to: &MemberSlot, traffic: TrafficKind) -> Hello {
+    pub(super) fn build_hello(&self, to: &MemberSlot, traffic: TrafficKind) -> Hello {
         let identity = &self.handle.identity;
         // A new member's state does not list it yet.
         let own = self
-            .slot(identity.me())
+            .member_at_rank(identity.me())
             .filter(|slot| slot.first_incarnation == identity.first_incarnation);
         let slot = own.or_else(|| identity.known_members.slots.get(identity.me().rank()).cloned());
         Hello {
@@ -287,7 +287,7 @@ impl Peers {
             return Err(io::Error::other("it no longer accepts this member"));
         }
         // A member of version 1 does not check this.
-        if let Some(conflict) = identity.origin.conflict(hello_response.origin) {
+        if let Some(conflict) = identity.origin.conflict_with(hello_response.origin) {
             return Err(io::Error::other(conflict));
         }
         if let Some(reason) = self.handle.view().reason_to_refuse(hello_response.version) {
@@ -330,7 +330,7 @@ impl Peers {
             timeout(2 * DIAL_TIMEOUT, callbacks.ask(TrafficKind::SideChannel)).await.ok()
         };
 
-        let hello = self.hello(slot, TrafficKind::SideChannel);
+        let hello = self.build_hello(slot, TrafficKind::SideChannel);
         let mut failure = None;
         let dialled = async {
             let dialled = self.connect(slot, &hello, None).await;
@@ -351,7 +351,7 @@ impl Peers {
         frame: Vec<u8>,
         snapshot: Box<Snapshot>,
     ) {
-        let slot = self.slot(to).unwrap_or_default();
+        let slot = self.member_at_rank(to).unwrap_or_default();
         let snapshot = snapshot.pin();
         let handle = self.handle.clone();
         let index = snapshot.state.index;
@@ -362,7 +362,8 @@ impl Peers {
         let transfer = async {
             let OutgoingConnection { mut stream, version, .. } =
                 self.connect_for_snapshot(to, &slot).await?;
-            write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
+            write_message(&mut stream, &frame_for_version(frame, version).unwrap_or_default())
+                .await?;
             let mut out = BlockingConnection(stream);
             let encode = move || {
                 // All values share one timeout, or the receiver would stop waiting.

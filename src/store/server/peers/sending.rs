@@ -19,7 +19,7 @@ use tracing::{Instrument, Span};
 use super::handshake::{DialKind, Hello, OutgoingConnection, TrafficKind, write_message};
 use super::meter::LinkMeter;
 use super::outbound::{PeerLink, Peers, QueuedFrame};
-use super::wire::{RECEIPT_TIMEOUT, translate, watch_receipts};
+use super::wire::{RECEIPT_TIMEOUT, frame_for_version, watch_receipts};
 use crate::member::events::{DriverEvent, LinkState};
 use crate::telemetry::metrics::families;
 
@@ -59,7 +59,7 @@ impl Dialler<'_> {
     async fn needed_slot(&self) -> MemberSlot {
         let mut slots = self.peers.link(self.rank).slot.subscribe();
         loop {
-            let slot = self.peers.slot(self.rank);
+            let slot = self.peers.member_at_rank(self.rank);
             if let Some(slot) = slot.filter(|slot| self.peers.is_needed(self.rank, slot)) {
                 return slot;
             }
@@ -74,7 +74,8 @@ impl Dialler<'_> {
             counter!(families::PEER_FAILURES.name, "To" => format!("{:x}", slot.member.id));
         meter.on_dialling(self.peers.telemetry.profiler.clock.now());
 
-        let hello = Hello { offers_callbacks: true, ..self.peers.hello(slot, TrafficKind::Frames) };
+        let hello =
+            Hello { offers_callbacks: true, ..self.peers.build_hello(slot, TrafficKind::Frames) };
         match self.peers.connect(slot, &hello, self.last_address).await {
             Ok(dialled) => {
                 self.last_address = Some(dialled.address);
@@ -281,7 +282,7 @@ async fn send_queue(
         let QueuedFrame { bytes, at, span, _room } = frame;
         let is_stale = at + STALE_AFTER <= opened;
         let write = async {
-            if !is_stale && let Some(bytes) = translate(bytes, version) {
+            if !is_stale && let Some(bytes) = frame_for_version(bytes, version) {
                 write_message(&mut stream, &bytes).await?;
                 sent.increment(bytes.len() as u64);
                 meter.on_sent(bytes.len());

@@ -34,7 +34,7 @@ const CALL_BACK_FOR_FRAMES: u8 = 1;
 const CALL_BACK_FOR_SNAPSHOT: u8 = 2;
 
 /// An encoded frame for a member that speaks `version`; `None` if that version has no such frame.
-pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
+pub fn frame_for_version(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
     if version < REPAIRS_SINCE && needs_repairs(&frame) {
         return None;
     }

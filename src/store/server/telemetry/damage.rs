@@ -21,7 +21,7 @@ run `etcdctl snapshot save` now, at another member if there is one";
 const SHOWN_KEY_BYTES: usize = 256;
 
 /// A key as text that cannot break a line or a terminal.
-pub fn show(key: &[u8]) -> String {
+pub fn printable_key(key: &[u8]) -> String {
     let shown = key[..key.len().min(SHOWN_KEY_BYTES)].escape_ascii();
     let rest = if key.len() > SHOWN_KEY_BYTES { "..." } else { "" };
     format!("\"{shown}{rest}\"")
@@ -46,11 +46,11 @@ pub fn report(event: DamageEvent, members: &Members) -> String {
         DamageEvent::ValueLost { key, revision } => format!(
             "the value of the key {} at revision {revision} is lost: no member that answered has a \
              good copy. Put or delete the key",
-            show(&key)
+            printable_key(&key)
         ),
         DamageEvent::AppliedWithoutValue { index, key } => format!(
             "the entry {index} depends on the lost value of the key {}, and is applied without it",
-            show(&key)
+            printable_key(&key)
         ),
         DamageEvent::PeerOutdated { rank } => format!(
             "member {} has an old or empty directory, and may lack committed writes that this \

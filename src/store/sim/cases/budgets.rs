@@ -42,12 +42,12 @@ fn r85_a_budget_that_cannot_be_met_names_one_that_can() {
     let (mut cluster, leader) = with_syncs(5);
     cluster.write_for(leader, Writers::Independent(60), seconds(25));
     assert!(cluster.waited.longest <= Goals::LATENCY);
-    let shortfall = cluster.first_balance().shortfall.unwrap();
+    let shortfall = cluster.first_limit_compliance().shortfall.unwrap();
     assert_eq!(shortfall.obstacle, Obstacle::LongestWait(Micros::from_millis(50)));
     for (share, can_be_met) in [(1.0, true), (0.75, false)] {
         let (mut cluster, leader) = with_syncs((shortfall.smallest * share).ceil() as u64);
         cluster.write_for(leader, Writers::Independent(60), seconds(25));
-        assert_eq!(cluster.first_balance().shortfall.is_none(), can_be_met);
+        assert_eq!(cluster.first_limit_compliance().shortfall.is_none(), can_be_met);
     }
 }
 
@@ -60,7 +60,10 @@ fn r85_a_serial_client_stops_waiting_when_the_others_have_left() {
     cluster.waited = Default::default();
     cluster.write_for(leader, Writers::Serial(1), seconds(14));
     assert!(cluster.waited.longest_queue < Micros(200));
-    assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::SerialWrites);
+    assert_eq!(
+        cluster.first_limit_compliance().shortfall.unwrap().obstacle,
+        Obstacle::SerialWrites
+    );
 }
 
 #[test]
@@ -110,11 +113,11 @@ fn r85_a_new_leader_keeps_the_budget_from_its_first_second() {
 fn r85_an_unmet_budget_names_the_largest_cause_of_its_messages() {
     let (mut cluster, leader) = with(Budget { messages_per_second: Some(60), ..Budget::default() });
     cluster.write_for((leader + 1) % 3, Writers::Independent(200), seconds(20));
-    assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::Forwarding);
+    assert_eq!(cluster.first_limit_compliance().shortfall.unwrap().obstacle, Obstacle::Forwarding);
 
     let (mut cluster, _) = with(Budget { messages_per_second: Some(1), ..Budget::default() });
     cluster.run_for(seconds(20));
-    assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::Heartbeats);
+    assert_eq!(cluster.first_limit_compliance().shortfall.unwrap().obstacle, Obstacle::Heartbeats);
 }
 
 /// Their arrivals follow the gap, so a replay alone would find that they need none.

@@ -68,7 +68,7 @@ fn the_bound_on_a_request_follows_the_machines() {
     let (mut cluster, _) = started::<3>();
     cluster.setup.set_delays(Micros(10), Micros(10));
     cluster.setup.apply = Micros(10);
-    cluster.patience = checks::patience_for(&cluster.setup);
+    cluster.patience = checks::max_request_latency(&cluster.setup);
     Condition::SlowApply.check(&mut cluster);
 }
 
@@ -92,7 +92,7 @@ fn the_bound_on_idle_messages_follows_the_heartbeats() {
 
     let mut cluster = elected();
     cluster.run_for(trial.now.since(cluster.now + MOMENT));
-    checks::check_rest(&mut cluster);
+    checks::check_idle_cluster(&mut cluster);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_damaged_directory_may_count_as_outdated() {
     let (mut cluster, [_, follower, _]) = started_with(0, short_log);
     cluster.damaged_host = Some(follower);
     cluster.judge.expects_damage = true;
-    cluster.on_objection(follower, Flag::Outdated);
+    cluster.on_outdated_directory(follower, Flag::Outdated);
     cluster.wait_for_recovery();
 }
 

@@ -211,7 +211,7 @@ fn r91_a_live_leader_survives_resets_and_the_refusals_of_a_minority() {
     let leaders = cluster.judge.leaders.len();
     for _ in 0..20 {
         // An idle follower's last promise may have ended long ago.
-        let idle = cluster.about(seconds(2));
+        let idle = cluster.random_time_up_to_double(seconds(2));
         cluster.run_for(idle);
         for host in hosts {
             for to in hosts.into_iter().filter(|to| *to != host) {

@@ -125,7 +125,7 @@ fn r75_a_follower_that_has_named_no_topics_hears_of_every_commit() {
 #[test]
 fn r75_topics_that_were_lost_are_repeated_within_a_minute() {
     let (mut cluster, [leader, follower, _]) = started();
-    cluster.silence(follower, leader);
+    cluster.black_hole_connection(follower, leader);
     let _waiter = cluster.wait_for_key(follower, "pods/a");
     cluster.run_for(AT_ONCE);
     cluster.link(follower, leader).is_silent = false;

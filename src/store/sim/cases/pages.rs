@@ -47,7 +47,7 @@ fn r78_a_lone_member_loses_nothing_to_any_page_that_its_start_reads() {
             cluster.run_for(seconds(1));
             cluster.call(0, put_of(size)).unwrap();
         }
-        let names = cluster.files_of_start(0);
+        let names = cluster.files_read_at_startup(0);
         assert!(names.iter().any(|name| name.starts_with("snapshot-")));
         cluster.switch_off(&[0]);
         let whole = cluster.copy_of_disk(0);

@@ -211,7 +211,7 @@ fn r92_equal_members_keep_their_leader_through_jitter_loss_and_pauses() {
         // TCP turns a lost packet into a delay of its whole connection.
         cluster.repeat(seconds(1), Micros::NEVER, |cluster| {
             let [from, to] = [(); 2].map(|()| cluster.any_running().unwrap());
-            let delay = cluster.about(Micros::from_millis(200));
+            let delay = cluster.random_time_up_to_double(Micros::from_millis(200));
             cluster.block(from, to, delay);
         });
         cluster.repeat(seconds(5), Micros::NEVER, |cluster| {

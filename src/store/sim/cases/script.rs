@@ -46,7 +46,7 @@ pub fn apart_with<const N: usize>(
 
     let mut cluster = Cluster::new(seed, Setup::calm(N as u64, settings));
     cluster.max_events = u64::MAX;
-    let hosts = cluster.settle_apart(Micros::from_millis(millis));
+    let hosts = cluster.settle_with_round_trip(Micros::from_millis(millis));
     (cluster, hosts)
 }
 

@@ -53,7 +53,7 @@ fn r53_large_puts_on_slow_links_cause_no_election_and_no_copy() {
 fn r53_silent_connections_are_opened_again() {
     for (from, to) in [(0, 1), (1, 0)] {
         let (mut cluster, hosts) = started::<2>();
-        cluster.silence(hosts[from], hosts[to]);
+        cluster.black_hole_connection(hosts[from], hosts[to]);
         cluster.run_for(seconds(12));
         cluster.puts(hosts[1], 1);
     }

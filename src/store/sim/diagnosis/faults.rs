@@ -94,7 +94,11 @@ impl fmt::Display for Injected {
 
 impl Cluster {
     /// Injects `fault`, half of the time at the leader. `None`: too few members run for it.
-    pub(super) fn inject_known(&mut self, fault: Fault, length: Micros) -> Option<Injected> {
+    pub(super) fn inject_recorded_fault(
+        &mut self,
+        fault: Fault,
+        length: Micros,
+    ) -> Option<Injected> {
         let any = self.any_running()?;
         let host = self.leader().filter(|_| self.one_in(2)).unwrap_or(any);
         let mut others = self.running();
@@ -109,11 +113,12 @@ impl Cluster {
                 self.crash(host, true, length);
                 self.lose_unsynced_history(host, end);
             }
-            Fault::Pause => self.pause_known(host, length),
+            Fault::Pause => self.pause_at_least(host, length),
             Fault::Throttling => self.throttle(host, end),
             Fault::DiskStall => self.hosts[host].stalled_until = end,
             Fault::SlowDisk => {
-                self.hosts[host].sync_delay = self.about(Micros::from_millis(100));
+                self.hosts[host].sync_delay =
+                    self.random_time_up_to_double(Micros::from_millis(100));
                 self.at(end, move |cluster| cluster.hosts[host].sync_delay = Micros(0));
             }
             Fault::SlowApply => self.hosts[host].applies_from = end,
@@ -127,10 +132,10 @@ impl Cluster {
             }
             Fault::SilentConnection => {
                 hosts.push(other?);
-                self.silence(host, other?);
+                self.black_hole_connection(host, other?);
             }
             Fault::Distance => {
-                self.hosts[host].distance = self.about(Micros::from_millis(75));
+                self.hosts[host].distance = self.random_time_up_to_double(Micros::from_millis(75));
                 self.at(end, move |cluster| cluster.hosts[host].distance = Micros(0));
             }
         }
@@ -139,7 +144,7 @@ impl Cluster {
 
     /// Pauses `host` for `length`, unless it is already paused for longer. Shortening a pause would
     /// let new events overtake those that wait for its end.
-    fn pause_known(&mut self, host: usize, length: Micros) {
+    fn pause_at_least(&mut self, host: usize, length: Micros) {
         if self.hosts[host].paused_until < self.now + length {
             self.starve(host, length);
         }
@@ -148,7 +153,7 @@ impl Cluster {
     fn throttle(&mut self, host: usize, end: Micros) {
         if self.now + QUOTA_PERIOD <= end {
             if self.incarnation(host).is_some() {
-                self.pause_known(host, Micros(QUOTA_PERIOD.0 * 9 / 10));
+                self.pause_at_least(host, Micros(QUOTA_PERIOD.0 * 9 / 10));
             }
             self.at(self.now + QUOTA_PERIOD, move |cluster| cluster.throttle(host, end));
         }

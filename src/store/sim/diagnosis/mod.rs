@@ -115,7 +115,7 @@ impl DiagnosisCase {
         let mut injected = Vec::new();
         for (at, fault, length) in faults {
             cluster.run_for(at.since(cluster.now));
-            injected.extend(cluster.inject_known(fault, length));
+            injected.extend(cluster.inject_recorded_fault(fault, length));
         }
         cluster.run_for(self.asked_at.since(cluster.now));
         let evidence = cluster.evidence();

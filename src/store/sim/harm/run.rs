@@ -147,7 +147,7 @@ impl Cluster {
         (self.judge.leaders.len() as u64).saturating_sub(chosen)
     }
 
-    fn suffer(&mut self, incident: &Incident) {
+    fn inject_incident(&mut self, incident: &Incident) {
         match *incident {
             Incident::StalledDisks(ref hosts, length) => {
                 for &host in hosts {
@@ -212,7 +212,7 @@ impl Run {
         cluster.run_for(INCIDENT_AT);
         let calm_leaders = cluster.elected_leaders();
         let leader = cluster.leader();
-        cluster.suffer(&environment.incident);
+        cluster.inject_incident(&environment.incident);
         cluster.run_for(END.since(INCIDENT_AT) + cluster.setup.settings.request_timeout);
 
         let served = cluster.served.take().unwrap_or_default();

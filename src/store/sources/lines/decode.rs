@@ -6,7 +6,7 @@ use laconic_raft::Micros;
 use super::fields::Fields;
 use super::line::Line;
 use super::prefix::Prefix;
-use super::text::translate;
+use super::text::parse_text_message;
 use super::times::parse_time;
 
 /// The packages of etcd's server. Other programs use the same libraries for their logs.
@@ -72,7 +72,7 @@ fn is_of_server(caller: &str) -> bool {
     PACKAGES.iter().any(is_in) || FILES.iter().any(|file| caller.contains(file))
 }
 
-fn structured<'a>(prefix: &'a str, mut line: Line<'a>, caller: &str) -> DecodedLine<'a> {
+fn decode_structured<'a>(prefix: &'a str, mut line: Line<'a>, caller: &str) -> DecodedLine<'a> {
     if FATAL_MESSAGES.contains(&&*line.message) {
         line.level = LogLevel::Fatal;
     }
@@ -87,7 +87,7 @@ fn structured<'a>(prefix: &'a str, mut line: Line<'a>, caller: &str) -> DecodedL
     DecodedLine { prefix: Prefix(prefix), line, is_of_etcd }
 }
 
-fn json(text: &str) -> Option<DecodedLine<'_>> {
+fn decode_json_line(text: &str) -> Option<DecodedLine<'_>> {
     let (prefix, object) = text.split_at(text.find("{\"")?);
     let fields = Fields::parse(object);
     let level = level_of(&fields.text("level"))?;
@@ -97,7 +97,7 @@ fn json(text: &str) -> Option<DecodedLine<'_>> {
     let in_seconds = || Some(Micros((time.parse::<f64>().ok()?.min(1e11) * 1e6) as u64));
     let at = parse_time(&time).or_else(in_seconds);
     let caller = fields.text("caller");
-    Some(structured(
+    Some(decode_structured(
         prefix,
         Line { at, level, message: fields.text("msg"), fields, sentence: None },
         &caller,
@@ -105,7 +105,7 @@ fn json(text: &str) -> Option<DecodedLine<'_>> {
 }
 
 /// A line of `--log-format=console`. A paste may have spaces in place of its tabs.
-fn console(text: &str) -> Option<DecodedLine<'_>> {
+fn decode_console_line(text: &str) -> Option<DecodedLine<'_>> {
     let (head, rest) = text.split_once(".go:")?;
     let mut words = head.split_whitespace().rev();
     let caller = format!("{}.go", words.next()?);
@@ -115,7 +115,7 @@ fn console(text: &str) -> Option<DecodedLine<'_>> {
     let rest = rest.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let (message, object) = rest.split_at(rest.find("{\"").unwrap_or(rest.len()));
     let line = Line::plain(Some(parse_time(time)?), level, message.trim());
-    Some(structured(
+    Some(decode_structured(
         &head[..head.rfind(time)?],
         Line { fields: Fields::parse(object), ..line },
         &caller,
@@ -123,7 +123,7 @@ fn console(text: &str) -> Option<DecodedLine<'_>> {
 }
 
 fn sentence(at: Option<Micros>, level: LogLevel, text: &str) -> Option<Line<'_>> {
-    let (message, fields) = translate(text)?;
+    let (message, fields) = parse_text_message(text)?;
     let level = match level {
         _ if fields.raw("error").is_some() => LogLevel::Warning,
         LogLevel::Unstated if fields.raw("remote-peer-id").is_none() => LogLevel::Info,
@@ -173,7 +173,7 @@ fn bare_line(text: &str) -> DecodedLine<'_> {
     // A pasted line can begin with the package's name. Clients' errors begin with "etcdserver" too.
     let in_package = message.split_once(": ").filter(|(name, rest)| {
         ["etcdmain", "rafthttp"].contains(name)
-            || (PACKAGES.contains(name) && translate(rest).is_some())
+            || (PACKAGES.contains(name) && parse_text_message(rest).is_some())
     });
     let (message, is_of_etcd) = in_package.map_or((message, is_of_etcd), |(_, rest)| (rest, true));
 
@@ -195,6 +195,6 @@ fn bare_line(text: &str) -> DecodedLine<'_> {
 
 /// The line in `text`, whichever format it has.
 pub fn decode(text: &str) -> DecodedLine<'_> {
-    let formats = [json, text_of_server, text_of_raft, console];
+    let formats = [decode_json_line, text_of_server, text_of_raft, decode_console_line];
     formats.iter().find_map(|format| format(text)).unwrap_or_else(|| bare_line(text))
 }

@@ -97,7 +97,7 @@ fn fields_of<'a>(text: &'a str, sentence: &'static str) -> Option<Fields<'a>> {
 }
 
 /// The message and the fields of the sentence `text`, if the doctor needs any of its parts.
-pub fn translate(text: &str) -> Option<(&'static str, Fields<'_>)> {
+pub fn parse_text_message(text: &str) -> Option<(&'static str, Fields<'_>)> {
     let mut likely = SENTENCES.iter().filter(|(sentence, _)| sentence.get(..4) == text.get(..4));
     likely.find_map(|(sentence, message)| Some((*message, fields_of(text, sentence)?)))
 }

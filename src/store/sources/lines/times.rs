@@ -11,7 +11,7 @@ const MONTHS: [&str; 12] =
 const DAY: Micros = Micros::from_seconds(86_400);
 
 /// The number of the month with this short `name`.
-pub fn month(name: &str) -> Option<usize> {
+pub fn month_number(name: &str) -> Option<usize> {
     MONTHS.iter().position(|month| month.eq_ignore_ascii_case(name)).map(|place| place + 1)
 }
 

@@ -61,7 +61,7 @@ impl FailedEndpoint {
     }
 }
 
-pub async fn within<T>(
+pub async fn with_timeout<T>(
     time: Duration,
     step: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
@@ -123,7 +123,8 @@ impl Cluster {
         let Some((_, first)) = cluster.endpoints.first() else {
             return Err(cluster.not_found());
         };
-        let page = runtime.block_on(within(PAGE_TIMEOUT, cluster.access.page(first, "/metrics")));
+        let page =
+            runtime.block_on(with_timeout(PAGE_TIMEOUT, cluster.access.page(first, "/metrics")));
         Ok((!page.is_ok_and(|page| page.contains("\nlaconic_"))).then_some(cluster))
     }
 
@@ -141,7 +142,7 @@ impl Cluster {
     async fn ask_all(&mut self, urls: Vec<Url>) {
         let mut tasks = JoinSet::new();
         for (place, url) in urls.into_iter().enumerate() {
-            let answer = within(FIND_TIMEOUT, ask(self.access.clone(), url.clone()));
+            let answer = with_timeout(FIND_TIMEOUT, ask(self.access.clone(), url.clone()));
             tasks.spawn(async move { (place, url, answer.await) });
         }
         let mut answers = tasks.join_all().await;
@@ -164,7 +165,8 @@ impl Cluster {
                         self.endpoints.push((header.member_id, url));
                     } else {
                         self.foreign.push(url.to_string());
-                        let side = within(PAGE_TIMEOUT, side_at(&self.access, &url, &members));
+                        let side =
+                            with_timeout(PAGE_TIMEOUT, side_at(&self.access, &url, &members));
                         self.foreign_sides.extend(side.await.ok());
                     }
                 }
@@ -204,7 +206,8 @@ impl Cluster {
             let Some(url) = self.url_of(member) else { continue };
             let (access, id) = (self.access.clone(), member.id);
             tasks.spawn(async move {
-                let page = within(PAGE_TIMEOUT, access.page(&url, "/debug/vars")).await.ok()?;
+                let page =
+                    with_timeout(PAGE_TIMEOUT, access.page(&url, "/debug/vars")).await.ok()?;
                 Some((id, timer_flags(&page)?))
             });
         }

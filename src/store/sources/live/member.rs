@@ -57,7 +57,7 @@ pub struct SampledMember {
 }
 
 /// For how long something has lasted at the end of `period`, if it `holds` in that period.
-fn age(since: &mut Option<Micros>, holds: bool, period: Period) -> u64 {
+fn condition_duration(since: &mut Option<Micros>, holds: bool, period: Period) -> u64 {
     *since = holds.then(|| since.unwrap_or(period.from));
     since.map_or(0, |since| period.until.since(since).0)
 }
@@ -206,7 +206,8 @@ impl SampledMember {
         let holds = |name| is_set(before, name) && is_set(pages.now, name);
         let moment = Period::new(slice.period.until, slice.period.until);
         let is_defragmenting = is_set(pages.now, "etcd_disk_defrag_inflight");
-        let defragmenting = age(&mut self.defragmenting_since, is_defragmenting, moment);
+        let defragmenting =
+            condition_duration(&mut self.defragmenting_since, is_defragmenting, moment);
         let ended = pages.rise.work("etcd_disk_backend_defrag_duration_seconds").longest_us;
         slice.applying.longest_us = slice.applying.longest_us.max(defragmenting).max(ended);
 
@@ -216,11 +217,15 @@ impl SampledMember {
         let has_proposals =
             holds("etcd_server_is_leader") && holds("etcd_server_proposals_pending");
         let is_stalled = slice.syncs.count == 0 && is_mute && (is_asked || has_proposals);
-        let syncing = age(&mut self.syncing_since, is_stalled && !is_defragmenting, slice.period);
+        let syncing = condition_duration(
+            &mut self.syncing_since,
+            is_stalled && !is_defragmenting,
+            slice.period,
+        );
         slice.syncs.longest_us = slice.syncs.longest_us.max(syncing);
 
         let slow_watchers = "etcd_debugging_mvcc_slow_watcher_total";
-        let late_us = age(&mut self.late_since, holds(slow_watchers), slice.period);
+        let late_us = condition_duration(&mut self.late_since, holds(slow_watchers), slice.period);
         if late_us >= LATE_WATCHERS.0 {
             let watchers = pages.now.count(slow_watchers).unwrap_or(0);
             let is_blocked = is_set(pages.now, "etcd_debugging_mvcc_pending_events_total");

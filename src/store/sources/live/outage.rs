@@ -9,7 +9,7 @@ use laconic_common::client::{Credentials, connection};
 use laconic_history::counts::Peer;
 use laconic_history::{Etcd, Evidence, Quorum, unix_now};
 
-use super::cluster::{PAGE_TIMEOUT, metrics_url, within};
+use super::cluster::{PAGE_TIMEOUT, metrics_url, with_timeout};
 use crate::metrics::{Metrics, label};
 use crate::registry::{Registry, parse_id};
 
@@ -18,7 +18,7 @@ const PROBLEM: &str = "A member without a leader cannot check a login, so this a
                        their names";
 
 /// The peers in the metric series `name`, each with its value.
-fn peers<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> + use<'a> {
+fn peer_values<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> + use<'a> {
     page.series(name)
         .filter_map(|(labels, value)| Some((parse_id(label(labels, "Remote"))?, value)))
 }
@@ -27,8 +27,8 @@ fn peers<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> 
 /// connected to, and whether it has a leader. `None` if the page is not etcd's.
 fn quorum_of(page: &Metrics, registry: &mut Registry) -> Option<Quorum> {
     let own = page.member_id()?;
-    let known = peers(page, "etcd_network_known_peers").filter(|(_, value)| *value > 0.0);
-    let active = || peers(page, "etcd_network_active_peers");
+    let known = peer_values(page, "etcd_network_known_peers").filter(|(_, value)| *value > 0.0);
+    let active = || peer_values(page, "etcd_network_active_peers");
     let members = BTreeSet::from_iter(known.chain(active()).map(|(id, _)| id).chain([own]));
     let connected = active().filter(|(_, value)| *value > 0.0).map(|(id, _)| id).chain([own]);
     let peer = |id| Peer { id, name: format!("{id:x}"), ..Peer::default() };
@@ -52,7 +52,8 @@ pub fn find_outage(
     let runtime = connection::runtime().ok()?;
     let at_endpoints = endpoints.iter().filter_map(|endpoint| access.url_of(endpoint).ok());
     let urls = metrics_urls.iter().filter_map(|text| metrics_url(text).ok()).chain(at_endpoints);
-    let fetch = |url: Url| runtime.block_on(within(PAGE_TIMEOUT, access.page(&url, "/metrics")));
+    let fetch =
+        |url: Url| runtime.block_on(with_timeout(PAGE_TIMEOUT, access.page(&url, "/metrics")));
     let pages = urls.filter_map(|url| fetch(url).ok()).map(|page| Metrics::parse(&page));
     let mut registry = Registry::default();
     let mut quorums = Vec::from_iter(pages.filter_map(|page| quorum_of(&page, &mut registry)));

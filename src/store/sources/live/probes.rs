@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tonic::Code;
 
-use super::cluster::within;
+use super::cluster::with_timeout;
 
 const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 const CHECK_PAUSE: Duration = Duration::from_millis(100);
@@ -185,13 +185,14 @@ impl Shared {
                 let connection = match open {
                     Some(connection) => connection,
                     None => {
-                        let connection = within(CALL_TIMEOUT, access.connect(&url, token)).await?;
+                        let connection =
+                            with_timeout(CALL_TIMEOUT, access.connect(&url, token)).await?;
                         self.lock().token = connection.token();
                         self.lock().connection = Some(connection.clone());
                         connection
                     }
                 };
-                let call = within(CHECK_TIMEOUT, connection.call::<()>(HEALTH_CHECK, &()));
+                let call = with_timeout(CHECK_TIMEOUT, connection.call::<()>(HEALTH_CHECK, &()));
                 match self.time(|it| &mut it.check_age_us, call).await {
                     (_, Err(error)) if !is_answer(&error) => Err(error),
                     (took_us, _) => Ok(took_us),
@@ -217,7 +218,8 @@ impl Shared {
                 sleep(TICK).await;
                 continue;
             };
-            let call = within(CALL_TIMEOUT, connection.call::<RangeResponse>("KV/Range", &request));
+            let call =
+                with_timeout(CALL_TIMEOUT, connection.call::<RangeResponse>("KV/Range", &request));
             let (took_us, answer) = self.time(|it| &mut it.read_age_us, call).await;
             self.lock().on_read(took_us, answer.err());
             sleep(READ_PAUSE).await;
@@ -235,7 +237,7 @@ impl Shared {
             let open = self.lock().connection();
             let Some(connection) = open else { continue };
             let call = connection.call::<StatusResponse>("Maintenance/Status", &());
-            let answer = within(CALL_TIMEOUT, call).await;
+            let answer = with_timeout(CALL_TIMEOUT, call).await;
             let mut findings = self.lock();
             match answer {
                 Ok(status)

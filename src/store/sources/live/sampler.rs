@@ -15,7 +15,7 @@ use laconic_raft::Micros;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
-use super::cluster::{Cluster, FailedEndpoint, list_members, within};
+use super::cluster::{Cluster, FailedEndpoint, list_members, with_timeout};
 use super::divergence::{Comparison, Position};
 use super::links;
 use super::member::{Round, SampledMember};
@@ -86,7 +86,7 @@ async fn refresh_members(state: &Mutex<State>, start: Instant) {
     let connection =
         locked(state).members.iter().filter(|it| it.absence().is_none()).find_map(open);
     if let Some(connection) = connection
-        && let Ok(listed) = within(PAGE_TIMEOUT, list_members(&connection)).await
+        && let Ok(listed) = with_timeout(PAGE_TIMEOUT, list_members(&connection)).await
     {
         let mut state = locked(state);
         state.cluster.members = listed.members;

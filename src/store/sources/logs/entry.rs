@@ -5,7 +5,7 @@ use laconic_history::{
     AdminAction, ErrorCause, ErrorKind, Failures, LogLevel, MemberSetup, Operation, Step, Work,
 };
 
-use super::message::{Message, host, quote};
+use super::message::{Message, host_without_port, sanitize_for_display};
 use super::request::{Request, main_step, operation_of};
 use crate::lines::Line;
 use crate::registry::{member_of_alarm, parse_id};
@@ -104,13 +104,13 @@ fn whole_message<'a>(line: &'a Line) -> &'a str {
 }
 
 /// The text of an error, without the times that Go adds to that of a certificate.
-fn error_text(text: &str) -> String {
+fn normalize_error(text: &str) -> String {
     if text.contains("has expired or is not yet valid") {
         let is_early = text.contains(" is before ");
         return if is_early { "certificate not valid yet" } else { "certificate expired" }
             .to_owned();
     }
-    quote(text)
+    sanitize_for_display(text)
 }
 
 /// The kind of an error that a request has ended with, if the cluster has caused it.
@@ -128,22 +128,22 @@ fn kind_of(error: &str) -> Option<ErrorKind> {
 }
 
 /// The request in `line`, if it has failed through the cluster's fault.
-fn failure(line: &Line) -> Option<LogEvent> {
+fn parse_failed_request(line: &Line) -> Option<LogEvent> {
     let (response, error) = (line.fields.text("response"), line.fields.text("error"));
     let error =
         Some(response.strip_prefix("error:").unwrap_or(&error)).filter(|it| !it.is_empty())?;
-    let (kind, text, operation) = (kind_of(error)?, error_text(error), operation_of(line));
+    let (kind, text, operation) = (kind_of(error)?, normalize_error(error), operation_of(line));
     let failures = Failures { kind, text, operation, ..Failures::default() };
     Some(LogEvent::Failed(failures.into(), line.fields.micros("took").unwrap_or(0)))
 }
 
 /// A client's connection that has failed in its handshake. A connection that just closes is a
 /// probe, and no error.
-fn rejection(line: &Line) -> Option<LogEvent> {
-    let text = error_text(&line.fields.text("error"));
+fn parse_rejected_connection(line: &Line) -> Option<LogEvent> {
+    let text = normalize_error(&line.fields.text("error"));
     ErrorCause::of(&text)
         .filter(|it| it.is_about_certificates() || *it == ErrorCause::WrongScheme)?;
-    let who = printable(host(&line.fields.text("remote-addr")).as_bytes());
+    let who = printable(host_without_port(&line.fields.text("remote-addr")).as_bytes());
     let (kind, operation) = (ErrorKind::Tls, Operation::Connect);
     Some(LogEvent::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into(), 0))
 }
@@ -171,7 +171,7 @@ fn of_raft(message: &str) -> Option<LogEvent> {
     })
 }
 
-fn setup(Line { fields, .. }: &Line) -> Box<MemberSetup> {
+fn parse_member_setup(Line { fields, .. }: &Line) -> Box<MemberSetup> {
     let shown = |text: &str| (!text.is_empty()).then(|| printable_in_full(text.as_bytes()));
     Box::new(MemberSetup {
         id: None,
@@ -203,9 +203,11 @@ fn of_work(line: &Line) -> Option<LogEvent> {
     let slow = |request: Request| LogEvent::Slow(request.into());
     Some(match whole_message(line) {
         "apply request took too long" => {
-            failure(line).or_else(|| Request::applied(line).map(slow))?
+            parse_failed_request(line).or_else(|| Request::applied(line).map(slow))?
         }
-        "failed to apply request" | "retrying of unary invoker failed" => failure(line)?,
+        "failed to apply request" | "retrying of unary invoker failed" => {
+            parse_failed_request(line)?
+        }
         // At the level `debug`, etcd logs all requests.
         "request stats" if line.level == LogLevel::Info => LogEvent::Repeat,
         "request stats" => Request::of_stats(line).map_or(LogEvent::Repeat, slow),
@@ -213,7 +215,9 @@ fn of_work(line: &Line) -> Option<LogEvent> {
             let time_us = fields.micros("took")?;
             LogEvent::SlowSyncs(Work { count: 1, time_us, longest_us: time_us })
         }
-        "rejected connection" | "rejected connection on client endpoint" => rejection(line)?,
+        "rejected connection" | "rejected connection on client endpoint" => {
+            parse_rejected_connection(line)?
+        }
         "sending database snapshot to client" => LogEvent::Acted(AdminAction::Backup),
         "finished defragmenting directory" | "defragmented" => {
             LogEvent::Defragmented { took_us: fields.micros("took").unwrap_or(0), size: size() }
@@ -247,13 +251,13 @@ fn of_work(line: &Line) -> Option<LogEvent> {
 /// A line about the member's process, or about its peers.
 fn of_cluster(line: &Line) -> Option<LogEvent> {
     let fields = &line.fields;
-    let error = || error_text(&fields.text("error"));
+    let error = || normalize_error(&fields.text("error"));
     Some(match whole_message(line) {
         "starting an etcd server" => LogEvent::Start {
             quota: fields.number("quota-backend-bytes").or(fields.number("quota-size-bytes")),
-            setup: setup(line),
+            setup: parse_member_setup(line),
         },
-        "setting" | "closing etcd server" => LogEvent::Setting(setup(line)),
+        "setting" | "closing etcd server" => LogEvent::Setting(parse_member_setup(line)),
         "starting local member" => LogEvent::Founded,
         // With the zap logger, etcd 3.4 writes only the second of these messages.
         "ready to serve client requests" | "published local member to cluster through raft" => {

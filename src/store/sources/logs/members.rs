@@ -8,7 +8,7 @@ use laconic_raft::Micros;
 
 use super::entry::LogEvent;
 use super::journal::Journal;
-use super::message::host;
+use super::message::host_without_port;
 use crate::lines::Line;
 use crate::registry::{Registry, parse_id};
 
@@ -87,7 +87,9 @@ impl Members {
     /// Whether the connection in a `line` of the member `writer` comes from another member's host.
     pub fn is_from_peer(&self, line: &Line, writer: Option<u64>) -> bool {
         let caller = line.fields.text("remote-addr");
-        let is_there = |url: &String| url.rsplit('/').next().map(host) == Some(host(&caller));
+        let is_there = |url: &String| {
+            url.rsplit('/').next().map(host_without_port) == Some(host_without_port(&caller))
+        };
         let own = writer.and_then(|id| self.urls.get(&id));
         self.urls.values().any(is_there) && !own.is_some_and(is_there)
     }

@@ -36,7 +36,7 @@ pub struct Message {
 }
 
 /// `text` as the doctor may show it: short, without values, and never like a command.
-pub fn quote(text: &str) -> String {
+pub fn sanitize_for_display(text: &str) -> String {
     let lowercase = text.to_ascii_lowercase();
     let text = match PRIVATE.iter().filter_map(|mark| lowercase.find(mark)).min() {
         Some(end) => format!("{}...", &text[..end]),
@@ -52,7 +52,7 @@ pub fn quote(text: &str) -> String {
 }
 
 /// The address in `remote`, without its port.
-pub fn host(remote: &str) -> &str {
+pub fn host_without_port(remote: &str) -> &str {
     remote.rsplit_once(':').map_or(remote, |(host, _)| host).trim_matches(['[', ']'])
 }
 
@@ -63,7 +63,7 @@ impl Message {
         if line.level != LogLevel::Info {
             let caller = line.fields.text("remote-addr");
             if !caller.is_empty() {
-                text.extend([" from ", host(&caller)]);
+                text.extend([" from ", host_without_port(&caller)]);
             }
             let details = ["environment-variable", "error", "reason", "output"]
                 .map(|it| line.fields.text(it));
@@ -98,7 +98,7 @@ impl Message {
         Some(Message {
             row,
             level,
-            quote: quote(line.sentence.unwrap_or(&text)),
+            quote: sanitize_for_display(line.sentence.unwrap_or(&text)),
             peer: peer.filter(|_| level < LogLevel::Fatal),
         })
     }

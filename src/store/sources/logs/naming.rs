@@ -16,7 +16,7 @@ pub struct Origin {
 }
 
 /// The name of the file at `path`, without what a rotation adds; `None` if nothing else is left.
-fn stem(path: &Path) -> Option<&str> {
+fn name_without_rotation_suffix(path: &Path) -> Option<&str> {
     let name = path.file_name()?.to_str()?;
     let stem = name.split_once(".log").or(name.rsplit_once('.')).map_or(name, |(stem, _)| stem);
     // kubelet numbers the files of each container.
@@ -30,7 +30,7 @@ impl Origin {
     fn parts(&self) -> Vec<&str> {
         let labels = self.labels.iter().flat_map(|label| label.split('/'));
         let directories = self.path.iter().rev().skip(1).filter_map(|directory| directory.to_str());
-        labels.chain(stem(&self.path)).chain(directories).collect()
+        labels.chain(name_without_rotation_suffix(&self.path)).chain(directories).collect()
     }
 
     /// Whether the origin is a container, a unit or a log with etcd's name.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use laconic_history::counts::{Tally, longest_prefix, printable};
 use laconic_history::{Event, MemberHistory, Operation, Slice, SlowRequests, Step, UsageRow, Wait};
 
-use super::message::host;
+use super::message::host_without_port;
 use crate::lines::{Line, parse_duration};
 
 /// A large response may take a microsecond longer for this many bytes, as in Laconic.
@@ -39,7 +39,7 @@ pub struct Request {
 }
 
 /// The text between `start` and the next `end`.
-fn between<'a>(text: &'a str, start: &str, end: char) -> Option<&'a str> {
+fn text_between<'a>(text: &'a str, start: &str, end: char) -> Option<&'a str> {
     text.split_once(start)?.1.split(end).next()
 }
 
@@ -73,7 +73,7 @@ pub fn main_step(line: &Line) -> Option<(Step, u64)> {
 
 impl Request {
     fn new(operation: Operation, content: &str, took_us: u64, keys: u64, bytes: u64) -> Request {
-        let key = between(content, "key:\"", '"').unwrap_or_default();
+        let key = text_between(content, "key:\"", '"').unwrap_or_default();
         let is_slow = took_us > MemberHistory::DEFAULT_LATENCY_GOAL.0 + bytes / BYTES_PER_US;
         Request {
             operation,
@@ -95,7 +95,7 @@ impl Request {
     /// The request in the line `apply request took too long`.
     pub fn applied(line: &Line) -> Option<Request> {
         let response = line.fields.text("response");
-        let number = |name| between(&response, name, ' ')?.parse::<u32>().ok().map(u64::from);
+        let number = |name| text_between(&response, name, ' ')?.parse::<u32>().ok().map(u64::from);
         let (keys, bytes) = (number("range_response_count:").unwrap_or(0), number("size:"));
 
         let content = line.fields.text("request") + line.fields.text("range");
@@ -126,7 +126,7 @@ impl Request {
             bytes,
         );
         Some(Request {
-            client: Some(printable(host(&fields.text("remote")).as_bytes())),
+            client: Some(printable(host_without_port(&fields.text("remote")).as_bytes())),
             ..request
         })
     }

@@ -96,7 +96,7 @@ impl Stream {
     /// Moves the stream's lines to the time `at`, if none of them has a time.
     pub fn assume_time(&mut self, at: Micros) {
         if self.dating == TimestampPrecision::None {
-            self.shift(at.0 as i64 - self.last.0 as i64);
+            self.shift_timestamps(at.0 as i64 - self.last.0 as i64);
         }
     }
 
@@ -124,7 +124,7 @@ impl Stream {
     }
 
     /// Moves the lines so far, because a later line has shown their real times.
-    fn shift(&mut self, shift_us: i64) {
+    fn shift_timestamps(&mut self, shift_us: i64) {
         let journals = self.others.iter_mut().chain([&mut self.current]);
         let times =
             journals.flat_map(|it| &mut it.records).flat_map(|it| [&mut it.first, &mut it.at]);
@@ -143,7 +143,7 @@ impl Stream {
                 (full.0 as i64 - short.0 as i64 + ZONE_STEP_US / 2).div_euclid(ZONE_STEP_US);
             self.journal_offset_us = Some(steps * ZONE_STEP_US);
             if self.dating == TimestampPrecision::WithoutYear {
-                self.shift(steps * ZONE_STEP_US);
+                self.shift_timestamps(steps * ZONE_STEP_US);
             }
         }
         let offset_us = self.journal_offset_us.unwrap_or(0);
@@ -180,7 +180,7 @@ impl Stream {
     }
 
     /// Makes the journal of the member with this `id` the current one.
-    fn claim(&mut self, id: u64) {
+    fn switch_to_member(&mut self, id: u64) {
         let unclaimed = self.unclaimed.take().unwrap_or(self.current.records.len());
         let boundary = std::mem::take(&mut self.boundary);
         if *self.current.id.get_or_insert(id) == id || self.others.len() >= Registry::MAX_MEMBERS {
@@ -254,7 +254,7 @@ impl Stream {
         self.advance_to(at, &entry);
         let writer = writer_of(&line);
         if let Some(id) = writer {
-            self.claim(id);
+            self.switch_to_member(id);
         }
 
         members.learn(at, &line, &entry);

@@ -49,7 +49,7 @@ pub struct Snapshot {
 }
 
 /// The bytes that a copy in `directory` must leave free, and those that are free now.
-fn room(directory: &Path) -> Result<(u64, u64), Failure> {
+fn reserved_and_free_bytes(directory: &Path) -> Result<(u64, u64), Failure> {
     let disk = rustix::fs::statvfs(directory)
         .map_err(|it| Failure::environment(directory.display(), it))?;
     Ok((RESERVE_BYTES.min(disk.f_blocks * disk.f_frsize / 10), disk.f_bavail * disk.f_frsize))
@@ -57,7 +57,7 @@ fn room(directory: &Path) -> Result<(u64, u64), Failure> {
 
 /// Fails unless `directory` has room for a file of this many `bytes`.
 pub fn check_room(directory: &Path, bytes: u64) -> Result<(), Failure> {
-    let (reserve, free) = room(directory)?;
+    let (reserve, free) = reserved_and_free_bytes(directory)?;
     if free < bytes.saturating_add(reserve) {
         let cause = format!("{} are free, too little for {}; see TMPDIR", size(free), size(bytes));
         return Err(Failure::environment(directory.display(), cause));
@@ -91,7 +91,7 @@ impl Snapshot {
     pub fn open(path: &Path) -> Result<Snapshot, Failure> {
         let scratch = std::env::temp_dir();
         // A file that is not packed needs no room, and no such directory.
-        let reserve = room(&scratch).map_or(0, |(reserve, _)| reserve);
+        let reserve = reserved_and_free_bytes(&scratch).map_or(0, |(reserve, _)| reserve);
         let file = unpack_leaving(path, &scratch, reserve)?;
 
         let has_wal = path.with_file_name("..").join("wal").is_dir();

@@ -30,7 +30,7 @@ impl Liveness {
         }
     }
 
-    pub const fn refusing(&self) -> MemberSet {
+    pub const fn members_refusing_connections(&self) -> MemberSet {
         self.refusing_connections
     }
 

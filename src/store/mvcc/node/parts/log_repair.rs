@@ -55,7 +55,7 @@ impl LogRepair {
     }
 
     /// The next of `members` in turn.
-    pub fn choose(&mut self, members: &[Member]) -> Option<Member> {
+    pub fn next_member_in_rotation(&mut self, members: &[Member]) -> Option<Member> {
         self.members_asked += 1;
         Some(members[self.members_asked.checked_rem(members.len())?])
     }

@@ -313,7 +313,9 @@ impl Requests {
     /// Sends the unconfirmed reads and queries again, which is always safe.
     pub fn repeat_reads(&mut self, now: Micros) {
         self.repeated_at = now;
-        self.repeat(|pending, _| !pending.request.is_write() && !pending.is_confirmed());
+        self.resend_lost_requests(|pending, _| {
+            !pending.request.is_write() && !pending.is_confirmed()
+        });
     }
 
     /// Withdraws the confirmations whose read index is after `commit`. A former leader may have
@@ -329,10 +331,12 @@ impl Requests {
     /// Sends the writes again that went to a leader before `applied_term`. All committed entries of
     /// those terms are applied, so these writes can never take effect (rule R49).
     pub fn repeat_lost_writes(&mut self, applied_term: Term) {
-        self.repeat(|pending, sent_in| pending.request.is_write() && sent_in < applied_term);
+        self.resend_lost_requests(|pending, sent_in| {
+            pending.request.is_write() && sent_in < applied_term
+        });
     }
 
-    fn repeat(&mut self, is_lost: impl Fn(&PendingRequest, Term) -> bool) {
+    fn resend_lost_requests(&mut self, is_lost: impl Fn(&PendingRequest, Term) -> bool) {
         for (id, pending) in &mut self.pending {
             if pending.sent_in_term.is_some_and(|term| is_lost(pending, term)) {
                 pending.sent_in_term = None;

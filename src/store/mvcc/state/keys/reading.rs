@@ -12,7 +12,12 @@ use crate::list::{KeyFilter, Keyed, List, Marked};
 use crate::values::{DamageTracker, FileId, Revision, Version};
 
 /// The positions in `list` of the keys in a range ([`in_range`]).
-fn span<T: Marked>(list: &List<T>, key: fn(&T) -> &[u8], start: &[u8], end: &[u8]) -> Range<usize> {
+fn positions_in_range<T: Marked>(
+    list: &List<T>,
+    key: fn(&T) -> &[u8],
+    start: &[u8],
+    end: &[u8],
+) -> Range<usize> {
     let (first, _) = list.search_key(start, |item| key(item) < start);
     let (last, _) = list.search(|item| key(item) < start || in_range(key(item), start, end));
     first..last
@@ -88,8 +93,12 @@ impl Keys {
         let (first, _) = self.find_live(start);
         let next = self.key_at(first + count);
         let end = next.unwrap_or(&[0]);
-        let replaced =
-            self.replaced.range(span(&self.replaced, |old| old.version.key(), start, end));
+        let replaced = self.replaced.range(positions_in_range(
+            &self.replaced,
+            |old| old.version.key(),
+            start,
+            end,
+        ));
         let live = self.live.iter_from(first).take(count);
         (live.chain(replaced.map(|old| &old.version)).collect(), next)
     }
@@ -162,7 +171,7 @@ impl Keys {
     ) -> impl Iterator<Item = &'a Version> + use<'a> {
         // Nothing was replaced after the current revision, so a usual read needs no search.
         let positions = if revision < self.revision() {
-            span(&self.replaced, |old| old.version.key(), start, end)
+            positions_in_range(&self.replaced, |old| old.version.key(), start, end)
         } else {
             0..0
         };
@@ -173,7 +182,7 @@ impl Keys {
     /// The number of keys in [`Keys::range`], and how many versions had to be visited to count
     /// them. Only the versions that have changed since `revision` are visited.
     pub fn count_range(&self, start: &[u8], end: &[u8], revision: Revision) -> (usize, usize) {
-        let live = span(&self.live, Version::key, start, end);
+        let live = positions_in_range(&self.live, Version::key, start, end);
         let candidates = self.live.marked(live.clone(), |newest| *newest > revision);
         let newer = candidates.filter(|version| version.revision() > revision).count();
         let mut count = live.len() - newer;

@@ -12,7 +12,7 @@ use crate::api::pages::text;
 use crate::connections::listen::ConnectionInfo;
 use crate::flags::Flags;
 
-fn lists(allowed: &[String], value: &[u8]) -> bool {
+fn is_in_allow_list(allowed: &[String], value: &[u8]) -> bool {
     let is_same = |one: &str| one.trim_end_matches('/').as_bytes().eq_ignore_ascii_case(value);
     allowed.iter().map(|one| one.trim()).any(|one| one == "*" || is_same(one))
 }
@@ -24,7 +24,10 @@ fn host_of(headers: &HeaderMap) -> Option<String> {
 
 /// The request's origin, if `--cors` allows it.
 pub fn allowed_origin(flags: &Flags, headers: &HeaderMap) -> Option<HeaderValue> {
-    headers.get(header::ORIGIN).filter(|origin| lists(&flags.cors, origin.as_bytes())).cloned()
+    headers
+        .get(header::ORIGIN)
+        .filter(|origin| is_in_allow_list(&flags.cors, origin.as_bytes()))
+        .cloned()
 }
 
 /// The response to a browser's request that must be refused or answered at once. `None` if the
@@ -38,7 +41,7 @@ pub fn intercept<B>(
     // With TLS, the browser itself checks the host name. Without it, no browser speaks HTTP/2.
     let may_be_rebound = !client.is_tls && request.version() != Version::HTTP_2;
     let is_host_allowed = flags.host_whitelist.is_empty()
-        || lists(&flags.host_whitelist, host_of(headers).unwrap_or_default().as_bytes());
+        || is_in_allow_list(&flags.host_whitelist, host_of(headers).unwrap_or_default().as_bytes());
     if may_be_rebound && !is_host_allowed {
         let refusal = "--host-whitelist does not list the host name of this request\n";
         return Some(text(StatusCode::MISDIRECTED_REQUEST, refusal));
@@ -51,7 +54,7 @@ pub fn intercept<B>(
 }
 
 /// Lets a page from `origin` read the response.
-pub fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
+pub fn add_cors_headers(origin: HeaderValue, headers: &mut HeaderMap) {
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     for (name, value) in [
         (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS"),

@@ -24,7 +24,7 @@ use tonic::{Code, Status};
 use super::answers::{ConnectionBacklog, HttpResponse, LastFrameFn, ResponseBody};
 use super::grpc::{self, Call, Codec, MeteredRequestBody, Reply, Route, ToJson, max_message_bytes};
 use schema::{Method, SCHEMA};
-use streams::frame;
+use streams::grpc_frame;
 
 /// The part of `path` that names a method, with its slash; `None` if it is not the gateway's.
 fn method_path(path: &str) -> Option<&str> {
@@ -102,7 +102,7 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), Status> {
 }
 
 /// The headers of the gRPC call.
-fn metadata(headers: &HeaderMap) -> HeaderMap {
+fn grpc_headers(headers: &HeaderMap) -> HeaderMap {
     let mut passed = HeaderMap::new();
     for (name, value) in headers {
         if name == AUTHORIZATION || name == "grpc-timeout" || name == "traceparent" {
@@ -134,8 +134,9 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
         let route = Route::of(&method.path);
 
         // Identify the caller first, because that decides how much of the body may be buffered.
-        let call = open(&route.method, metadata(request.headers())).await?;
-        let mut request = Request::new(translate(method, request.into_body(), &call).await?);
+        let call = open(&route.method, grpc_headers(request.headers())).await?;
+        let mut request =
+            Request::new(json_to_grpc_body(method, request.into_body(), &call).await?);
         *request.uri_mut() = uri;
 
         let reply = route.serve(call, backlog, Codec::for_gateway(method), request).await?;
@@ -152,7 +153,7 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
 }
 
 /// The body of the gRPC request for a `body` in JSON.
-async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body, Status> {
+async fn json_to_grpc_body(method: &Method, body: Incoming, call: &Call) -> Result<Body, Status> {
     let name = method.request;
     // Base64 and the names of fields make JSON longer. The call checks the exact size.
     let max_bytes = 2 * call.max_message_bytes();
@@ -160,13 +161,15 @@ async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body,
     if !method.takes_stream {
         body = Body::new(MeteredRequestBody::of_json(body, call, max_bytes));
     }
-    let mut requests = streams::requests(body, max_bytes);
+    let mut requests = streams::split_json_requests(body, max_bytes);
     if method.takes_stream {
         let frames = requests.map(move |object| streams::to_frame(name, object).map(Frame::data));
         return Ok(Body::new(StreamBody::new(frames)));
     }
     // An empty body is an empty message.
-    let Some(object) = requests.next().await else { return Ok(Body::new(Full::new(frame(&[])))) };
+    let Some(object) = requests.next().await else {
+        return Ok(Body::new(Full::new(grpc_frame(&[]))));
+    };
     match streams::to_frame(name, object) {
         Ok(frame) => Ok(Body::new(Full::new(frame))),
         Err(status) => {

@@ -89,7 +89,7 @@ impl Decoder for ObjectSplitter {
 }
 
 /// A message as a gRPC frame.
-pub fn frame(message: &[u8]) -> Bytes {
+pub fn grpc_frame(message: &[u8]) -> Bytes {
     [&[0], &(message.len() as u32).to_be_bytes()[..], message].concat().into()
 }
 
@@ -98,7 +98,7 @@ pub type Requests = FramedRead<StreamReader<BoxedBytes, Bytes>, ObjectSplitter>;
 type BoxedBytes = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
 
 /// Splits `body` into objects of at most `max_bytes`.
-pub fn requests(body: Body, max_bytes: usize) -> Requests {
+pub fn split_json_requests(body: Body, max_bytes: usize) -> Requests {
     let bytes: BoxedBytes = Box::pin(body.map_err(io::Error::other).into_data_stream());
     FramedRead::new(StreamReader::new(bytes), ObjectSplitter::new(max_bytes))
 }
@@ -122,5 +122,5 @@ pub fn to_frame(name: Name, object: io::Result<BytesMut>) -> Result<Bytes, Statu
         },
     })?;
     let invalid = |cause| Status::invalid_argument(format!("invalid request: {cause}"));
-    to_protobuf(name, &object).map(|message| frame(&message)).map_err(invalid)
+    to_protobuf(name, &object).map(|message| grpc_frame(&message)).map_err(invalid)
 }

@@ -12,7 +12,7 @@ use super::mapping::to_json;
 use super::reading::to_protobuf;
 use super::schema::{Name, SCHEMA};
 use super::streams::ObjectSplitter;
-use super::{find_method, is_gateway_path, metadata};
+use super::{find_method, grpc_headers, is_gateway_path};
 
 /// The request in `text`, as its handler gets it.
 fn request<Q: Message + Default>(name: Name, text: &str) -> Result<Q, String> {
@@ -227,6 +227,6 @@ fn only_the_token_the_timeout_and_marked_headers_reach_the_call() {
         "cookie",
     ];
     let headers = names.map(|name| (name.parse().unwrap(), "x".parse().unwrap()));
-    let passed = metadata(&HeaderMap::from_iter(headers));
+    let passed = grpc_headers(&HeaderMap::from_iter(headers));
     assert_eq!(Vec::from_iter(passed.keys()), ["authorization", "grpc-timeout", "hasleader"]);
 }

@@ -176,7 +176,7 @@ impl BackupReader<'_> {
                 loaded => return loaded.map(Some),
             }
             self.omitted_positions.borrow_mut().insert(position);
-            let key = damage::show(version.key());
+            let key = damage::printable_key(version.key());
             tracing::warn!("a backup lacks the key {key} of revision {}", version.revision());
         }
         // Replace the lost version with a deletion, or the key's earlier value would come back.

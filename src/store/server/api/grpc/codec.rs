@@ -156,7 +156,7 @@ impl Codec {
                 Ok(vec![self.frame_all(responses.into_iter(), bytes)?])
             }
             ResponseFormat::Json(method) => {
-                responses.into_iter().map(|it| translate(it, method)).collect()
+                responses.into_iter().map(|it| response_to_json(it, method)).collect()
             }
         };
 
@@ -221,7 +221,7 @@ impl Codec {
 }
 
 /// One response as JSON. Each form of the response is freed as soon as the next form exists.
-fn translate(response: impl Encode, method: &dyn ToJson) -> Result<Payload, Status> {
+fn response_to_json(response: impl Encode, method: &dyn ToJson) -> Result<Payload, Status> {
     let plain = response.to_vec();
     drop(response);
 

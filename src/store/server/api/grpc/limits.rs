@@ -51,7 +51,7 @@ async fn begin_overdraft(api: &Api) -> Result<(), Error> {
 }
 
 /// Gives the current call an `error` whose text names the limit, and counts the refusal.
-fn refuse(error: Error, used: &LimitUse) -> Error {
+fn refuse_over_limit(error: Error, used: &LimitUse) -> Error {
     let PrefixLimit { prefix, max_bytes, max_writes_per_second, .. } = used.into();
     let text = match error {
         Error::PrefixFull => {
@@ -98,7 +98,7 @@ pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>
     }
     // Another member may just have made room, or removed the limit (rule R83).
     api.admission.linearizable().await?;
-    check(api, request).map_err(|(error, used)| refuse(error, &used))
+    check(api, request).map_err(|(error, used)| refuse_over_limit(error, &used))
 }
 
 /// Names the limit that has refused a write when it was applied, because other writes had used up
@@ -111,6 +111,6 @@ pub fn explain_refusal(api: &Api, first_key: &[u8]) {
         (!first_key.starts_with(&limit.prefix), limit.max_bytes.saturating_sub(*bytes))
     });
     if let Some(used) = fullest {
-        refuse(Error::PrefixFull, used);
+        refuse_over_limit(Error::PrefixFull, used);
     }
 }

@@ -48,7 +48,10 @@ fn lost_keys(api: &Api, state: &State) -> Vec<String> {
     let lost = state.keys.lost_versions();
     let named = lost.iter().filter(is_current).filter(may_read).take(MAX_LOST_KEYS);
     let line = |version: &Version| {
-        format!("the value of the key {} is lost: put or delete it", damage::show(version.key()))
+        format!(
+            "the value of the key {} is lost: put or delete it",
+            damage::printable_key(version.key())
+        )
     };
     named.map(line).collect()
 }

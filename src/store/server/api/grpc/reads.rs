@@ -107,7 +107,7 @@ impl Scan {
         loop {
             let scan = self.clone();
             let turn = next_turn.take();
-            let attempt = api.scan(move |state| scan.attempt(state, turn));
+            let attempt = api.scan(move |state| scan.try_read(state, turn));
             let attempt = if is_list { api.admission.list(attempt).await } else { attempt.await };
 
             match attempt {
@@ -128,7 +128,7 @@ impl Scan {
 
     /// Measures and reads the same `state`. The thread keeps the `turn_to_sort`, so a client that
     /// leaves cannot start another sort.
-    fn attempt(
+    fn try_read(
         &self,
         state: &State,
         turn_to_sort: Option<AdmissionTicket>,

@@ -14,7 +14,7 @@ use tokio::sync::{Notify, SemaphorePermit};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::stream::{Requests, Responses};
-use super::watch_guard::{WatchGuard, admit};
+use super::watch_guard::{WatchGuard, authorize_watcher};
 use super::watch_requests::WatchRequests;
 use crate::api::context::Api;
 use crate::member::values::RepairWait;
@@ -267,7 +267,7 @@ impl<'a> StreamWatchers<'a> {
         request.filters =
             [NO_PUT, NO_DELETE].into_iter().filter(|it| request.filters.contains(it)).collect();
 
-        let admitted = admit(self.api, &request).await;
+        let admitted = authorize_watcher(self.api, &request).await;
         let keys = &self.api.node.view().state.keys;
         if let Err(reason) = admitted {
             return self.refuse(keys, reason);

@@ -20,13 +20,16 @@ pub struct WatchGuard {
 }
 
 /// The reason for a denied watcher. Go's client recognises a denial by this text.
-fn reason(error: Error) -> RequestError {
+fn denial_reason(error: Error) -> RequestError {
     let text = format!("rpc error: code = {:?} desc = {error}", status(error).code());
     RequestError::new(ErrorKind::of(error), text)
 }
 
 /// Checks a new watcher. The error is the reason to refuse it.
-pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), RequestError> {
+pub async fn authorize_watcher(
+    api: &Api,
+    request: &WatchCreateRequest,
+) -> Result<(), RequestError> {
     access::touch_token(api);
     if request.start_revision < 0 {
         return Err(RequestError::new(ErrorKind::Mistake, Error::Compacted.to_string()));
@@ -35,7 +38,7 @@ pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), Reques
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
     access::require(api, RequiredPermission::Read(&key, &request.range_end))
         .await
-        .map_err(reason)?;
+        .map_err(denial_reason)?;
     Ok(())
 }
 
@@ -72,7 +75,7 @@ impl WatchGuard {
         let denied = Vec::from_iter(watchers.ranges().filter_map(|(id, key, end)| {
             let denial =
                 access::check_again(api, state, RequiredPermission::Read(key, end)).err()?;
-            Some((id, reason(denial)))
+            Some((id, denial_reason(denial)))
         }));
         Ok(denied)
     }

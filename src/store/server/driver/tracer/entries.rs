@@ -44,7 +44,7 @@ pub struct TracedEntries {
     committed: Index,
 }
 
-fn keep<T>(map: &mut BTreeMap<Index, T>, index: Index, item: T) {
+fn insert_bounded<T>(map: &mut BTreeMap<Index, T>, index: Index, item: T) {
     map.insert(index, item);
     if map.len() > MAX_WRITES {
         map.pop_first();
@@ -74,7 +74,11 @@ impl TracedEntries {
         let Some(parent) = own.or(forwarded) else { return };
         let replicate = span_below!(parent, "replicate", index = index as i64, waited_for = Empty);
         self.await_sync(node, index, &Parent::of(&replicate));
-        keep(&mut self.appended, index, AppendedWrite { request, replicate: Some(replicate) });
+        insert_bounded(
+            &mut self.appended,
+            index,
+            AppendedWrite { request, replicate: Some(replicate) },
+        );
     }
 
     /// The leader has sent the entry of `write`.
@@ -89,7 +93,11 @@ impl TracedEntries {
     /// earlier fsync, because that is this disk's time too.
     fn await_sync(&mut self, node: &Node, index: Index, parent: &Parent) {
         let member = name_of(&node.state().members, node.raft().member());
-        keep(&mut self.unsynced, index, span_below!(parent, "sync", %member, index = index as i64));
+        insert_bounded(
+            &mut self.unsynced,
+            index,
+            span_below!(parent, "sync", %member, index = index as i64),
+        );
     }
 
     pub fn on_synced(&mut self, node: &Node) {
@@ -110,11 +118,11 @@ impl TracedEntries {
             batch.follows_from(write);
             write.follows_from(&batch);
         }
-        keep(&mut self.batches, last, batch);
+        insert_bounded(&mut self.batches, last, batch);
     }
 
     /// The traced writes among the entries at `indexes`.
-    pub fn traced(&self, indexes: Range<Index>) -> Vec<TracedWrite> {
+    pub fn traced_writes(&self, indexes: Range<Index>) -> Vec<TracedWrite> {
         let traced = |(&index, write): (&Index, &AppendedWrite)| TracedWrite {
             request: write.request,
             index,

@@ -125,7 +125,7 @@ impl Tracer {
         };
         let traced: Vec<TracedWrite> = match (kind, why) {
             FORWARD => self.requests.on_forwarded(),
-            (Kind::Append, _) => self.entries.traced(first..first + Index::from(entries)),
+            (Kind::Append, _) => self.entries.traced_writes(first..first + Index::from(entries)),
             _ => Vec::new(),
         };
         let span = self.messages.open(

@@ -82,7 +82,7 @@ impl Tls {
                 common_names: flags.client_cert_allowed_cn.clone(),
                 hosts: flags.client_cert_allowed_hostname.clone(),
             },
-            provider: suites::allowed(flags)?.into(),
+            provider: suites::allowed_crypto_provider(flags)?.into(),
         };
         Tls::new(sources, "--")
     }
@@ -105,7 +105,7 @@ impl Tls {
                 common_names: flags.peer_cert_allowed_cn.clone(),
                 hosts: flags.peer_cert_allowed_hostname.clone(),
             },
-            provider: suites::allowed(flags)?.into(),
+            provider: suites::allowed_crypto_provider(flags)?.into(),
         };
         Tls::new(sources, "--peer-")
     }

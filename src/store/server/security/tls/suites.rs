@@ -35,7 +35,7 @@ fn has_go_name(name: Option<&str>, listed: &str) -> bool {
 }
 
 /// The algorithms, without the suites and versions that `flags` exclude.
-pub fn allowed(flags: &Flags) -> Result<CryptoProvider, Failure> {
+pub fn allowed_crypto_provider(flags: &Flags) -> Result<CryptoProvider, Failure> {
     let mut provider = provider();
     let listed = &flags.cipher_suites;
     // Hardening guides list weak suites too. They are accepted here, and never offered.

@@ -324,7 +324,7 @@ fn a_restriction_without_an_authority_is_refused() {
 #[test]
 fn the_flags_choose_the_suites_of_tls_1_2() {
     let allowed = |line: &str| {
-        let all = suites::allowed(&flags(line))?.cipher_suites;
+        let all = suites::allowed_crypto_provider(&flags(line))?.cipher_suites;
         Ok(Vec::from_iter(all.iter().filter(|it| it.tls13().is_none()).map(|it| it.suite())))
     };
     let listed = "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_RSA_WITH_RC4_128_SHA";

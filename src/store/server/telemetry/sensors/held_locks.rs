@@ -54,7 +54,7 @@ pub fn candidate_key(request: &Request) -> Option<Bytes> {
 }
 
 /// The key that holds the lock `name`, and how many wait.
-fn queue<'a>(keys: &'a Keys, name: &[u8]) -> Option<(&'a Version, u64)> {
+fn holder_and_waiter_count<'a>(keys: &'a Keys, name: &[u8]) -> Option<(&'a Version, u64)> {
     let end = [&name[..name.len() - 1], b"0"].concat();
     let all = Vec::from_iter(keys.range(name, &end, keys.revision()).take(MAX_QUEUE));
     let first = keys.get(all.iter().min_by_key(|version| version.create_revision())?.key())?;
@@ -99,7 +99,8 @@ impl Locks {
         candidates.retain(|key, Candidate { client: who, blocks_since }| {
             let Some(version) = keys.get(key) else { return false };
             let Some(name) = lock_of(key, version.lease()) else { return false };
-            let queue = *queues.entry(name.to_vec()).or_insert_with(|| queue(keys, name));
+            let queue =
+                *queues.entry(name.to_vec()).or_insert_with(|| holder_and_waiter_count(keys, name));
             let Some((holder, waiters)) = queue else { return false };
             let lease = holder.lease();
             // No member has a stray key among its candidates, so the waiters report it.

@@ -26,13 +26,13 @@ fn read(path: impl AsRef<Path>) -> String {
 }
 
 /// The number after `name` in a file with one name on each line.
-fn field(text: &str, name: &str) -> Option<u64> {
+fn number_after_name(text: &str, name: &str) -> Option<u64> {
     let mut lines = text.lines().map(str::split_whitespace);
     lines
         .find_map(|mut words| if words.next()? == name { words.next()?.parse().ok() } else { None })
 }
 
-fn word(text: &str, place: usize) -> u64 {
+fn number_in_column(text: &str, place: usize) -> u64 {
     text.split_whitespace().nth(place).and_then(|word| word.parse().ok()).unwrap_or(0)
 }
 
@@ -40,7 +40,7 @@ fn word(text: &str, place: usize) -> u64 {
 /// counts whole pages, which is what wears the disk. The first call sets the zero point.
 pub fn count_disk_writes(spent: &mut Spent) {
     static AT_START: OnceLock<u64> = OnceLock::new();
-    let written = field(&read("/proc/self/io"), "write_bytes:").unwrap_or(0);
+    let written = number_after_name(&read("/proc/self/io"), "write_bytes:").unwrap_or(0);
     let since_start = written.saturating_sub(*AT_START.get_or_init(|| written));
     // A file system in memory counts nothing.
     spent.bytes_written = spent.bytes_written.max(since_start);
@@ -58,7 +58,8 @@ pub fn mark_log_thread() {
 pub fn disk_meter() -> DiskCounters {
     let mut spent = Spent::default();
     count_disk_writes(&mut spent);
-    let of_thread = LOG_THREAD.get().and_then(|it| field(&read(it.join("io")), "write_bytes:"));
+    let of_thread =
+        LOG_THREAD.get().and_then(|it| number_after_name(&read(it.join("io")), "write_bytes:"));
     let log_bytes = of_thread.unwrap_or(spent.bytes_written);
     let other_bytes = spent.bytes_written.saturating_sub(log_bytes);
     DiskCounters { syncs: spent.syncs, log_bytes, other_bytes }
@@ -95,11 +96,12 @@ impl Counters {
     fn read(cgroup_list: &str) -> Counters {
         let used = clock_gettime(ClockId::ProcessCPUTime);
         let threads = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-        let waits = threads.map(|it| (it.path(), word(&read(it.path().join("schedstat")), 1)));
+        let waits =
+            threads.map(|it| (it.path(), number_in_column(&read(it.path().join("schedstat")), 1)));
         let throttled = cgroups(cgroup_list, "cpu").into_iter().filter_map(|directory| {
             let text = read(directory.join("cpu.stat"));
-            let of_version_1 = || Some(field(&text, "throttled_time")? / 1_000);
-            Some((directory, field(&text, "throttled_usec").or_else(of_version_1)?))
+            let of_version_1 = || Some(number_after_name(&text, "throttled_time")? / 1_000);
+            Some((directory, number_after_name(&text, "throttled_usec").or_else(of_version_1)?))
         });
         let machine = read("/proc/stat");
         let cpus = machine.lines().filter(|line| line.starts_with("cpu")).count().max(2) - 1;
@@ -108,8 +110,8 @@ impl Counters {
         let after_name = process.rsplit(')').next().unwrap_or_default();
         Counters {
             used_us: used.tv_sec as u64 * 1_000_000 + used.tv_nsec as u64 / 1_000,
-            stolen_us: word(&machine, 8) * TICK_US / cpus as u64,
-            major_faults: word(after_name, 9),
+            stolen_us: number_in_column(&machine, 8) * TICK_US / cpus as u64,
+            major_faults: number_in_column(after_name, 9),
             run_queue_ns: waits.collect(),
             throttled_us: throttled.collect(),
         }
@@ -144,10 +146,10 @@ impl ProcessStatsReader {
             throttled_us: throttled.max().unwrap_or(0),
             stolen_us: now.stolen_us.saturating_sub(before.stolen_us),
             major_faults: now.major_faults.saturating_sub(before.major_faults),
-            swapped_bytes: field(&status, "VmSwap:").unwrap_or(0) << 10,
+            swapped_bytes: number_after_name(&status, "VmSwap:").unwrap_or(0) << 10,
             ..Processor::default()
         };
-        let own = field(&status, "RssAnon:").unwrap_or(0) << 10;
+        let own = number_after_name(&status, "RssAnon:").unwrap_or(0) << 10;
         (processor, Level::new(own, memory_limit(&cgroup_list)))
     }
 }
@@ -159,7 +161,7 @@ fn limit_of(directory: &Path, machine: u64) -> Option<u64> {
 }
 
 fn machine_memory() -> u64 {
-    field(&read("/proc/meminfo"), "MemTotal:").unwrap_or(0) << 10
+    number_after_name(&read("/proc/meminfo"), "MemTotal:").unwrap_or(0) << 10
 }
 
 /// The lowest limit of this process's cgroups, or else the machine's memory.
@@ -175,14 +177,17 @@ fn cgroup_kills(cgroup_list: &str) -> Option<MemoryKills> {
     let machine = machine_memory();
     cgroups(cgroup_list, "memory").iter().take(2).find_map(|directory| {
         let files = ["memory.events", "memory.oom_control"].map(|name| read(directory.join(name)));
-        let count = files.iter().find_map(|text| field(text, "oom_kill")).filter(|it| *it > 0)?;
+        let count = files
+            .iter()
+            .find_map(|text| number_after_name(text, "oom_kill"))
+            .filter(|it| *it > 0)?;
         Some(MemoryKills { count, limit: limit_of(directory, machine)?, is_of_machine: false })
     })
 }
 
 pub fn machine_kills() -> Option<MachineKills> {
     let boot = read("/proc/sys/kernel/random/boot_id").trim().to_owned();
-    Some(MachineKills { boot, count: field(&read("/proc/vmstat"), "oom_kill")? })
+    Some(MachineKills { boot, count: number_after_name(&read("/proc/vmstat"), "oom_kill")? })
 }
 
 /// The out-of-memory kills that may have ended the last process, which had recorded the count

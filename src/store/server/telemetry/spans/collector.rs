@@ -193,7 +193,7 @@ impl Collector {
     }
 
     /// Sends `message` once, and logs the first failure in a row.
-    fn attempt(&self, message: Bytes) -> Outcome {
+    fn try_export(&self, message: Bytes) -> Outcome {
         let mut link = locked(&self.link);
         let sending = link.send(&self.destination, message);
         let sent = self
@@ -224,7 +224,7 @@ impl SpanExporter for Collector {
         let message = self.encode(batch);
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
         let rejected = loop {
-            match self.attempt(message.clone()) {
+            match self.try_export(message.clone()) {
                 Outcome::Accepted { rejected } => break rejected.min(spans),
                 Outcome::Refused(_) => break spans,
                 Outcome::Failed(cause) => {

@@ -25,7 +25,7 @@ pub struct Destination {
 
 /// The name and the value of the variable for `setting`. The variable for traces takes precedence
 /// over the general one.
-fn variable(setting: &str) -> Option<(String, String)> {
+fn environment_setting(setting: &str) -> Option<(String, String)> {
     ["TRACES_", ""].into_iter().find_map(|signal| {
         let name = format!("OTEL_EXPORTER_OTLP_{signal}{setting}");
         let value = std::env::var(&name).ok().filter(|value| !value.trim().is_empty())?;
@@ -43,7 +43,7 @@ impl Destination {
     /// The collector at `address`, with the settings in this process's environment.
     pub fn new(address: Authority) -> Result<Destination, Failure> {
         let mut headers = HeaderMap::new();
-        if let Some((name, pairs)) = variable("HEADERS") {
+        if let Some((name, pairs)) = environment_setting("HEADERS") {
             for pair in pairs.split(',').filter(|pair| !pair.trim().is_empty()) {
                 let wrong =
                     || Failure::input(&name, "must be NAME=VALUE, with commas between several");
@@ -51,14 +51,14 @@ impl Destination {
                 headers.append(header, value);
             }
         }
-        let timeout = match variable("TIMEOUT") {
+        let timeout = match environment_setting("TIMEOUT") {
             Some((name, text)) => {
                 let wrong = |_| Failure::input(name, "must be a number of milliseconds");
                 Duration::from_millis(text.trim().parse().map_err(wrong)?)
             }
             None => TIMEOUT,
         };
-        let path = |setting| variable(setting).map(|(_, value)| PathBuf::from(value));
+        let path = |setting| environment_setting(setting).map(|(_, value)| PathBuf::from(value));
         let identity = path("CLIENT_CERTIFICATE").zip(path("CLIENT_KEY"));
         let authorities = path("CERTIFICATE");
         if identity.is_some() && authorities.is_none() {

@@ -23,7 +23,7 @@ fn metadata(name: &str, args: Value) -> Value {
 }
 
 /// The beginning of each file of the member with this `name`.
-pub fn head(name: &str, started: Micros) -> String {
+pub fn file_header(name: &str, started: Micros) -> String {
     let member = metadata(MEMBER, json!({"name": name, "started_us": started.0}));
     // Perfetto prints the ID of the process after its name.
     let title = metadata("process_name", json!({"name": format!("{name}, process")}));

@@ -192,7 +192,7 @@ pub fn open(
         .include_args(true)
         .include_locations(false)
         .build();
-    head.get_or_init(|| events::head(name, unix_time()));
+    head.get_or_init(|| events::file_header(name, unix_time()));
     let (running, stopped) = channel();
     std::thread::Builder::new().name("trace".into()).spawn(move || {
         while stopped.recv_timeout(FLUSH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
