@@ -13,13 +13,18 @@ def sample(member: Member) -> Sample:
     return own_megabytes([member]), member.process.open_files(), disk_megabytes(member)
 
 
+def listed(figures: list[float]) -> str:
+    return ", ".join(f"{figure:.1f}" for figure in figures)
+
+
 def are_level(samples: list[Sample]) -> bool:
-    """Prints the means of each third. The last may exceed the middle one by at most a quarter."""
+    """Prints each third's mean and peak. The last mean may exceed the middle one by a quarter."""
     third = len(samples) // 3
     parts = samples[:third], samples[third : 2 * third], samples[2 * third :]
     growths = []
     for place, name in enumerate(["own memory, MB", "open files", "disk, MB"]):
         means = [statistics.mean(one[place] for one in part) for part in parts]
-        print(f"{name}, by thirds: " + ", ".join(f"{mean:.1f}" for mean in means))
+        peaks = [max(one[place] for one in part) for part in parts]
+        print(f"{name}, by thirds: means {listed(means)}; peaks {listed(peaks)}")
         growths.append(means[2] / means[1])
     return max(growths) <= 1.25
