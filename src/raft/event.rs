@@ -65,8 +65,8 @@ impl Serialize for To {
 }
 
 impl To {
-    /// The members that a message of `sender` reaches in a cluster of `count`. Each counts as one
-    /// message, as the simulator counts (interface §4).
+    /// The members that a message from `sender` reaches in a cluster of `count` members. The
+    /// counters of messages count a broadcast once for each receiver.
     pub fn receivers(self, sender: Member, count: usize) -> MemberSet {
         match self {
             To::Member(member) => MemberSet::only(member),
@@ -100,7 +100,7 @@ pub enum Output {
     ReadReady(Ticket),
     /// The request was refused and is in no log. Names the leader, if it is known.
     Refused(Ticket, Option<Member>),
-    /// A change of state, for the records.
+    /// A change of state, such as a won election, that the caller may react to or log.
     Event(Event),
 }
 

@@ -31,9 +31,10 @@ impl Raft {
         core.policies = Policies::MANAGED;
         // At its start, a member asks its peers whether its disk is outdated. Wait only for the
         // current voters, because the other ranks (member indices) may be unused.
-        core.incarnations.unasked = core.incarnations.unconfirmed.without(core.other_voters());
-        core.incarnations.unconfirmed =
-            MemberSet(core.incarnations.unconfirmed.0 & core.other_voters().0);
+        core.incarnations.unasked =
+            core.incarnations.peers_yet_to_confirm.without(core.other_voters());
+        core.incarnations.peers_yet_to_confirm =
+            MemberSet(core.incarnations.peers_yet_to_confirm.0 & core.other_voters().0);
         // The first election may start early: pre-votes keep it from disturbing a leader.
         let earliest = core.startup_silence_until.max(core.no_vote_until);
         let spread = if core.is_only_voter() { 0 } else { core.election_at.since(earliest).0 / 4 };

@@ -92,7 +92,7 @@ pub struct Incarnations {
     /// The latest known incarnation of each member, by rank.
     pub known: Arc<[Incarnation]>,
     /// The peers that have not yet confirmed that this member started from an up-to-date disk.
-    pub unconfirmed: MemberSet,
+    pub peers_yet_to_confirm: MemberSet,
     /// The ranks (member indices) that belonged to no voter when this member started. If a message
     /// arrives from such a rank, its sender is asked to confirm that this member's disk is up to
     /// date.
@@ -123,7 +123,7 @@ impl Incarnations {
             own,
             process: own,
             known,
-            unconfirmed: silent,
+            peers_yet_to_confirm: silent,
             asked_at,
             may_vote_at,
             ..Incarnations::default()
@@ -132,7 +132,7 @@ impl Incarnations {
 
     /// Until when this member waits for a peer to report that its disk is outdated.
     pub fn unconfirmed_until(&self) -> Micros {
-        if self.unconfirmed.is_empty() { Micros(0) } else { self.may_vote_at }
+        if self.peers_yet_to_confirm.is_empty() { Micros(0) } else { self.may_vote_at }
     }
 
     /// The incarnation that this member announces to `member`.

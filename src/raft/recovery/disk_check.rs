@@ -32,7 +32,7 @@ const CONFIRMED: u32 = u32::MAX;
 impl Core {
     /// When to ask the peers again whether this member's disk is outdated.
     pub fn disk_check_at(&self) -> Micros {
-        let Incarnations { unconfirmed: silent, times_asked: asked, asked_at, .. } =
+        let Incarnations { peers_yet_to_confirm: silent, times_asked: asked, asked_at, .. } =
             &self.incarnations;
         let between = self.tuning.election_timeout_min_us / u64::from(REQUESTS_PER_TIMEOUT);
         if silent.is_empty() || *asked >= REQUESTS_PER_TIMEOUT {
@@ -120,7 +120,7 @@ impl Core {
 /// Sends this member's incarnation to each peer that has not confirmed it.
 pub(crate) fn request_disk_check(context: &mut Context<'_>) {
     let Context { core, now, out } = context;
-    let Incarnations { unconfirmed: silent, times_asked: asked, asked_at, .. } =
+    let Incarnations { peers_yet_to_confirm: silent, times_asked: asked, asked_at, .. } =
         &mut core.incarnations;
     *asked += 1;
     *asked_at = *now;
@@ -159,13 +159,13 @@ pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: 
     let Context { core, now, .. } = context;
     if core.incarnations.unasked.contains(from) {
         core.incarnations.unasked.remove(from);
-        core.incarnations.unconfirmed.insert(from);
+        core.incarnations.peers_yet_to_confirm.insert(from);
         core.store_first_announced_incarnation();
         core.incarnations.asked_at = *now;
         let question = start_announcement(core, from);
         return context.send(from, question);
     }
-    if !core.incarnations.unconfirmed.contains(from) {
+    if !core.incarnations.peers_yet_to_confirm.contains(from) {
         return;
     }
     let answers = match message {
@@ -176,7 +176,7 @@ pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: 
         _ => false,
     };
     if answers {
-        core.incarnations.unconfirmed.remove(from);
+        core.incarnations.peers_yet_to_confirm.remove(from);
         if let Some(call) = &mut core.vote_restriction {
             call.progress_at = *now;
             call.confirmed_at = *now;

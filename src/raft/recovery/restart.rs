@@ -231,7 +231,7 @@ impl Raft {
 
     /// Whether some member has not confirmed this member's disk yet.
     pub(crate) fn is_disk_unconfirmed(&self) -> bool {
-        !self.core.incarnations.unconfirmed.is_empty()
+        !self.core.incarnations.peers_yet_to_confirm.is_empty()
     }
 
     /// The member that found this disk outdated, and the latest incarnation that it knows. The disk

@@ -69,7 +69,7 @@ impl Core {
 
     /// Whether the vote restriction has ended, or `other` has confirmed this member's start.
     fn is_start_confirmed_by(&self, other: Member) -> bool {
-        self.vote_restriction.is_none() || !self.incarnations.unconfirmed.contains(other)
+        self.vote_restriction.is_none() || !self.incarnations.peers_yet_to_confirm.contains(other)
     }
 
     /// Whether this recently restarted member may vote for `other`, or count the vote of `other`
@@ -88,7 +88,7 @@ impl Core {
         else {
             return true;
         };
-        let silent = self.incarnations.unconfirmed;
+        let silent = self.incarnations.peers_yet_to_confirm;
         if !self.is_start_confirmed_by(other) || last.index < self.highest_known_commit {
             return false;
         }

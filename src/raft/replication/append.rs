@@ -111,10 +111,10 @@ impl Leader {
         self.choose_receivers(core, responsive, end, self.batch_receiver_count(core))
     }
 
-    /// Chooses the receivers of the batch up to `end`: the next `wanted` followers in the rotation,
-    /// `responsive` ones first (rules R17, R26). With the fan-outs `star` and `broadcast`, all
-    /// healthy followers are chosen. A follower is skipped if its missing entries and the batch do
-    /// not fit into one append.
+    /// Chooses the receivers of the batch up to `end`: the next `wanted` healthy followers in the
+    /// rotation, `responsive` ones first, and `quorum_spares` more if no chains are used (rules
+    /// R17, R26). The fan-outs `star` and `broadcast` choose all healthy followers. A follower is
+    /// skipped if its window is full, or if its missing entries and the batch exceed one append.
     fn choose_receivers(
         &self,
         core: &Core,

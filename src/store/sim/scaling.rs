@@ -68,8 +68,8 @@ impl Stream {
 }
 
 impl Cluster {
-    /// Puts many keys and deletes them at once, under watchers that read, that start in the past,
-    /// and that never read.
+    /// Checks that the work for watchers stays bounded when many keys are put, and then deleted at
+    /// once. Some watchers read their events, some start at a past revision, and some never read.
     pub fn check_scaling(&mut self) {
         let Some(host) = self.any_running() else { return };
         let mut state = self.node(host).state().clone();

@@ -121,7 +121,8 @@ impl Forecast<'_> {
         }
     }
 
-    /// The shortest gap that spends at most `aim` of `resource`, or else the longest one.
+    /// The shortest interval between batches at which the predicted use of `resource` is at most
+    /// `aim`. If there is none, this returns the longest interval that is allowed.
     pub fn shortest_gap(&self, resource: Resource, aim: f64) -> Micros {
         let steps = (0..self.longest_gap().0).step_by(GAP_STEP_US as usize);
         let gaps = Vec::from_iter(steps.map(Micros));

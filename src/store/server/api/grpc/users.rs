@@ -25,7 +25,7 @@ pub async fn current(api: &Api) -> Result<State, Error> {
             Availability::Available => {}
             Availability::CannotServe => return Err(Error::CutOff),
             Availability::LastSurvivor => {
-                let auth = of_whole_log(api).await?;
+                let auth = auth_at_log_end(api).await?;
                 return Ok(State { auth, ..api.node.view().state.clone() });
             }
         }
@@ -38,7 +38,7 @@ pub async fn current(api: &Api) -> Result<State, Error> {
 }
 
 /// The users and roles after the last entry of this member's log.
-async fn of_whole_log(api: &Api) -> Result<Arc<Auth>, Error> {
+async fn auth_at_log_end(api: &Api) -> Result<Arc<Auth>, Error> {
     /// Any client can trigger this with a login, so the result is cached for each end of the log.
     static LAST: Mutex<Option<(Term, Index, Arc<Auth>)>> = Mutex::const_new(None);
     let mut last = LAST.lock().await;

@@ -17,7 +17,7 @@ use crate::tasks::locked;
 const MAX_RUNS: usize = 16;
 
 /// A process has one subscriber, so its sums are global too.
-static MESSAGE_TIMES: LazyLock<Mutex<TimeSamples>> = LazyLock::new(Mutex::default);
+static MESSAGE_CPU_TIMES: LazyLock<Mutex<TimeSamples>> = LazyLock::new(Mutex::default);
 
 /// The times that are measured for a span.
 enum SpanTiming {
@@ -71,7 +71,7 @@ impl Layer<Registry> for Timer {
         update(&id, context, |timed| {
             // A message that was dropped from its queue has never been entered.
             if let SpanTiming::Message { kind, side, busy_ns: busy_ns @ 1.., .. } = *timed {
-                locked(&MESSAGE_TIMES).add(kind, side, 1, busy_ns);
+                locked(&MESSAGE_CPU_TIMES).add(kind, side, 1, busy_ns);
             }
         });
     }
@@ -91,7 +91,7 @@ pub fn time_message(span: &Span, kind: &'static str, side: Side) {
 
 /// The times of all messages that were sampled since the start.
 pub fn message_times() -> TimeSamples {
-    locked(&MESSAGE_TIMES).clone()
+    locked(&MESSAGE_CPU_TIMES).clone()
 }
 
 /// Lets `span` remember its runs on this `clock`.
