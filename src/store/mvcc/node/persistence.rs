@@ -190,7 +190,7 @@ impl Node {
 
     fn disk_fault(&self) -> Option<DiskFault> {
         if self.writer.has_lost_directory() {
-            return Some(DiskFault::DirectoryLost);
+            return Some(DiskFault::FilesLost);
         }
         let write = self.writer.in_progress().filter(|_| self.is_stalled(self.now))?;
         Some(DiskFault::Stalled { after: write.after, began_at: write.started_at })

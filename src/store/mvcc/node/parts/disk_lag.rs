@@ -22,7 +22,7 @@ pub enum DiskFault {
         after: Index,
         began_at: Micros,
     },
-    DirectoryLost,
+    FilesLost,
 }
 
 /// The log indexes that show how far a member lags behind its cluster.
