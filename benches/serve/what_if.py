@@ -20,7 +20,9 @@ from steady import steady_load
 SECONDS = 30
 WARM_UP_SECONDS = 22
 """A new leader that meets a slow follower asks a spare one for up to this long (rule R90)."""
-BASE = {"members": "3", "load": "1", "round-trip": "10ms", "sync": "5ms", "leader": "m1"}
+BASE = {"members": "3", "load": "1", "round-trip": "20ms", "sync": "5ms", "leader": "m1"}
+"""At 10 ms, announcements (rule R93) would only just pay. The real leader would then turn them on
+and off at random, and two real runs would have different medians."""
 FLAGS = "batch-wait", "failover-goal", "election-timeout", "heartbeat-interval"
 CHANGES = [
     "load=1",
