@@ -53,7 +53,7 @@ def budget(*words: object) -> Any:
 
 
 def spare_messages(members: list[Member]) -> float:
-    """Late answers cause these messages. On steady links, a stall of the machine causes those."""
+    """A leader asks spare followers after late answers, such as when this machine stalls."""
     return sum(member.metric("laconic_spare_messages_total") for member in members)
 
 
