@@ -43,7 +43,7 @@ pub fn run(_: &BackupArguments) -> Result<ExitStatus, Failure> {
 #[cfg(feature = "serve")]
 pub fn run(arguments: &BackupArguments) -> Result<ExitStatus, Failure> {
     use laconic_admin::backup::rotate;
-    use laconic_admin::moving::{Move, Options, Program};
+    use laconic_admin::moving::{Migration, Options, Program};
     use rustix::fs::Mode;
     use rustix::process::umask;
 
@@ -51,7 +51,7 @@ pub fn run(arguments: &BackupArguments) -> Result<ExitStatus, Failure> {
     umask(Mode::RWXG | Mode::RWXO);
 
     // A backup reaches its member in the same way as a move.
-    let member = Move::new(Options {
+    let member = Migration::new(Options {
         target: Program::Laconic,
         // systemd gives 0 for a unit that does not run.
         pid: arguments.pid.filter(|pid| *pid != 0),
@@ -59,7 +59,7 @@ pub fn run(arguments: &BackupArguments) -> Result<ExitStatus, Failure> {
         endpoints: arguments.endpoints.endpoints.clone(),
         calls_first_member: false,
         credentials: super::live::credentials(&arguments.endpoints)?,
-        patience: arguments.wait.unwrap_or_default(),
+        startup_timeout: arguments.wait.unwrap_or_default(),
     })?;
     super::output::print(&rotate(member.clients()?, &arguments.directory, arguments.keep)?)?;
     Ok(ExitStatus::Good)

@@ -79,7 +79,7 @@ pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
 
 #[cfg(feature = "serve")]
 pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
-    use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
+    use laconic_doctor::{Diagnosis, ExpectedTrouble, Status, prometheus};
     use laconic_history::directory;
     use laconic_history::unix_now;
     use laconic_store_budget::{Report, doctor, doctor_json};
@@ -90,7 +90,7 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     let DoctorArguments { paths, period, out, endpoints, .. } = arguments;
     check_files(out.as_deref().as_slice(), paths)?;
     let expected = arguments.expect.iter().filter(|text| !text.is_empty()).map(|text| text.parse());
-    let expected = expected.collect::<Result<Vec<Expected>, _>>();
+    let expected = expected.collect::<Result<Vec<ExpectedTrouble>, _>>();
     let mut expected = expected.map_err(|cause| Failure::input(format!("--expect: {cause}")))?;
     let is_for_prometheus = arguments.format.as_deref() == Some("prometheus");
     let sampling = EtcdSampling {

@@ -136,7 +136,7 @@ pub use served::run;
 mod served {
     use laconic_admin::backup;
     use laconic_admin::moving::{
-        Move, Options, Program, Report, compare_stopped, move_member_files,
+        Migration, Options, Program, Report, compare_stopped, move_member_files,
     };
     use rustix::fs::Mode;
     use rustix::process::umask;
@@ -147,11 +147,11 @@ mod served {
     use crate::cli::output::print;
 
     impl Store {
-        fn reach(&self) -> Result<Move, Failure> {
+        fn reach(&self) -> Result<Migration, Failure> {
             // A snapshot has all secrets of its store.
             umask(Mode::RWXG | Mode::RWXO);
 
-            Ok(Move::new(Options {
+            Ok(Migration::new(Options {
                 target: match self.to {
                     Target::Laconic => Program::Laconic,
                     Target::Etcd => Program::Etcd,
@@ -161,7 +161,7 @@ mod served {
                 endpoints: self.endpoints.endpoints.clone(),
                 calls_first_member: self.first,
                 credentials: credentials(&self.endpoints)?,
-                patience: self.wait.unwrap_or_default(),
+                startup_timeout: self.wait.unwrap_or_default(),
             })?)
         }
     }

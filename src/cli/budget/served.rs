@@ -8,7 +8,7 @@ use laconic_history::counts::Observation;
 use laconic_raft::Micros;
 use laconic_store_budget::console::report_page;
 use laconic_store_budget::{
-    CHARTS, Question, ReplayError, advised_profile, brief, chart, diff, document,
+    CHARTS, ReplayError, ReplayOptions, advised_profile, brief, chart, diff, document,
 };
 use laconic_util::blocks::Block;
 
@@ -81,7 +81,7 @@ impl Budget for live::Budget {
 /// What the arguments ask beyond the usual report.
 struct Request<'a> {
     arguments: &'a BudgetArguments,
-    question: Question,
+    question: ReplayOptions,
     etcd_timers: TimerFlags,
 }
 
@@ -103,7 +103,7 @@ impl<'a> Request<'a> {
         let [heartbeat, timeout] = timers.map(|millis| millis.map(Micros::from_millis));
         Ok(Request {
             arguments,
-            question: Question { accepts_price: arguments.accept_price, changes },
+            question: ReplayOptions { may_relax_goals: arguments.accept_price, changes },
             etcd_timers: TimerFlags { heartbeat, timeout, has_pre_vote: None },
         })
     }

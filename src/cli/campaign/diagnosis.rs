@@ -97,16 +97,16 @@ impl Subject for Diagnosis {
     fn run(&self, (seed, case): &Self::Case, grades: &mut Grades) -> Result<(), Violation> {
         let graded = case.run()?;
         grades.runs += 1;
-        grades.without_faults += u64::from(graded.answers.is_empty());
-        match (graded.is_hurt, graded.grade) {
+        grades.without_faults += u64::from(graded.diagnosed_causes.is_empty());
+        match (graded.has_client_impact, graded.grade) {
             (true, Grade::Missed) => grades.missed.extend([seed]),
             (true, Grade::Wrong) => grades.wrong.extend([seed]),
             (false, Grade::Wrong) => grades.wrong_unhurt.extend([seed]),
             _ => {}
         }
-        if graded.is_hurt {
+        if graded.has_client_impact {
             grades.hurt += 1;
-            graded.answers.iter().for_each(|(fault, answer)| grades.add(fault, answer, 1));
+            graded.diagnosed_causes.iter().for_each(|(fault, answer)| grades.add(fault, answer, 1));
         }
         Ok(())
     }

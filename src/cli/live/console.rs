@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use laconic_admin::Remote;
 use laconic_history::Evidence;
 use laconic_sources::Sampler;
-use laconic_store_budget::console::{LiveEvidence, Storage};
+use laconic_store_budget::console::{LiveEvidence, StorageCount};
 
 use super::endpoints::find;
 use super::source::Source;
@@ -28,10 +28,10 @@ pub fn follow(mut remote: Remote, endpoints: Endpoints) -> LiveEvidence {
         if may_be_outdated && let Ok(found) = find(&endpoints) {
             remote = found;
         }
-        let counter = remote.storage_counter().filter(|_| storage == Storage::Count);
+        let counter = remote.storage_counter().filter(|_| storage == StorageCount::Count);
         let evidence = remote.evidence(since, counter);
         // An absent member may have a new URL. Looking for that is slow while an endpoint is dead.
-        let is_due = storage == Storage::Count && !evidence.absent.is_empty();
+        let is_due = storage == StorageCount::Count && !evidence.absent.is_empty();
         may_be_outdated = is_due || is_of_other_members(&evidence);
         if evidence.members.is_empty() { Err(evidence.problems.join("; ")) } else { Ok(evidence) }
     }))

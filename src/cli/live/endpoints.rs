@@ -2,7 +2,7 @@
 
 use laconic_admin::Remote;
 use laconic_common::client::Credentials;
-use laconic_common::client::connection::NotFound;
+use laconic_common::client::connection::ClusterNotFound;
 use laconic_sources::{Cluster, Installation};
 
 use crate::cli::endpoints::Endpoints;
@@ -22,8 +22,8 @@ pub struct NoCluster {
     pub has_silent_endpoint: bool,
 }
 
-impl From<NotFound> for NoCluster {
-    fn from(NotFound { failure, has_silent_endpoint, .. }: NotFound) -> NoCluster {
+impl From<ClusterNotFound> for NoCluster {
+    fn from(ClusterNotFound { failure, has_silent_endpoint, .. }: ClusterNotFound) -> NoCluster {
         NoCluster { failure: failure.into(), has_silent_endpoint }
     }
 }
@@ -91,5 +91,5 @@ pub fn credentials(flags: &Endpoints) -> Result<Credentials, Failure> {
     });
     let missing = || Failure::input("--user needs NAME:PASSWORD, or --password");
     let login = login.map(|login| login.ok_or_else(missing)).transpose()?;
-    Ok(Credentials { authorities: flags.cacert.clone(), identity, login })
+    Ok(Credentials { ca_file: flags.cacert.clone(), identity, login })
 }

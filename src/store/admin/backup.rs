@@ -19,7 +19,7 @@ use tempfile::NamedTempFile;
 use crate::calls::{alarms, current_state, directory_of};
 
 /// The directory for a download. The next run deletes what a killed one has left there.
-const UNFINISHED: &str = ".unfinished-backup";
+const DOWNLOAD_DIRECTORY: &str = ".unfinished-backup";
 /// The timeout for a member's answer. A member that works answers a call within 7 s, if only to say
 /// that it has timed out.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,7 +74,7 @@ pub fn rotate(
         let cause = "another backup is running, or a member has its data here";
         return Err(Failure::environment(directory.display(), cause));
     }
-    let unfinished = directory.join(UNFINISHED);
+    let unfinished = directory.join(DOWNLOAD_DIRECTORY);
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).map_err(failed)?;
     }

@@ -5,7 +5,9 @@ use std::fmt;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use laconic_common::client::connection::{Access, Answer, Cause, Error, NotFound, Silence};
+use laconic_common::client::connection::{
+    Access, Cause, ClusterNotFound, Error, PageResponse, Silence,
+};
 use laconic_common::client::{Credentials, connection};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, printable};
@@ -18,7 +20,7 @@ use tokio::task::JoinSet;
 
 /// The timeout for a member's answer. Measuring the storage of a large state takes a while.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-const OTHER_MEMBER: &str = "its client URL leads to another member; name it in --endpoints";
+const WRONG_MEMBER_MESSAGE: &str = "its client URL leads to another member; name it in --endpoints";
 
 /// A client for all members of a running cluster.
 pub struct Remote {
@@ -28,11 +30,11 @@ pub struct Remote {
     cluster: Option<String>,
     members: BTreeMap<u8, KnownMember>,
     /// The endpoints of other clusters.
-    foreign: Vec<String>,
+    foreign_endpoints: Vec<String>,
     /// The endpoints that did not answer, and why.
-    failed: Vec<(Url, PageError)>,
+    failed_endpoints: Vec<(Url, PageError)>,
     /// The best member to measure the storage: whether it is the leader, and its rank.
-    counter: Option<(bool, u8)>,
+    storage_reporter: Option<(bool, u8)>,
 }
 
 struct KnownMember {
@@ -92,14 +94,14 @@ impl fmt::Display for PageError {
 /// The result of asking each member for a page.
 struct Pages<T> {
     /// The contents of the pages that have arrived.
-    all: Vec<T>,
+    contents: Vec<T>,
     /// The members that gave no usable page.
     absent: Vec<AbsentMember>,
     /// Whether some member lacks the page, as an earlier version does.
     has_old_version: bool,
 }
 
-async fn get(url: Url, access: Access, path: String) -> Result<Answer, PageError> {
+async fn get(url: Url, access: Access, path: String) -> Result<PageResponse, PageError> {
     let read = tokio::time::timeout(ANSWER_TIMEOUT, access.get(&url, &path)).await;
     let read = read.unwrap_or_else(|_| Err(Silence.into()));
     let answer = read.map_err(PageError::Connection)?;
@@ -120,7 +122,7 @@ fn get_all(
     runtime: &Runtime,
     access: &Access,
     requests: impl Iterator<Item = (Url, String)>,
-) -> Vec<Result<Answer, PageError>> {
+) -> Vec<Result<PageResponse, PageError>> {
     runtime.block_on(async {
         let mut tasks = JoinSet::new();
         for (place, (url, path)) in requests.enumerate() {
@@ -153,7 +155,10 @@ impl Remote {
     ///
     /// # Errors
     /// If an endpoint or a file is invalid, or no member answers.
-    pub fn find(endpoints: &[String], credentials: &Credentials) -> Result<Remote, NotFound> {
+    pub fn find(
+        endpoints: &[String],
+        credentials: &Credentials,
+    ) -> Result<Remote, ClusterNotFound> {
         let access = Access::new(credentials)?;
         let runtime = connection::runtime()?;
         let urls = endpoints.iter().map(|endpoint| access.url_of(endpoint));
@@ -163,22 +168,22 @@ impl Remote {
             access,
             cluster: None,
             members: BTreeMap::new(),
-            foreign: Vec::new(),
-            failed: Vec::new(),
-            counter: None,
+            foreign_endpoints: Vec::new(),
+            failed_endpoints: Vec::new(),
+            storage_reporter: None,
         };
         let requests = urls.iter().map(|url| (url.clone(), OBSERVATION_PATH.into()));
         let answers = get_all(&remote.runtime, &remote.access, requests);
         for (url, answer) in urls.into_iter().zip(answers) {
             match answer.and_then(|answer| parse(&answer.bytes)) {
-                Ok(observation) => remote.learn(url, &observation),
-                Err(error) => remote.failed.push((url, error)),
+                Ok(observation) => remote.add_members_from(url, &observation),
+                Err(error) => remote.failed_endpoints.push((url, error)),
             }
         }
 
         if remote.members.is_empty() {
-            let failed = &remote.failed;
-            return Err(NotFound {
+            let failed = &remote.failed_endpoints;
+            return Err(ClusterNotFound {
                 failure: Failure::Environment(summary(failed)),
                 has_silent_endpoint: failed.iter().any(|(_, it)| it.cause() == Cause::Silence),
                 may_be_etcd: failed.iter().any(|(_, it)| it.may_be_etcd()),
@@ -193,7 +198,7 @@ impl Remote {
         let runtime = connection::runtime().ok()?;
         let urls = endpoints.iter().filter_map(|endpoint| access.url_of(endpoint).ok());
         let answers = get_all(&runtime, &access, urls.map(|url| (url, QUORUM_PATH.into())));
-        let parse = |answer: Answer| serde_json::from_slice::<Quorum>(&answer.bytes).ok();
+        let parse = |answer: PageResponse| serde_json::from_slice::<Quorum>(&answer.bytes).ok();
         let quorums = Vec::from_iter(answers.into_iter().flatten().filter_map(parse));
         Evidence::of_outage(&quorums, unix_now())
     }
@@ -204,7 +209,7 @@ impl Remote {
     /// # Errors
     /// If the endpoints belong to several clusters.
     pub fn of_one_cluster(self) -> Result<Remote, Failure> {
-        match self.foreign.first() {
+        match self.foreign_endpoints.first() {
             Some(url) => {
                 Err(Failure::input(url, "belongs to another cluster than the first endpoint"))
             }
@@ -213,10 +218,10 @@ impl Remote {
     }
 
     /// Adds the member at `url`, and those that its `observation` lists.
-    fn learn(&mut self, url: Url, observation: &Observation) {
+    fn add_members_from(&mut self, url: Url, observation: &Observation) {
         let cluster = self.cluster.get_or_insert_with(|| observation.cluster.clone());
         if *cluster != observation.cluster {
-            return self.foreign.push(url.to_string());
+            return self.foreign_endpoints.push(url.to_string());
         }
         for (&rank, peer) in &observation.members {
             let url = peer.client_urls.iter().find_map(|url| url.parse().ok());
@@ -224,7 +229,7 @@ impl Remote {
             self.members.entry(rank).or_insert(KnownMember { name, url });
         }
         let own = (observation.is_leader, observation.rank);
-        self.counter = Some(self.counter.map_or(own, |best| best.min(own)));
+        self.storage_reporter = Some(self.storage_reporter.map_or(own, |best| best.min(own)));
         // The URL that the user gave is preferred, because it works even through a tunnel.
         let given = KnownMember { name: observation.name(), url: Some(url) };
         self.members.insert(observation.rank, given);
@@ -234,13 +239,13 @@ impl Remote {
     fn ask<T>(
         &self,
         path: impl Fn(u8) -> String,
-        read: impl Fn(u8, Answer) -> Result<T, String>,
+        read: impl Fn(u8, PageResponse) -> Result<T, String>,
     ) -> Pages<T> {
         let members = self.members.iter();
         let requests = members.filter_map(|(rank, it)| Some((it.url.clone()?, path(*rank))));
         let mut answers = get_all(&self.runtime, &self.access, requests).into_iter();
 
-        let mut all = Vec::new();
+        let mut contents = Vec::new();
         let mut absent = Vec::new();
         let mut has_old_version = false;
         for (&rank, KnownMember { url, .. }) in &self.members {
@@ -253,11 +258,11 @@ impl Remote {
                 None => Err("it has not started yet".to_owned()),
             };
             match answer.and_then(|answer| read(rank, answer)) {
-                Ok(answer) => all.push(answer),
+                Ok(answer) => contents.push(answer),
                 Err(reason) => absent.push(AbsentMember { rank, reason }),
             }
         }
-        Pages { all, absent, has_old_version }
+        Pages { contents, absent, has_old_version }
     }
 
     /// A line for each member that is `absent`.
@@ -271,7 +276,11 @@ impl Remote {
     /// Fails unless `state` is that of the member with this `rank`.
     fn check(&self, rank: u8, state: &Observation) -> Result<(), String> {
         let is_same_cluster = self.cluster.as_ref() == Some(&state.cluster);
-        if is_same_cluster && state.rank == rank { Ok(()) } else { Err(OTHER_MEMBER.into()) }
+        if is_same_cluster && state.rank == rank {
+            Ok(())
+        } else {
+            Err(WRONG_MEMBER_MESSAGE.into())
+        }
     }
 
     /// Fetches the members' statistics, and returns a line for each member that is missing. The
@@ -301,17 +310,17 @@ impl Remote {
     }
 
     fn ask_for_observations(&self, path: impl Fn(u8) -> String) -> (Vec<Observation>, Vec<String>) {
-        let Pages { all, absent, .. } = self.ask(path, |rank, answer| {
+        let Pages { contents, absent, .. } = self.ask(path, |rank, answer| {
             let observation = parse(&answer.bytes).map_err(|error| error.to_string())?;
             self.check(rank, &observation).map(|()| observation)
         });
-        (all, self.problems(&absent))
+        (contents, self.problems(&absent))
     }
 
     /// A member that has answered, and can measure what fills the quota. That keeps a CPU core busy
     /// for a while, so a follower is chosen if one was found.
     pub fn storage_counter(&self) -> Option<u8> {
-        self.counter.map(|(_, rank)| rank)
+        self.storage_reporter.map(|(_, rank)| rank)
     }
 
     /// Fetches the members' histories from the time `since` on, converted to this machine's clock.
@@ -323,22 +332,24 @@ impl Remote {
             let storage = if counts_storage == Some(rank) { "&storage" } else { "" };
             format!("{HISTORY_PATH}?age_us={age}{storage}")
         };
-        let Pages { all: members, mut absent, has_old_version } = self.ask(path, |rank, answer| {
-            let parsed = serde_json::from_slice(&answer.bytes);
-            let mut history: MemberHistory = parsed.map_err(|_| PageError::Foreign.to_string())?;
-            history.align(answer.made);
-            self.check(rank, &history.state).map(|()| history)
-        });
+        let Pages { contents: members, mut absent, has_old_version } =
+            self.ask(path, |rank, answer| {
+                let parsed = serde_json::from_slice(&answer.bytes);
+                let mut history: MemberHistory =
+                    parsed.map_err(|_| PageError::Foreign.to_string())?;
+                history.align(answer.produced_in);
+                self.check(rank, &history.state).map(|()| history)
+            });
         let mut evidence = Evidence { members, is_live: true, ..Evidence::default() };
         if has_old_version {
             evidence.add_observations(&self.observe(ObservationDetail::Summary, counts_storage).0);
             absent.retain(|absent| evidence.member(absent.rank).is_none());
         }
-        evidence.foreign.clone_from(&self.foreign);
+        evidence.foreign.clone_from(&self.foreign_endpoints);
         // An endpoint can be another name of a member that is down.
         if absent.is_empty() {
             let is_known = |url: &Url| self.members.values().any(|it| it.url.as_ref() == Some(url));
-            let dead = self.failed.iter().filter(|(url, _)| !is_known(url));
+            let dead = self.failed_endpoints.iter().filter(|(url, _)| !is_known(url));
             evidence.dead_endpoints = dead.map(|(url, error)| format!("{url}: {error}")).collect();
         }
         Evidence { problems: self.problems(&absent), absent, ..evidence }
@@ -346,13 +357,14 @@ impl Remote {
 
     /// The latest flight records of each member, each on the member's own clock.
     pub fn records(&self) -> (Vec<Vec<Record>>, Vec<String>) {
-        let read = |rank, Answer { bytes, .. }| {
+        let read = |rank, PageResponse { bytes, .. }| {
             let records: Option<Vec<Record>> =
                 bytes.as_chunks().0.iter().map(frame::decode).collect();
-            let records = records.filter(|all| all.iter().all(|record| record.source.0 == rank));
+            let records =
+                records.filter(|contents| contents.iter().all(|record| record.source.0 == rank));
             records.ok_or("its records cannot be read".to_owned())
         };
-        let Pages { all, absent, .. } = self.ask(|_| RECORDS_PATH.into(), read);
-        (all, self.problems(&absent))
+        let Pages { contents, absent, .. } = self.ask(|_| RECORDS_PATH.into(), read);
+        (contents, self.problems(&absent))
     }
 }

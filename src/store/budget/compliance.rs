@@ -128,7 +128,7 @@ pub struct BudgetEventRow {
 
 /// The leaders' budget events in `period`, oldest first. Each decision appears once, with its
 /// measured saving.
-pub fn news(evidence: &Evidence, period: Period) -> Vec<BudgetEventRow> {
+pub fn budget_events(evidence: &Evidence, period: Period) -> Vec<BudgetEventRow> {
     let mut rows = Vec::<BudgetEventRow>::new();
     for member in &evidence.members {
         for (at, event) in member.during(period).iter().flat_map(|slice| &slice.events) {
@@ -214,7 +214,7 @@ fn shortfall(
     present: &[LimitCompliance],
     limit: Limit,
 ) -> Option<Shortfall> {
-    let earlier = news(evidence, Period::new(Micros(0), period.until));
+    let earlier = budget_events(evidence, Period::new(Micros(0), period.until));
     let said = earlier.iter().rev().filter_map(|row| match row.news {
         BudgetEvent::Compliance(balance) if limit_of(&balance) == limit => {
             Some((row.at_us, balance))
@@ -310,7 +310,7 @@ impl Compliance {
             steps: steps(evidence, period, &stated),
             limits,
             changed_at,
-            news: news(evidence, period),
+            news: budget_events(evidence, period),
             unmet_now: unmet.map(limit_of).collect(),
             lacks_voter: totals.lacks_voter,
         }

@@ -8,11 +8,11 @@ use laconic_raft::Micros;
 use laconic_util::words::time;
 
 const MARGIN: f64 = 60.0;
-const ABOVE: f64 = 26.0;
+const TOP_MARGIN: f64 = 26.0;
 const HEIGHT: f64 = 120.0;
-const BELOW: f64 = 22.0;
+const BOTTOM_MARGIN: f64 = 22.0;
 /// The room for the setting's name below the last panel.
-const CAPTION: f64 = 16.0;
+const CAPTION_HEIGHT: f64 = 16.0;
 /// The labels of the axis are at least this share of the width apart.
 const TICK_GAP: f64 = 0.09;
 
@@ -25,12 +25,12 @@ pub struct Series {
 
 /// The values of a setting that stand out.
 #[derive(Clone, Copy)]
-pub struct Marks {
+pub struct MarkedValues {
     pub present: Option<Micros>,
     pub advised: Option<Micros>,
 }
 
-impl Marks {
+impl MarkedValues {
     /// Each value, with its name and its colour.
     fn all(self) -> impl Iterator<Item = (Micros, &'static str, &'static str)> {
         let marks = [(self.present, "present", "ink"), (self.advised, "advised", "good")];
@@ -47,7 +47,7 @@ pub struct Curve {
     pub settings: Vec<Micros>,
     /// The figures, each of which gets a panel.
     pub series: Vec<Series>,
-    pub marks: Marks,
+    pub marks: MarkedValues,
 }
 
 impl Curve {
@@ -84,11 +84,12 @@ impl Curve {
     }
 
     fn panel(&self, series: &Series, across: Scale, is_last: bool) -> Panel {
-        let bottom = ABOVE + HEIGHT;
-        let mut panel = Panel::new(MARGIN, bottom + BELOW + if is_last { CAPTION } else { 0.0 });
+        let bottom = TOP_MARGIN + HEIGHT;
+        let mut panel =
+            Panel::new(MARGIN, bottom + BOTTOM_MARGIN + if is_last { CAPTION_HEIGHT } else { 0.0 });
         let highest = series.values.iter().copied().fold(0.0, f64::max);
         let upwards = Scale::new(Spacing::Linear, 0.0, highest * 1.15);
-        let height = |value| ABOVE + HEIGHT * (1.0 - upwards.share(value));
+        let height = |value| TOP_MARGIN + HEIGHT * (1.0 - upwards.share(value));
 
         panel.add_to_axis(text("0", 14.0, series.name).set("class", "strong fill-ink"));
         for tick in upwards.ticks(4) {
@@ -98,7 +99,8 @@ impl Curve {
         }
         panel.ticks_below(bottom, &self.ticks(across));
         if is_last {
-            let caption = text("100%", bottom + BELOW + 12.0, &format!("{} →", self.setting));
+            let caption =
+                text("100%", bottom + BOTTOM_MARGIN + 12.0, &format!("{} →", self.setting));
             panel.add(caption.set("class", "end fill-quiet"));
         }
 
@@ -118,7 +120,7 @@ impl Curve {
         for (value, _, colour) in self.marks.all() {
             let Some(&(x, y)) = points.iter().find(|(x, _)| *x == value.0 as f64) else { continue };
             let place = across.percent(x);
-            let rule = line((&place, ABOVE), (&place, bottom));
+            let rule = line((&place, TOP_MARGIN), (&place, bottom));
             panel.add(rule.set("class", format!("dashed stroke-{colour}")));
             panel.add(disc(across.share(x), height(y), 5.0).set("class", format!("fill-{colour}")));
 

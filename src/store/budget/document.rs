@@ -28,19 +28,19 @@ use super::shares::{HotKey, Share};
 pub const CHARTS: [&str; 6] =
     ["waterfall", "batch_wait", "timers", "prefixes", "clients", "purposes"];
 /// Longer names lose their middle in tables, so that these fit a terminal.
-const NAME_LETTERS: usize = 34;
+const MAX_NAME_CHARS: usize = 34;
 /// The most prefixes in the table of the quota.
 const STORAGE_ROWS: usize = 12;
-const INCOMPLETE: &str = "This report is incomplete";
+const INCOMPLETE_HEADING: &str = "This report is incomplete";
 const BY_TYPE_AND_CAUSE: &str = "Messages by type and cause";
 
 fn shorten_name(name: &str) -> String {
     let letters = Vec::from_iter(name.chars());
-    if letters.len() <= NAME_LETTERS {
+    if letters.len() <= MAX_NAME_CHARS {
         return name.to_owned();
     }
-    let end = &letters[letters.len() - NAME_LETTERS * 2 / 3..];
-    letters[..NAME_LETTERS / 3 - 1].iter().chain(&['…']).chain(end).collect()
+    let end = &letters[letters.len() - MAX_NAME_CHARS * 2 / 3..];
+    letters[..MAX_NAME_CHARS / 3 - 1].iter().chain(&['…']).chain(end).collect()
 }
 
 fn format_amount(name: &str, value: u64) -> String {
@@ -125,7 +125,7 @@ pub fn document(report: &Report) -> Vec<Block> {
     }
 
     let mut blocks = opening_blocks(report);
-    blocks.extend(list(INCOMPLETE, report.problems.clone()));
+    blocks.extend(list(INCOMPLETE_HEADING, report.problems.clone()));
     blocks.extend(advice(report));
     blocks.extend(spending(report));
     blocks.push(heading("Trouble"));
@@ -167,7 +167,7 @@ pub fn brief(report: &Report, ending: &[Block]) -> Vec<Block> {
     match (&report.etcd, &report.replays) {
         (Some(costs), _) => [&of_etcd(report, costs, false), ending].concat(),
         (None, Some(replays)) if replays.what_if.is_some() => {
-            let problems = list(INCOMPLETE, report.problems.clone());
+            let problems = list(INCOMPLETE_HEADING, report.problems.clone());
             [&opening_blocks(report)[..], &problems, &price(replays), &links(replays), ending]
                 .concat()
         }
@@ -177,7 +177,7 @@ pub fn brief(report: &Report, ending: &[Block]) -> Vec<Block> {
 
 fn within(report: &Report, room: Room) -> Vec<Block> {
     let mut blocks = opening_blocks(report);
-    blocks.extend(list(INCOMPLETE, room.shorten(report.problems.clone())));
+    blocks.extend(list(INCOMPLETE_HEADING, room.shorten(report.problems.clone())));
     // The first change is the answer, so it stays when all other lists must go.
     let changes = Room { items: room.items.max(1), ..room };
     blocks.extend(what_to_change(
@@ -194,7 +194,7 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
     blocks.push(heading(BY_TYPE_AND_CAUSE));
     blocks.push(message_table(counts.collect(), report.commits, room));
     for surplus in &SURPLUSES {
-        let reason = report.trade_offs.iter().find(|it| it.purpose == surplus.need.name);
+        let reason = report.trade_offs.iter().find(|it| it.purpose == surplus.category.name);
         blocks.extend(reason.map(trade_off).map(Block::Paragraph));
     }
     blocks.extend(all_costs(report));
@@ -283,8 +283,8 @@ fn limits(report: &Report) -> Vec<Block> {
 
 /// The sentence on the price of the saved messages and syncs: fewer copies of the latest writes
 /// (rules R47 and R75).
-const FEWER_COPIES: &str = "To save messages and syncs, only a majority stores a write at once. \
-     The other members have no copy on disk for up to 0.3 s.";
+const FEWER_COPIES_NOTE: &str = "To save messages and syncs, only a majority stores a write at \
+     once. The other members have no copy on disk for up to 0.3 s.";
 
 /// The messages of each type and cause with their bytes, the most frequent first.
 fn by_type_and_cause(report: &Report) -> Vec<(MessageCount, u64)> {
@@ -343,7 +343,7 @@ pub fn spending(report: &Report) -> Vec<Block> {
     blocks.push(heading("Messages beside their minimum"));
     blocks.push(cost_table("sent for", &report.purposes, report.commits));
     if report.members.len() > 2 {
-        blocks.push(Block::Paragraph(FEWER_COPIES.to_owned()));
+        blocks.push(Block::Paragraph(FEWER_COPIES_NOTE.to_owned()));
     }
     let trade_offs = report.trade_offs.iter().map(trade_off);
     blocks.extend(list("What the messages above the minimum buy", trade_offs.collect()));

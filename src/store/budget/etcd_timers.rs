@@ -6,9 +6,9 @@ use laconic_timers::{Prediction, TimerAdvice, Verdict, rough};
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::number;
 
-use crate::curve::{Curve, Marks, Series};
+use crate::curve::{Curve, MarkedValues, Series};
 
-const STATE_THEM: &str =
+const TIMER_FLAGS_HINT: &str =
     "If the timers are others, give this command --heartbeat-interval and --election-timeout.";
 const NO_ADVICE: &str = "There is no advice, because no metrics here show a second voter. A single \
                          member needs none. For a cluster, give the metrics of all voters.";
@@ -39,7 +39,7 @@ pub fn comparison(advice: &TimerAdvice, has_curve: bool) -> Block {
 
 /// The reason for the advice, its price, and how certain it is.
 pub fn reasons(advice: &TimerAdvice) -> Block {
-    let doubt = advice.doubt().map(|doubt| format!("{doubt} {STATE_THEM}"));
+    let doubt = advice.doubt().map(|doubt| format!("{doubt} {TIMER_FLAGS_HINT}"));
     let items = [Some(advice.reason()), advice.price(), Some(advice.certainty()), doubt];
     Block::List(items.into_iter().flatten().collect())
 }
@@ -72,7 +72,7 @@ pub fn chart(advice: &TimerAdvice) -> Option<Chart> {
             },
             Series { name: "time of a failover", values: failovers, label: rough },
         ],
-        marks: Marks {
+        marks: MarkedValues {
             present: Some(advice.present.timers.timeout),
             advised: (advice.verdict == Verdict::Lengthen).then_some(advice.advised.timers.timeout),
         },

@@ -8,17 +8,17 @@ use laconic_mvcc::control::Goals;
 use laconic_util::words::{bytes, count, percent};
 use serde::Serialize;
 
-use super::shares::{FOR_READS, FOR_WRITES};
+use super::shares::{READ_PURPOSES, WRITE_PURPOSES};
 use super::totals::{Totals, is_latest, leader_of};
 
 /// A smaller part of the messages or syncs is not worth a change of settings.
-pub const WORTHWHILE: f64 = 0.2;
+pub const MIN_SAVING_SHARE: f64 = 0.2;
 /// A client's behaviour is reported as a habit if it occurs this often in all, and this often in a
 /// second.
-const MIN_HABIT_COUNT: u64 = 20;
-const MIN_HABIT_RATE: f64 = 1.0;
+const MIN_PATTERN_COUNT: u64 = 20;
+const MIN_PATTERN_RATE: f64 = 1.0;
 /// Old versions with fewer bytes than this are not worth a compaction.
-const OLD_BYTES: u64 = 1 << 20;
+const MIN_COMPACTABLE_BYTES: u64 = 1 << 20;
 
 /// A suggested change.
 #[derive(Clone, Debug, Serialize)]
@@ -37,12 +37,12 @@ pub struct Finding {
     /// The goals that the finding suggests, if it is about settings.
     pub goals: Option<Goals>,
     /// The costs that a replay has measured without and with the change.
-    pub verified: Option<Verified>,
+    pub verified: Option<ReplayedCosts>,
 }
 
 /// The costs of a replay without the suggested change, and with it.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Verified {
+pub struct ReplayedCosts {
     /// The messages.
     pub messages: [u64; 2],
     /// The syncs.
@@ -104,13 +104,13 @@ fn top_client_and_prefix(totals: &Totals, of: fn(&Tally) -> u64) -> (String, Str
     (client.to_owned(), under.unwrap_or_default())
 }
 
-fn is_habit(times: u64, totals: &Totals) -> bool {
-    times >= MIN_HABIT_COUNT && times as f64 >= MIN_HABIT_RATE * totals.seconds
+fn is_recurring_pattern(times: u64, totals: &Totals) -> bool {
+    times >= MIN_PATTERN_COUNT && times as f64 >= MIN_PATTERN_RATE * totals.seconds
 }
 
 fn unchanged_values(totals: &Totals) -> Option<Finding> {
     let all = &totals.tally;
-    if !is_habit(all.unchanged, totals) {
+    if !is_recurring_pattern(all.unchanged, totals) {
         return None;
     }
     let (client, under) = top_client_and_prefix(totals, |it| it.unchanged);
@@ -123,7 +123,7 @@ fn unchanged_values(totals: &Totals) -> Option<Finding> {
     );
     Some(Finding {
         change: "write only what has changed".to_owned(),
-        saved_messages: totals.messages(&FOR_WRITES) as f64 * share,
+        saved_messages: totals.messages(&WRITE_PURPOSES) as f64 * share,
         saved_syncs: totals.share("", all).syncs * share,
         ..Finding::new("unchanged_values", words)
     })
@@ -134,7 +134,7 @@ fn polling_finding(totals: &Totals) -> Option<Finding> {
     // Any client reads an unchanged key twice now and then, and so does one whose compare-and-swap
     // has failed.
     let polls = all.polls.saturating_sub(all.conflicts);
-    if !is_habit(polls, totals) || part(polls, all.requests) < WORTHWHILE {
+    if !is_recurring_pattern(polls, totals) || part(polls, all.requests) < MIN_SAVING_SHARE {
         return None;
     }
     let (client, under) = top_client_and_prefix(totals, |it| it.polls);
@@ -144,7 +144,7 @@ fn polling_finding(totals: &Totals) -> Option<Finding> {
         count(all.polls),
     );
     let share = part(all.polls, all.reads).min(1.0);
-    let saved_messages = totals.messages(&FOR_READS) as f64 * share;
+    let saved_messages = totals.messages(&READ_PURPOSES) as f64 * share;
     let change = "watch the keys".to_owned();
     Some(Finding { change, saved_messages, ..Finding::new("polling", words) })
 }
@@ -169,6 +169,6 @@ fn never_compacted(storage: &Storage) -> Option<Finding> {
         bytes(storage.live),
     );
     let is_neglected = !storage.was_compacted && !storage.compacts_itself;
-    let is_worth_it = is_neglected && storage.old > storage.live.max(OLD_BYTES);
+    let is_worth_it = is_neglected && storage.old > storage.live.max(MIN_COMPACTABLE_BYTES);
     is_worth_it.then(|| Finding::new("never_compacted", words))
 }

@@ -40,14 +40,14 @@ pub use diff::{Difference, diff};
 pub use doctor::{doctor, doctor_json};
 pub use document::{CHARTS, advice, brief, busiest, chart, details, document, spending};
 pub use etcd::{Calls, EtcdCosts, MemberCosts};
-pub use findings::{Finding, Verified};
+pub use findings::{Finding, ReplayedCosts};
 pub use first_screen::first_screen;
 pub use in_force::BudgetsInForce;
 pub use minimum::{Coverage, min_messages};
-pub use price::{Latency, Settings, Slowest};
+pub use price::{Latency, Settings, SlowestRequests};
 pub use replays::{
-    Accuracy, BatchWaitPoint, Change, FailoverPoint, Figures, LinkBytes, Question, ReplayError,
-    Replays, WhatIf,
+    Accuracy, BatchWaitPoint, Change, FailoverPoint, Figures, LinkBytes, ReplayError,
+    ReplayOptions, Replays, WhatIf,
 };
 pub use report::{Cost, Costs, Report, TradeOff};
 pub use shares::{HotKey, Share};

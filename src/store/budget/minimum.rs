@@ -81,14 +81,14 @@ pub const MESSAGE_CATEGORIES: [MessageCategory; 6] = [
 /// The messages of the first category that a leader has exchanged with more followers than its
 /// quorum needs.
 pub struct Surplus {
-    pub need: MessageCategory,
+    pub category: MessageCategory,
     pub spent: fn(&Spent) -> u64,
 }
 
 impl Surplus {
     const fn new(name: &'static str, spent: fn(&Spent) -> u64, buys: &'static str) -> Surplus {
         Surplus {
-            need: MessageCategory { name, purposes: &[], minimum: |_| 0, benefit: Some(buys) },
+            category: MessageCategory { name, purposes: &[], minimum: |_| 0, benefit: Some(buys) },
             spent,
         }
     }
@@ -115,7 +115,7 @@ pub fn min_messages(spent: &Spent) -> u64 {
 }
 
 /// A member is missing if it was observed for less than this share of the period.
-const MIN_OBSERVED: f64 = 0.9;
+const MIN_OBSERVED_SHARE: f64 = 0.9;
 /// Members start and answer at slightly different times. A gap up to this length does not count as
 /// missing.
 const MAX_GAP_SECONDS: f64 = 1.0;
@@ -126,7 +126,7 @@ pub struct Coverage {
     /// How many members vote.
     pub voters: u64,
     /// How many voters the report lacks, for all or much of its period.
-    pub missing: u64,
+    pub missing_voters: u64,
 }
 
 impl Coverage {
@@ -134,25 +134,25 @@ impl Coverage {
     /// rank was observed.
     pub fn of(leader: Option<&Observation>, lengths: &BTreeMap<u8, f64>) -> Coverage {
         let period = lengths.values().copied().fold(0.0, f64::max);
-        let enough = (period * MIN_OBSERVED).min(period - MAX_GAP_SECONDS);
+        let enough = (period * MIN_OBSERVED_SHARE).min(period - MAX_GAP_SECONDS);
         let is_missing = |rank: &&u8| lengths.get(rank).is_none_or(|length| *length < enough);
         let members = leader.into_iter().flat_map(|one| &one.members);
         let voters = members.filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| rank);
         Coverage {
             voters: voters.clone().count() as u64,
-            missing: voters.filter(is_missing).count() as u64,
+            missing_voters: voters.filter(is_missing).count() as u64,
         }
     }
 
     /// Lowers the minimums in `spent` to what the members in the report cannot have avoided. The
     /// minimums of bytes stay, because each member counts only its own.
     pub fn limit(self, spent: &mut Spent) {
-        if self.missing == 0 {
+        if self.missing_voters == 0 {
             return;
         }
         let quorum = self.voters / 2 + 1;
         // The leader's own sync is not enough for a commit, but it always makes one.
-        let syncing = quorum.saturating_sub(self.missing).max(1);
+        let syncing = quorum.saturating_sub(self.missing_voters).max(1);
         spent.min_syncs = spent.min_syncs / quorum * syncing;
         // Of the messages in a round, one is a follower's answer.
         spent.min_quorum_messages = spent.min_quorum_messages / quorum * (quorum - 1);
@@ -171,14 +171,14 @@ mod tests {
 
     #[test]
     fn a_report_leaves_out_what_its_missing_members_may_have_paid() {
-        let limited = |voters, missing, quorum: u64| {
+        let limited = |voters, missing_voters, quorum: u64| {
             let mut spent = Spent {
                 min_syncs: 10 * quorum,
                 min_quorum_messages: 10 * quorum,
                 min_follower_messages: 20,
                 ..Spent::default()
             };
-            Coverage { voters, missing }.limit(&mut spent);
+            Coverage { voters, missing_voters }.limit(&mut spent);
             [spent.min_syncs, spent.min_quorum_messages, spent.min_follower_messages]
         };
         assert_eq!(limited(3, 0, 2), [20, 20, 20]);
@@ -188,7 +188,7 @@ mod tests {
 
         let mut spent = Spent { min_notice_messages: 7, min_idle_messages: 6, ..Spent::default() };
         assert_eq!(min_messages(&spent), 13);
-        Coverage { voters: 3, missing: 1 }.limit(&mut spent);
+        Coverage { voters: 3, missing_voters: 1 }.limit(&mut spent);
         assert_eq!(min_messages(&spent), 3);
     }
 }

@@ -26,12 +26,12 @@ pub struct Latency {
     pub mean_us: BTreeMap<String, f64>,
     /// The stages in which the slowest requests have spent their time, or `None` if the members do
     /// not report that.
-    pub slowest: Option<Slowest>,
+    pub slowest: Option<SlowestRequests>,
 }
 
 /// The slowest requests, which are at least 1 % of all.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Slowest {
+pub struct SlowestRequests {
     /// A lower bound on the latency of these requests: the lower end of their first bucket.
     pub above_us: u64,
     /// The number of these requests, and their total time in each stage.
@@ -39,14 +39,14 @@ pub struct Slowest {
     pub times: StageTimes,
 }
 
-impl Slowest {
-    fn of(totals: &Totals) -> Option<Slowest> {
+impl SlowestRequests {
+    fn of(totals: &Totals) -> Option<SlowestRequests> {
         let all: u64 = totals.stage_times.values().map(|times| times.requests).sum();
         let mut times = StageTimes::default();
         for (limit, bucket) in totals.stage_times.iter().rev() {
             times.add(bucket);
             if times.requests >= all.div_ceil(100).max(1) {
-                return Some(Slowest { above_us: *limit, times });
+                return Some(SlowestRequests { above_us: *limit, times });
             }
         }
         None
@@ -87,7 +87,7 @@ impl Latency {
             p50_us: quantile(all, 0.5),
             p99_us: quantile(all, 0.99),
             mean_us: means.collect(),
-            slowest: Slowest::of(totals),
+            slowest: SlowestRequests::of(totals),
         }
     }
 }

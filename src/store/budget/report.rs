@@ -22,15 +22,15 @@ use super::findings::{Finding, findings};
 use super::in_force::BudgetsInForce;
 use super::minimum::{MESSAGE_CATEGORIES, MessageCategory, SURPLUSES};
 use super::price::{Latency, Settings};
-use super::replays::{Basis, Question, ReplayError, Replays, timers_finding};
-use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
+use super::replays::{ReplayError, ReplayOptions, Replays, ReportBaseline, timers_finding};
+use super::shares::{HotKey, READ_PURPOSES, Share, WRITE_PURPOSES};
 use super::totals::{Totals, leader_of};
 use crate::minimum::min_messages;
 
 /// How many of the latest slow requests and decisions are listed.
-const LATEST: usize = 5;
+const MAX_LISTED_EVENTS: usize = 5;
 /// A smaller part of all messages is not explained as a trade-off.
-const MIN_TRADED: f64 = 0.05;
+const MIN_TRADE_OFF_SHARE: f64 = 0.05;
 
 /// The cost report of a cluster: its messages, syncs and bytes, who causes them, and what to
 /// change.
@@ -182,7 +182,7 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
         let spent = (surplus.spent)(&totals.spent).min(quorum.spent.saturating_sub(quorum.minimum));
         if spent > 0 {
             quorum.spent -= spent;
-            costs.push(Cost { spent, ..cost(&surplus.need) });
+            costs.push(Cost { spent, ..cost(&surplus.category) });
         }
     }
     costs
@@ -195,10 +195,10 @@ fn trade_offs(purposes: &[Cost]) -> Vec<TradeOff> {
     let trade_off = |need: &MessageCategory| {
         let cost = purposes.iter().find(|cost| cost.name == need.name)?;
         let messages = cost.spent.saturating_sub(cost.minimum);
-        let buys = need.benefit.filter(|_| part(messages, all) >= MIN_TRADED)?;
+        let buys = need.benefit.filter(|_| part(messages, all) >= MIN_TRADE_OFF_SHARE)?;
         Some(TradeOff { purpose: need.name, messages, buys })
     };
-    let surpluses = SURPLUSES.iter().map(|surplus| &surplus.need);
+    let surpluses = SURPLUSES.iter().map(|surplus| &surplus.category);
     MESSAGE_CATEGORIES.iter().chain(surpluses).filter_map(trade_off).collect()
 }
 
@@ -224,8 +224,8 @@ fn limit_rows(limits: &Limits, all: &[Observation], evidence: &Evidence) -> Vec<
     let per =
         |purposes: &[Purpose], count| (count > 0).then(|| part(totals.messages(purposes), count));
     let spent = limits::Spent {
-        messages_per_commit: per(&FOR_WRITES, totals.spent.commits),
-        messages_per_read: per(&FOR_READS, totals.tally.reads),
+        messages_per_commit: per(&WRITE_PURPOSES, totals.spent.commits),
+        messages_per_read: per(&READ_PURPOSES, totals.tally.reads),
         idle_messages_per_second: Some(
             totals.messages(&[Purpose::Heartbeat]) as f64 / totals.seconds,
         ),
@@ -261,7 +261,11 @@ fn latest(
         }));
     }
     lines.sort();
-    lines.split_off(lines.len().saturating_sub(LATEST)).into_iter().map(|(_, line)| line).collect()
+    lines
+        .split_off(lines.len().saturating_sub(MAX_LISTED_EVENTS))
+        .into_iter()
+        .map(|(_, line)| line)
+        .collect()
 }
 
 impl Report {
@@ -280,7 +284,7 @@ impl Report {
         &mut self,
         all: &[Observation],
         evidence: &Evidence,
-        question: &Question,
+        question: &ReplayOptions,
     ) -> Result<(), ReplayError> {
         let (replays, findings) = Replays::of(all, &self.basis(evidence), question)?;
         self.findings.splice(..0, findings);
@@ -298,12 +302,12 @@ impl Report {
         timers_finding(&all, &self.basis(evidence))
     }
 
-    fn basis(&self, evidence: &Evidence) -> Basis {
+    fn basis(&self, evidence: &Evidence) -> ReportBaseline {
         let period = self.diagnosis.verdict.period;
         let slices = evidence.members.iter().flat_map(|member| member.during(period));
         let errors = slices.flat_map(|slice| &slice.errors);
         let timeouts = errors.filter(|it| it.kind == ErrorKind::TimedOut).map(|it| it.count);
-        Basis {
+        ReportBaseline {
             settings: self.settings,
             seconds: self.seconds,
             messages: self.costs.messages.spent,

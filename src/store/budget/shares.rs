@@ -16,11 +16,11 @@ use super::totals::Totals;
 
 const MAX_ROWS: usize = 12;
 const MAX_KEYS: usize = 6;
-const OTHERS: &str = "(others)";
-const ITSELF: &str = "(the cluster itself)";
-pub const FOR_WRITES: [Purpose; 4] =
+const OTHERS_LABEL: &str = "(others)";
+const CLUSTER_LABEL: &str = "(the cluster itself)";
+pub const WRITE_PURPOSES: [Purpose; 4] =
     [Purpose::Write, Purpose::Forward, Purpose::Notice, Purpose::CatchUp];
-pub const FOR_READS: [Purpose; 2] = [Purpose::Confirm, Purpose::Ask];
+pub const READ_PURPOSES: [Purpose; 2] = [Purpose::Confirm, Purpose::Ask];
 
 /// The costs of one client, prefix or operation.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -52,7 +52,7 @@ pub struct Share {
 impl Share {
     /// Whether the row is for one client, prefix or operation, and not for a remainder.
     pub(super) fn is_named(&self) -> bool {
-        self.name != OTHERS && self.name != ITSELF
+        self.name != OTHERS_LABEL && self.name != CLUSTER_LABEL
     }
 }
 
@@ -121,10 +121,10 @@ impl Totals {
             requests: tally.requests,
             commits: tally.commits,
             events: tally.events,
-            messages: writes * self.messages(&FOR_WRITES) as f64
-                + reads * self.messages(&FOR_READS) as f64,
+            messages: writes * self.messages(&WRITE_PURPOSES) as f64
+                + reads * self.messages(&READ_PURPOSES) as f64,
             syncs: writes * spent.log_syncs as f64,
-            bytes_sent: size * bytes(&FOR_WRITES) + reads * bytes(&FOR_READS),
+            bytes_sent: size * bytes(&WRITE_PURPOSES) + reads * bytes(&READ_PURPOSES),
             bytes_written: size * spent.bytes_written as f64,
             bytes_returned: tally.bytes_returned,
             failed: tally.failed,
@@ -157,7 +157,7 @@ impl Totals {
         rows.sort_by_key(|(_, tally)| Reverse((tally.commits, tally.requests, tally.events)));
         let rest = rows.iter().fold(self.tally, |rest, (_, tally)| rest.without(tally));
         if rest != Tally::default() {
-            rows.push((OTHERS.to_owned(), rest));
+            rows.push((OTHERS_LABEL.to_owned(), rest));
         }
         let mut shares = Vec::from_iter(rows.iter().map(|(name, tally)| self.share(name, tally)));
         shares.push(self.share_of_cluster());
@@ -169,7 +169,7 @@ impl Totals {
         let clients = self.share("", &self.tally);
         let left = |all: u64, taken: f64| (all as f64 - taken).max(0.0);
         Share {
-            name: ITSELF.to_owned(),
+            name: CLUSTER_LABEL.to_owned(),
             commits: self.spent.commits.saturating_sub(clients.commits),
             messages: left(self.sent.iter().map(|row| row.messages).sum(), clients.messages),
             syncs: left(self.spent.syncs, clients.syncs),

@@ -62,7 +62,7 @@ impl Totals {
             // Rates divide by this, so it is never 0.
             seconds: lengths.into_values().fold(1e-6, f64::max),
             spent,
-            lacks_voter: coverage.missing > 0,
+            lacks_voter: coverage.missing_voters > 0,
             tally,
             sent,
             clients: merged(all, |one| &one.clients),

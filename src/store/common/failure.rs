@@ -20,17 +20,17 @@ pub enum Failure {
 }
 
 /// The advice for a member whose data is lost.
-pub const REPLACE: &str = "replace this member with `etcdctl member remove`, \
+pub const REPLACE_MEMBER_ADVICE: &str = "replace this member with `etcdctl member remove`, \
      `member add` and an empty directory; without a quorum, use --force-new-cluster on an intact \
      member, or --restore a backup";
 
 /// The message for an outdated data directory that cannot catch up, because it has diverged from
 /// the cluster (rule R80).
-pub const FORKED: &str = "another member knows a later state of this directory, which has been \
-     in use since, and may have other writes than the cluster";
+pub const FORKED_MESSAGE: &str = "another member knows a later state of this directory, which has \
+     been in use since, and may have other writes than the cluster";
 
 /// The message for an operator about a store that a migration has closed to clients.
-pub const CLOSED: &str =
+pub const CLOSED_FOR_MIGRATION_MESSAGE: &str =
     "the store is closed for a move, and refuses clients: finish the move, or undo it";
 
 impl Failure {
@@ -52,9 +52,9 @@ impl From<StoreError> for Failure {
                 Failure::Removed(format!("{directory}: this member was removed from the cluster"))
             }
             StoreError::System { ref source, .. } if source.kind() == ErrorKind::InvalidData => {
-                Failure::environment(error, REPLACE)
+                Failure::environment(error, REPLACE_MEMBER_ADVICE)
             }
-            _ if error.is_loss() => Failure::environment(error, REPLACE),
+            _ if error.is_loss() => Failure::environment(error, REPLACE_MEMBER_ADVICE),
             _ => Failure::Environment(error.to_string()),
         }
     }

@@ -14,7 +14,7 @@ use zip::ZipArchive;
 use crate::failure::Failure;
 
 /// The number of bytes at the start of a file that suffice to tell its format.
-const START_BYTES: u64 = 512;
+const FORMAT_DETECTION_BYTES: u64 = 512;
 /// The most layers of compression. A backup job may pack a file that k3s has packed already.
 const MAX_LAYERS: usize = 3;
 const GZIP: &[u8] = b"\x1f\x8b\x08";
@@ -32,7 +32,7 @@ const UNSUPPORTED_FORMATS: [(&str, usize, &[u8]); 5] = [
 pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     file.rewind()?;
-    file.take(START_BYTES).read_to_end(&mut start)?;
+    file.take(FORMAT_DETECTION_BYTES).read_to_end(&mut start)?;
     file.rewind()?;
     Ok(start)
 }
@@ -51,12 +51,16 @@ fn other_format(start: &[u8]) -> Option<&'static str> {
 
 /// The unpacked content of `path`. If that needs a copy, it is made in the directory `scratch`.
 pub fn unpack(path: &Path, scratch: &Path) -> Result<File, Failure> {
-    unpack_leaving(path, scratch, 0)
+    unpack_with_reserve(path, scratch, 0)
 }
 
-/// Like [`unpack`], but fails before a copy leaves less than `reserve` bytes free in `scratch`.
-pub fn unpack_leaving(path: &Path, scratch: &Path, reserve: u64) -> Result<File, Failure> {
-    let source = Source { path, scratch, reserve };
+/// Like [`unpack`], but fails before a copy leaves less than `reserved_bytes` free in `scratch`.
+pub fn unpack_with_reserve(
+    path: &Path,
+    scratch: &Path,
+    reserved_bytes: u64,
+) -> Result<File, Failure> {
+    let source = Source { path, scratch, reserved_bytes };
     let mut file = File::open(path).map_err(|error| source.input_error(error))?;
     let kind = file.metadata().map_err(|error| source.input_error(error))?;
     if kind.is_dir() {
@@ -85,7 +89,7 @@ pub fn unpack_leaving(path: &Path, scratch: &Path, reserve: u64) -> Result<File,
 struct Source<'a> {
     path: &'a Path,
     scratch: &'a Path,
-    reserve: u64,
+    reserved_bytes: u64,
 }
 
 impl Source<'_> {
@@ -108,7 +112,7 @@ impl Source<'_> {
         let mut buffer = vec![0; 1 << 16];
         while let count @ 1.. = content.read(&mut buffer).map_err(|it| self.cannot_unpack(it))? {
             let free = rustix::fs::fstatvfs(&copy).map_or(u64::MAX, |it| it.f_bavail * it.f_frsize);
-            if free < self.reserve {
+            if free < self.reserved_bytes {
                 return Err(cannot_write(io::Error::other("too little is free; see TMPDIR")));
             }
             copy.write_all(&buffer[..count]).map_err(cannot_write)?;

@@ -14,7 +14,7 @@ use crate::etcd::remarks::{MessageCount, other_messages};
 use crate::etcd::unseen::missing_evidence_notes;
 use crate::members::{cpu, downtime};
 use crate::model::context::{Context, DAY, HOUR};
-use crate::model::expected::Expected;
+use crate::model::expected::ExpectedTrouble;
 use crate::model::suspect::Suspect;
 use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
@@ -97,7 +97,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     suspects
 }
 
-fn troubles(context: &Context, expected: &[Expected]) -> Vec<Trouble> {
+fn troubles(context: &Context, expected: &[ExpectedTrouble]) -> Vec<Trouble> {
     let mut suspects = suspects(context);
     let left = blame::assign_symptoms_to_causes(&mut suspects, symptoms::all(context));
     // An error is its own cause only if no suspect has claimed it.
@@ -135,7 +135,11 @@ impl Diagnosis {
     }
 
     /// The diagnosis of `period`, in which the `expected` troubles are only notes.
-    pub fn expecting(evidence: &Evidence, period: Period, expected: &[Expected]) -> Diagnosis {
+    pub fn expecting(
+        evidence: &Evidence,
+        period: Period,
+        expected: &[ExpectedTrouble],
+    ) -> Diagnosis {
         let context = Context::new(evidence, period);
         let troubles = troubles(&context, expected);
         let has_logs = context.etcd().is_some_and(|etcd| !etcd.logged.is_empty());

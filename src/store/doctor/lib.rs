@@ -38,7 +38,7 @@ pub use diagnosis::Diagnosis;
 pub use etcd::messages;
 pub use etcd::remarks::MessageCount;
 pub use etcd::timers::timer_advice;
-pub use model::expected::Expected;
+pub use model::expected::ExpectedTrouble;
 pub use model::kind::Kind;
 pub use model::phrases::about;
 pub use model::suspect::{Culprits, Resource, Severity};

@@ -73,7 +73,8 @@ impl SymptomRow {
                 });
             }
             let last = member.during(context.period).last().map(|slice| &slice.standing);
-            if let Some(last) = last.filter(|last| last.longest_wait_us >= context.goal) {
+            if let Some(last) = last.filter(|last| last.longest_wait_us >= context.latency_goal_us)
+            {
                 rows.push(SymptomRow { waiting: last.waiting, ..row("(waiting)") });
             }
         }

@@ -10,10 +10,10 @@ use laconic_util::{private, text_file};
 use crate::counts::Observation;
 use crate::evidence::Evidence;
 
-const INNER: &str = "observations";
+const OBSERVATIONS_SUBDIRECTORY: &str = "observations";
 /// The file with the members' histories for the same time. Earlier versions read only the JSON
 /// files beside it.
-const EVIDENCE: &str = "evidence.gz";
+const EVIDENCE_FILE: &str = "evidence.gz";
 /// For how many starts of a member the observations are kept.
 const MAX_STARTS_KEPT: u32 = 100;
 
@@ -22,7 +22,7 @@ const MAX_STARTS_KEPT: u32 = 100;
 /// # Errors
 /// If it cannot be written.
 pub fn save(directory: &Path, observation: &Observation) -> io::Result<()> {
-    let directory = directory.join(INNER);
+    let directory = directory.join(OBSERVATIONS_SUBDIRECTORY);
     let Observation { rank, incarnation, .. } = observation;
     let path = |incarnation| directory.join(format!("{rank}-{incarnation}.json"));
     fs::create_dir_all(&directory)?;
@@ -40,12 +40,15 @@ pub fn save(directory: &Path, observation: &Observation) -> io::Result<()> {
 /// # Errors
 /// If it cannot be written.
 pub fn save_evidence(directory: &Path, evidence: &Evidence) -> io::Result<()> {
-    write_private(&directory.join(INNER).join(EVIDENCE), &evidence.encode())
+    write_private(
+        &directory.join(OBSERVATIONS_SUBDIRECTORY).join(EVIDENCE_FILE),
+        &evidence.encode(),
+    )
 }
 
 /// Where the evidence is in a directory that [`find`] returned, if it has any.
 pub fn find_evidence(directory: &Path) -> Option<PathBuf> {
-    Some(directory.join(EVIDENCE)).filter(|path| path.exists())
+    Some(directory.join(EVIDENCE_FILE)).filter(|path| path.exists())
 }
 
 /// Writes a file that only its owner may read, because it names keys and clients.
@@ -58,15 +61,18 @@ pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// Makes the observations in `directory` private, also if someone has opened them to others.
 pub fn restrict(directory: &Path) {
-    private::restrict(&directory.join(INNER), "json");
+    private::restrict(&directory.join(OBSERVATIONS_SUBDIRECTORY), "json");
 }
 
 /// Finds the subdirectory with the observations, if `directory` belongs to `laconic cluster` or
 /// contains observations itself.
 pub fn find(directory: &Path) -> Option<PathBuf> {
-    [directory.join(INNER), directory.join("boxes").join(INNER)]
-        .into_iter()
-        .find(|path| path.is_dir())
+    [
+        directory.join(OBSERVATIONS_SUBDIRECTORY),
+        directory.join("boxes").join(OBSERVATIONS_SUBDIRECTORY),
+    ]
+    .into_iter()
+    .find(|path| path.is_dir())
 }
 
 /// The observations in a directory that [`find`] returned, and a line for each that cannot be read.

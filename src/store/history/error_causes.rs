@@ -8,10 +8,10 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ErrorCause {
     /// The two ends of a call are in different clusters.
-    Split,
+    ClusterMismatch,
     /// Several members have lost their stored terms and wait for each other. The text says how to
     /// end the wait.
-    Stalemate,
+    TermRecoveryDeadlock,
     /// A member is too old for a feature that its cluster has used.
     OldVersion,
     /// A request had no user.
@@ -21,7 +21,7 @@ pub enum ErrorCause {
     /// A certificate has expired.
     ExpiredCertificate,
     /// A certificate is not valid yet.
-    EarlyCertificate,
+    CertificateNotYetValid,
     /// The other end does not trust the CA of this end's certificate.
     OwnAuthorityRejected,
     /// The other end rejects this end's certificate for another reason.
@@ -47,20 +47,20 @@ pub enum ErrorCause {
 }
 
 /// The phrases that identify each cause. The first one that a text contains decides. Members of all
-/// versions use the phrases for [`ErrorCause::Split`] when they refuse each other, so those must
-/// not change.
+/// versions use the phrases for [`ErrorCause::ClusterMismatch`] when they refuse each other, so
+/// those must not change.
 const PHRASES: [(&str, ErrorCause); 35] = [
-    ("called one of cluster", ErrorCause::Split),
-    ("has separated these", ErrorCause::Split),
-    ("started from different states", ErrorCause::Split),
-    ("cluster ID mismatch", ErrorCause::Split),
-    ("have lost their terms, and wait for each other", ErrorCause::Stalemate),
+    ("called one of cluster", ErrorCause::ClusterMismatch),
+    ("has separated these", ErrorCause::ClusterMismatch),
+    ("started from different states", ErrorCause::ClusterMismatch),
+    ("cluster ID mismatch", ErrorCause::ClusterMismatch),
+    ("have lost their terms, and wait for each other", ErrorCause::TermRecoveryDeadlock),
     ("each member must be newer than", ErrorCause::OldVersion),
     ("every member needs a newer Laconic", ErrorCause::OldVersion),
     ("user name is empty", ErrorCause::NoUser),
     ("too many operations", ErrorCause::TooManyOperations),
     ("certificate expired", ErrorCause::ExpiredCertificate),
-    ("certificate not valid yet", ErrorCause::EarlyCertificate),
+    ("certificate not valid yet", ErrorCause::CertificateNotYetValid),
     ("fatal alert: UnknownCA", ErrorCause::OwnAuthorityRejected),
     ("fatal alert: Certificate", ErrorCause::OwnCertificateRejected),
     ("fatal alert: BadCertificate", ErrorCause::OwnCertificateRejected),
@@ -107,7 +107,7 @@ impl ErrorCause {
         matches!(
             self,
             ErrorCause::ExpiredCertificate
-                | ErrorCause::EarlyCertificate
+                | ErrorCause::CertificateNotYetValid
                 | ErrorCause::OwnAuthorityRejected
                 | ErrorCause::OwnCertificateRejected
                 | ErrorCause::WrongKeyUsage

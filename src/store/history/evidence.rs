@@ -136,7 +136,7 @@ pub struct Evidence {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Saved<E> {
+struct EvidenceFile<E> {
     laconic_evidence: u32,
     #[serde(flatten)]
     evidence: E,
@@ -190,7 +190,7 @@ impl Evidence {
     /// The content of a file with this evidence.
     pub fn encode(&self) -> Vec<u8> {
         let version = if self.etcd.is_some() { VERSION } else { 1 };
-        let saved = Saved { laconic_evidence: version, evidence: self };
+        let saved = EvidenceFile { laconic_evidence: version, evidence: self };
         let json = serde_json::to_vec(&saved).expect("its maps have simple keys");
 
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
@@ -202,7 +202,7 @@ impl Evidence {
     /// # Errors
     /// The reason why `input` is no such file, in words.
     pub fn decode(mut input: impl io::BufRead) -> Result<Evidence, String> {
-        const FOREIGN: &str = "not a file of `laconic doctor --out`";
+        const NOT_AN_EVIDENCE_FILE: &str = "not a file of `laconic doctor --out`";
 
         let is_packed = input.fill_buf().map_err(|it| it.to_string())?.starts_with(&GZIP_MAGIC);
         let input: Box<dyn Read> =
@@ -214,18 +214,20 @@ impl Evidence {
 
         // The version is read alone, because the rest of a later format may not parse.
         #[derive(Deserialize)]
-        struct Head {
+        struct VersionHeader {
             laconic_evidence: u32,
         }
-        let head: Head = serde_json::from_slice(json).map_err(|_| FOREIGN)?;
+        let head: VersionHeader = serde_json::from_slice(json).map_err(|_| NOT_AN_EVIDENCE_FILE)?;
         if head.laconic_evidence > VERSION {
             return Err("was saved by a later version of Laconic".to_owned());
         }
 
-        let evidence: Evidence =
-            serde_json::from_slice(json).map_err(|error| format!("{FOREIGN}: {error}"))?;
+        let evidence: Evidence = serde_json::from_slice(json)
+            .map_err(|error| format!("{NOT_AN_EVIDENCE_FILE}: {error}"))?;
         if evidence.members.is_empty() || !evidence.members.iter().all(MemberHistory::is_in_order) {
-            return Err(format!("{FOREIGN}: it has no members, or their times go back"));
+            return Err(format!(
+                "{NOT_AN_EVIDENCE_FILE}: it has no members, or their times go back"
+            ));
         }
         Ok(evidence)
     }

@@ -22,7 +22,7 @@ pub struct Aliases {
     /// The aliases of members and clients.
     names: HashMap<String, String>,
     /// The aliases of the parts of keys, and of URLs.
-    places: HashMap<String, String>,
+    keys_and_urls: HashMap<String, String>,
 }
 
 fn replace(aliases: &mut HashMap<String, String>, stem: &str, name: &mut String) {
@@ -55,13 +55,13 @@ impl Aliases {
             };
             replace(&mut self.names, &format!("{stem}-"), name);
         }
-        *who = all.join(names::OR);
+        *who = all.join(names::ALTERNATIVE_SEPARATOR);
     }
 
     fn hide_urls(&mut self, urls: &mut Vec<String>) {
         urls.retain(|url| names::is_local_url(url));
         for url in urls {
-            replace(&mut self.places, "http://localhost:", url);
+            replace(&mut self.keys_and_urls, "http://localhost:", url);
         }
     }
 
@@ -72,7 +72,7 @@ impl Aliases {
             let mut name = part.trim_end_matches(['/', ':']).to_owned();
             let separator = &part[name.len()..];
             if !PUBLIC_PARTS.contains(&name.as_str()) {
-                replace(&mut self.places, "k", &mut name);
+                replace(&mut self.keys_and_urls, "k", &mut name);
             }
             hidden += &name;
             hidden += separator;

@@ -59,4 +59,4 @@ pub use saving::{Save, SaveSchedule};
 pub use served::{ReadHashes, ServedRequest, Stage, Timing};
 pub use slice::{Slice, SlowRequests, StatedBudget, Wait};
 pub use usage::{ObservationDetail, Usage};
-pub use uses::{Sender, UsageRow, UseTable};
+pub use uses::{Sender, UsageRow, UsageTable};

@@ -64,11 +64,11 @@ impl CompressedSlice {
         inflate(&self.bytes).expect("it was packed or checked by this process")
     }
 
-    fn continues_in(&self, next: &CompressedSlice) -> bool {
+    fn is_continued_by(&self, next: &CompressedSlice) -> bool {
         self.period.until == next.period.from
     }
 
-    fn move_back(&mut self, by: Micros) {
+    fn shift_earlier(&mut self, by: Micros) {
         let mut slice = self.unpack();
         slice.period = Period::new(slice.period.from.since(by), slice.period.until.since(by));
         for (at, _) in &mut slice.events {
@@ -155,16 +155,16 @@ impl History {
         let (past, future) = self.slices.split_at_mut(first);
         let Some(last) = past.last() else { return false };
         let needed = future
-            .chunk_by(CompressedSlice::continues_in)
+            .chunk_by(CompressedSlice::is_continued_by)
             .map(|run| length_of(run).0 + GAP_BETWEEN_RUNS.0);
         let mut from = now.since(Micros(needed.sum()));
         if future.is_empty() || from <= last.period.until {
             return false;
         }
-        for run in future.chunk_by_mut(CompressedSlice::continues_in) {
+        for run in future.chunk_by_mut(CompressedSlice::is_continued_by) {
             let ahead = run[0].period.from.since(from);
             for slice in run.iter_mut() {
-                slice.move_back(ahead);
+                slice.shift_earlier(ahead);
             }
             from = from + length_of(run) + GAP_BETWEEN_RUNS;
         }

@@ -8,22 +8,22 @@ use crate::figures::{Link, Work};
 /// Times the jobs that one thread runs in sequence.
 #[derive(Debug, Default)]
 pub struct WorkMeter {
-    began: Option<Micros>,
-    ended: Work,
+    busy_since: Option<Micros>,
+    completed_work: Work,
     times: Histogram,
 }
 
 impl WorkMeter {
     /// Records that a job begins.
     pub const fn begin(&mut self, now: Micros) {
-        self.began = Some(now);
+        self.busy_since = Some(now);
     }
 
     /// Records that the current job ends.
     pub fn end(&mut self, now: Micros) {
-        let Some(began) = self.began.take() else { return };
+        let Some(began) = self.busy_since.take() else { return };
         let took = now.since(began).0;
-        self.ended.merge(&Work { count: 1, time_us: took, longest_us: took });
+        self.completed_work.merge(&Work { count: 1, time_us: took, longest_us: took });
         self.times.add(Micros(took));
     }
 
@@ -34,8 +34,8 @@ impl WorkMeter {
 
     /// Returns the figures of the work since the last call.
     pub fn take(&mut self, now: Micros) -> Work {
-        let mut work = std::mem::take(&mut self.ended);
-        let age = self.began.map_or(0, |began| now.since(began).0);
+        let mut work = std::mem::take(&mut self.completed_work);
+        let age = self.busy_since.map_or(0, |began| now.since(began).0);
         work.longest_us = work.longest_us.max(age);
         work
     }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use crate::counts::controller::ENCRYPTED;
 
 /// Separates the names of several Kubernetes controllers, any of which may have made a write.
-pub(crate) const OR: &str = " or ";
+pub(crate) const ALTERNATIVE_SEPARATOR: &str = " or ";
 /// How the names of Kubernetes' own programs begin.
 pub(crate) const KUBERNETES: &str = "kube";
 /// How the anonymized name of a loopback address begins.
@@ -14,7 +14,7 @@ pub(crate) const LOOPBACK: &str = "localhost";
 
 /// The clients or controllers that `who` stands for.
 pub fn alternatives(who: &str) -> impl Iterator<Item = &str> {
-    who.split(OR)
+    who.split(ALTERNATIVE_SEPARATOR)
 }
 
 /// Whether `who` is one of Kubernetes' own programs, or may be.

@@ -20,7 +20,7 @@ pub struct NodeReading {
     /// The node's state, and its costs since its start.
     pub observation: Observation,
     leader: Option<u8>,
-    waiting: u64,
+    waiting_requests: u64,
     oldest_request_at: Option<Micros>,
     has_no_space: bool,
     is_corrupt: bool,
@@ -109,7 +109,7 @@ impl NodeReading {
         NodeReading {
             observation: observe(node, now),
             leader: node.raft().trusted_leader().map(|leader| leader.0),
-            waiting: node.waiting_requests() as u64,
+            waiting_requests: node.waiting_requests() as u64,
             oldest_request_at: node.oldest_request_at(),
             has_no_space: state.has_alarm(alarm::NO_SPACE),
             is_corrupt: state
@@ -131,7 +131,7 @@ impl NodeReading {
     /// Leaves the waiting requests out. Until a member serves clients, all requests are its own
     /// internal ones.
     pub const fn forget_requests(&mut self) {
-        self.waiting = 0;
+        self.waiting_requests = 0;
         self.oldest_request_at = None;
     }
 
@@ -154,7 +154,7 @@ impl NodeReading {
         standing.corrupt_us = time_if(self.is_corrupt);
         standing.closed_us = time_if(self.is_closed);
         standing.batch_wait_us = self.batch_wait.0;
-        standing.waiting = self.waiting;
+        standing.waiting = self.waiting_requests;
         standing.longest_wait_us = self.oldest_request_at.map_or(0, |at| recent.until.since(at).0);
         standing.expired_leases = self.expired_leases - before.expired_leases;
         standing.lapsed_leases = self.lapsed_leases - before.lapsed_leases;

@@ -12,7 +12,7 @@ use crate::evidence::{AbsentMember, Evidence};
 
 /// The length of the period that is assumed for the answers. They describe one moment, but evidence
 /// covers a period.
-const MOMENT: Micros = Micros::from_seconds(1);
+const ASSUMED_PERIOD: Micros = Micros::from_seconds(1);
 
 /// The members that one member can reach. The report names no key, no client and no URL.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -47,8 +47,8 @@ impl Evidence {
             rank: answer.rank,
             members: answer.members.clone(),
             is_leaderless: true,
-            started_us: now.since(MOMENT).0,
-            until: MOMENT,
+            started_us: now.since(ASSUMED_PERIOD).0,
+            until: ASSUMED_PERIOD,
             ..Observation::default()
         };
         let is_reached = |rank| answers.iter().any(|answer| answer.connected.contains(rank));

@@ -21,7 +21,7 @@ const MAX_DEBT: i64 = 1 << 20;
 /// Each this many bytes of excess delay the next such save by one second.
 const DEBT_PER_SECOND: u64 = 16 << 10;
 const IDLE_SAVE_INTERVAL: Micros = Micros::from_seconds(5);
-const MAX_UNSAVED: usize = 30;
+const MAX_UNSAVED_SLICES: usize = 30;
 /// The file is rewritten from the merged slices before it grows beyond this.
 const MAX_FILE_BYTES: u64 = 2 * History::MAX_BYTES as u64;
 
@@ -37,9 +37,9 @@ pub enum Save {
 /// Decides when a history is written.
 #[derive(Debug)]
 pub struct SaveSchedule {
-    unsaved: Vec<Slice>,
+    unsaved_slices: Vec<Slice>,
     /// The bytes that may be written. The allowance can be negative after trouble was saved.
-    allowance: i64,
+    allowance_bytes: i64,
     saved_at: Micros,
     /// Whether the member's state has a change that a crash must not lose.
     has_urgent_change: bool,
@@ -59,8 +59,8 @@ impl SaveSchedule {
     /// The schedule for a file of this size. `file_bytes` is `None` if there is no intact file.
     pub const fn new(file_bytes: Option<u64>) -> SaveSchedule {
         SaveSchedule {
-            unsaved: Vec::new(),
-            allowance: 0,
+            unsaved_slices: Vec::new(),
+            allowance_bytes: 0,
             saved_at: Micros(0),
             has_urgent_change: false,
             file_bytes,
@@ -76,34 +76,35 @@ impl SaveSchedule {
     /// Adds the newest slice to the unsaved ones.
     pub fn add(&mut self, slice: Slice) {
         let earned = (slice.spent.bytes_written / MEMBER_BYTES_PER_HISTORY_BYTE) as i64;
-        self.allowance = (self.allowance + earned).min(MAX_ALLOWANCE);
-        if self.unsaved.len() >= MAX_UNSAVED {
-            self.unsaved = Slice::condense(&self.unsaved);
+        self.allowance_bytes = (self.allowance_bytes + earned).min(MAX_ALLOWANCE);
+        if self.unsaved_slices.len() >= MAX_UNSAVED_SLICES {
+            self.unsaved_slices = Slice::condense(&self.unsaved_slices);
         }
-        self.unsaved.push(slice);
+        self.unsaved_slices.push(slice);
     }
 
     /// Returns the write that the history file needs now, if any. The caller must then call
     /// [`SaveSchedule::on_saved`].
     pub fn take_due_save(&mut self) -> Option<Save> {
-        let newest = self.unsaved.last()?;
+        let newest = self.unsaved_slices.last()?;
         let waited = newest.period.until.since(self.saved_at);
         let is_writing = newest.spent.log_syncs > 0;
-        let has_trouble = self.unsaved.iter().any(Slice::is_notable);
-        let debt = (-self.allowance).max(0) as u64;
+        let has_trouble = self.unsaved_slices.iter().any(Slice::is_notable);
+        let debt = (-self.allowance_bytes).max(0) as u64;
         let is_worth_credit =
             self.has_urgent_change || (has_trouble && (is_writing || newest.shows_client_impact()));
         let is_urgent = is_worth_credit && waited >= Micros::from_seconds(debt / DEBT_PER_SECOND);
         let credit = if is_urgent { MAX_DEBT } else { 0 };
         let is_due = is_urgent || (is_writing && waited >= IDLE_SAVE_INTERVAL);
-        if !is_due || self.allowance + credit < bytes_written_by_append(1) {
+        if !is_due || self.allowance_bytes + credit < bytes_written_by_append(1) {
             return None;
         }
-        let mut slices = Vec::from_iter(self.unsaved.iter().map(CompressedSlice::of));
-        if !is_urgent && bytes_written_by_append(total_bytes(&slices)) > self.allowance {
-            slices = Slice::condense(&self.unsaved).iter().map(CompressedSlice::of).collect();
+        let mut slices = Vec::from_iter(self.unsaved_slices.iter().map(CompressedSlice::of));
+        if !is_urgent && bytes_written_by_append(total_bytes(&slices)) > self.allowance_bytes {
+            slices =
+                Slice::condense(&self.unsaved_slices).iter().map(CompressedSlice::of).collect();
         }
-        (bytes_written_by_append(total_bytes(&slices)) <= self.allowance + credit)
+        (bytes_written_by_append(total_bytes(&slices)) <= self.allowance_bytes + credit)
             .then(|| self.begin(slices))
     }
 
@@ -115,12 +116,12 @@ impl SaveSchedule {
 
     /// Returns the write that saves the history when the member stops.
     pub fn save_at_stop(&mut self) -> Save {
-        self.begin(self.unsaved.iter().map(CompressedSlice::of).collect())
+        self.begin(self.unsaved_slices.iter().map(CompressedSlice::of).collect())
     }
 
     fn begin(&mut self, slices: Vec<CompressedSlice>) -> Save {
-        self.saved_at = self.unsaved.last().map_or(self.saved_at, |last| last.period.until);
-        self.unsaved.clear();
+        self.saved_at = self.unsaved_slices.last().map_or(self.saved_at, |last| last.period.until);
+        self.unsaved_slices.clear();
         self.has_urgent_change = false;
         // The header and the framing need some room too.
         let fits = |bytes: u64| bytes + total_bytes(&slices) + (64 << 10) <= MAX_FILE_BYTES;
@@ -130,7 +131,7 @@ impl SaveSchedule {
     /// Records that a save has tried to write this many bytes. `file_bytes` is the file's new size,
     /// or `None` if the save failed.
     pub fn on_saved(&mut self, bytes: u64, file_bytes: Option<u64>) {
-        self.allowance -= bytes_written_by_append(bytes);
+        self.allowance_bytes -= bytes_written_by_append(bytes);
         self.file_bytes = file_bytes;
     }
 }

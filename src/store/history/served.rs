@@ -87,7 +87,7 @@ pub struct ServedRequest {
     /// The request's first key, if it has one.
     pub key: Bytes,
     /// When the request arrived.
-    pub began: Micros,
+    pub arrived_at: Micros,
     /// The counters for this one request.
     pub tally: Tally,
     /// The number of keys in the response.
@@ -101,14 +101,14 @@ pub struct ServedRequest {
     /// Whether the member knew no leader at some time during the request.
     pub saw_election: bool,
     /// An expensive write that the request waited for.
-    pub behind_write: Option<Arc<ExpensiveWrite>>,
+    pub blocking_write: Option<Arc<ExpensiveWrite>>,
     /// A description of a read that the request waited for.
-    pub behind_read: Option<Arc<str>>,
+    pub blocking_read: Option<Arc<str>>,
 }
 
 /// One request's share of the batch that it shared with other requests, in millionths.
 fn millionths_of_batch(timeline: &RequestTimeline) -> u64 {
-    1_000_000_u64.checked_div(timeline.shared_by.into()).unwrap_or(0)
+    1_000_000_u64.checked_div(timeline.batch_size.into()).unwrap_or(0)
 }
 
 fn under(key: &[u8]) -> String {
@@ -127,7 +127,7 @@ impl ServedRequest {
 
     /// Adds the timeline of a write that the member has proposed for the request.
     pub fn add_write(&mut self, timeline: RequestTimeline) {
-        if timeline.is_agreed {
+        if timeline.has_reached_quorum {
             self.tally.commits += 1;
             self.tally.batch_parts += millionths_of_batch(&timeline);
         }
@@ -136,7 +136,7 @@ impl ServedRequest {
 
     /// Adds the timeline of a linearizable read that the leader has confirmed for the request.
     pub fn add_read(&mut self, timeline: RequestTimeline) {
-        if timeline.is_agreed {
+        if timeline.has_reached_quorum {
             self.tally.reads += 1;
             self.tally.confirmation_parts += millionths_of_batch(&timeline);
         }
@@ -151,7 +151,7 @@ impl ServedRequest {
             self.saw_election = true;
         }
         if timeline.delayed_by.is_some() {
-            self.behind_write = timeline.delayed_by;
+            self.blocking_write = timeline.delayed_by;
         }
     }
 
@@ -241,7 +241,7 @@ impl ServedRequest {
             changed_keys: keys,
             bytes: size,
             ..
-        }) = self.behind_write.as_deref()
+        }) = self.blocking_write.as_deref()
         {
             let size = match keys {
                 2.. => format!(" of {}", counted(*keys, "key", "keys")),
@@ -251,7 +251,7 @@ impl ServedRequest {
             let prefix = under(key);
             let origin = name(*origin);
             line += &format!("; it waited behind a {operation}{size}{prefix} sent to {origin}");
-        } else if let Some(read) = &self.behind_read {
+        } else if let Some(read) = &self.blocking_read {
             line += &format!("; it waited behind {read}");
         }
         if self.saw_election {

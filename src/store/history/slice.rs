@@ -19,10 +19,10 @@ use crate::period::Period;
 use crate::uses::UsageRow;
 
 /// A slice with a delay of this length is not merged with the calm time around it.
-const NOTABLE_US: u64 = 100_000;
+const NOTABLE_DELAY_US: u64 = 100_000;
 
 /// How many rows each list keeps at least when slices are summed.
-const SUMMED_ROWS: usize = 128;
+const MIN_ROWS_IN_SUM: usize = 128;
 
 /// The stage in which a slow request has spent most of its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -226,11 +226,11 @@ impl Slice {
 
         // Each addition searches its list linearly, so an unbounded number of names must not make
         // the list long.
-        if self.sources.len() > 2 * SUMMED_ROWS {
-            UsageRow::fold_smallest(&mut self.sources, SUMMED_ROWS);
+        if self.sources.len() > 2 * MIN_ROWS_IN_SUM {
+            UsageRow::fold_smallest(&mut self.sources, MIN_ROWS_IN_SUM);
         }
-        for rows in self.tables_mut().into_iter().filter(|rows| rows.len() > 2 * SUMMED_ROWS) {
-            UsageRow::keep_largest(rows, SUMMED_ROWS);
+        for rows in self.tables_mut().into_iter().filter(|rows| rows.len() > 2 * MIN_ROWS_IN_SUM) {
+            UsageRow::keep_largest(rows, MIN_ROWS_IN_SUM);
         }
     }
 
@@ -312,7 +312,7 @@ impl Slice {
 
     /// Whether a request failed, was slow or is overdue, or a watcher was late.
     pub fn shows_client_impact(&self) -> bool {
-        let is_overdue = self.standing.longest_wait_us >= NOTABLE_US;
+        let is_overdue = self.standing.longest_wait_us >= NOTABLE_DELAY_US;
         is_overdue || !(self.slow.is_empty() && self.errors.is_empty() && self.late.is_empty())
     }
 
@@ -321,7 +321,7 @@ impl Slice {
         let longest = self.processor.longest_pause_us.max(self.syncs.longest_us);
         let has_bad_link = self.links.values().any(|link| link.down_us + link.closes > 0);
         let has_event = self.events.iter().any(|(_, event)| !event.is_routine());
-        self.shows_client_impact() || longest >= NOTABLE_US || has_bad_link || has_event
+        self.shows_client_impact() || longest >= NOTABLE_DELAY_US || has_bad_link || has_event
     }
 
     /// The ranks whose links should be probed, because something that may depend on them was slow.

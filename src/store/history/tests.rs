@@ -182,27 +182,27 @@ fn a_damaged_file_keeps_its_other_slices() {
 
 #[test]
 fn a_busy_key_is_found_among_endless_others() {
-    let mut table = UseTable::default();
+    let mut table = UsageTable::default();
     let one = Tally { requests: 1, commits: 1, ..Tally::default() };
     for number in 0..50_000 {
         let key =
             if number > 1_000 && number % 20 == 0 { "hot".into() } else { format!("k{number}") };
         table.add_key(Sender::client(&"client".into()), key.as_bytes(), &one);
     }
-    let mut rows = table.into_uses();
+    let mut rows = table.into_rows();
     UsageRow::keep_largest(&mut rows, 1);
     assert!(rows[0].what == "hot" && rows[0].tally.commits > 2_300, "{rows:?}");
 }
 
 #[test]
 fn a_client_with_endless_prefixes_keeps_its_sum() {
-    let mut table = UseTable::default();
+    let mut table = UsageTable::default();
     let one = Tally { requests: 1, ..Tally::default() };
     for number in 0..5_000 {
         let prefix = format!("/jobs/{number}/");
         table.add_source(Sender::client(&"spread".into()), Operation::Put, prefix.as_bytes(), &one);
     }
-    let mut rows = table.into_uses();
+    let mut rows = table.into_rows();
     UsageRow::fold_smallest(&mut rows, 4);
     assert_eq!((&*rows[0].what, rows[0].tally.requests, rows.len()), ("/jobs/", 4_997, 4));
 }

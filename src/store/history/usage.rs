@@ -17,7 +17,7 @@ use crate::evidence::MemberHistory;
 use crate::period::Period;
 use crate::served::{ReadHashes, ServedRequest, Timing};
 use crate::slice::{Slice, SlowRequests};
-use crate::uses::{Sender, UsageRow, UseTable};
+use crate::uses::{Sender, UsageRow, UsageTable};
 
 const MAX_EVENTS: usize = 64;
 const MAX_SPANS: usize = 512;
@@ -39,11 +39,11 @@ pub struct Usage {
     /// The latency goal, or `None` for the default.
     latency_goal: Option<Micros>,
     /// The part of the next time slice that is updated for each request.
-    recent: Recent,
-    /// The latest requests, which are not yet counted in the tables and in `recent.sources`.
-    pending: Option<PendingRow>,
+    open_slice: OpenSlice,
+    /// The latest requests, which are not yet counted in the tables and in `open_slice.sources`.
+    pending_row: Option<PendingRow>,
     /// The counters for all requests. Like `latencies`, they lack the requests that are still in
-    /// `recent`.
+    /// `open_slice`.
     total: Tally,
     clients: Table,
     prefixes: Table,
@@ -52,7 +52,7 @@ pub struct Usage {
     /// The stage times of the requests, indexed by the [`stage_bucket`] of a request's latency.
     stage_times: Vec<StageTimes>,
     /// The hashes of the latest reads, each in the slot that the hash of its request selects.
-    reads: Vec<ReadHashes>,
+    read_hashes: Vec<ReadHashes>,
     // Each kind of event has its own ring, so that frequent ones do not push out rare ones.
     leader_events: VecDeque<(Micros, NotableEvent)>,
     member_events: VecDeque<(Micros, NotableEvent)>,
@@ -62,10 +62,10 @@ pub struct Usage {
 }
 
 #[derive(Default)]
-struct Recent {
+struct OpenSlice {
     slice: Slice,
-    sources: UseTable,
-    keys: UseTable,
+    sources: UsageTable,
+    keys: UsageTable,
 }
 
 /// The sum of the latest requests, which all count in the same rows. Under load many such requests
@@ -127,8 +127,8 @@ impl Usage {
         let mut tally = Tally { keys: served.keys, ..served.tally };
         if let Some(read) = served.read_hashes {
             // The first read allocates the slots.
-            self.reads.resize(MAX_REMEMBERED_READS, ReadHashes::default());
-            let slot = &mut self.reads[read.request_hash as usize % MAX_REMEMBERED_READS];
+            self.read_hashes.resize(MAX_REMEMBERED_READS, ReadHashes::default());
+            let slot = &mut self.read_hashes[read.request_hash as usize % MAX_REMEMBERED_READS];
             tally.polls = u64::from(*slot == read);
             *slot = read;
         }
@@ -141,35 +141,35 @@ impl Usage {
             self.add_error(served.sender(), served.operation, &served.key, error, 1);
         } else if let Some(admin_action) = served.admin_action {
             let who = printable(served.client.as_bytes());
-            self.record(served.began, Event::Acted { who, act: admin_action });
+            self.record(served.arrived_at, Event::Acted { who, act: admin_action });
         }
         if tally.commits + tally.reads > 0 {
             let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
-            push_bounded(&mut self.arrivals, MAX_ARRIVALS, (served.began, size));
+            push_bounded(&mut self.arrivals, MAX_ARRIVALS, (served.arrived_at, size));
         }
-        self.recent.slice.total.add_measured(&tally);
-        match &mut self.pending {
+        self.open_slice.slice.total.add_measured(&tally);
+        match &mut self.pending_row {
             Some(pending) if pending.is_continued_by(served) => pending.tally.add_measured(&tally),
             _ => {
-                self.end_streak();
-                self.pending = Some(PendingRow::new(served, tally));
+                self.flush_pending_row();
+                self.pending_row = Some(PendingRow::new(served, tally));
             }
         }
         if !served.key.is_empty() && served.keys <= 1 {
-            let sender = Sender::behind(&served.client, served.controller.as_ref());
-            self.recent.keys.add_key(sender, &served.key, &tally);
+            let sender = Sender::controller_or_client(&served.client, served.controller.as_ref());
+            self.open_slice.keys.add_key(sender, &served.key, &tally);
         }
     }
 
-    fn end_streak(&mut self) {
-        let Some(pending) = self.pending.take() else { return };
-        let sender = Sender::behind(&pending.client, pending.controller.as_ref());
+    fn flush_pending_row(&mut self) {
+        let Some(pending) = self.pending_row.take() else { return };
+        let sender = Sender::controller_or_client(&pending.client, pending.controller.as_ref());
         self.count(&pending.client, sender, pending.operation, &pending.prefix, &pending.tally);
     }
 
     fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {
         let took = tally.busy_us;
-        self.recent.slice.add_latency(took);
+        self.open_slice.slice.add_latency(took);
         let place = stage_bucket(took);
         if place >= self.stage_times.len() {
             self.stage_times.resize(place + 1, StageTimes::default());
@@ -183,7 +183,7 @@ impl Usage {
             tally.slow = served.error.is_none().into();
             let slow =
                 SlowRequests { wait: served.longest_wait(), count: tally.slow, longest_us: took };
-            slow.add_to(&mut self.recent.slice.slow);
+            slow.add_to(&mut self.open_slice.slice.slow);
         }
     }
 
@@ -205,14 +205,19 @@ impl Usage {
             what: printable(longest_prefix(key)),
             count,
         };
-        failures.add_to(&mut self.recent.slice.errors);
+        failures.add_to(&mut self.open_slice.slice.errors);
     }
 
     /// Counts an action of `client` that is not a request, such as opening a connection or a
     /// watcher.
     pub fn add_action(&mut self, client: &Arc<str>, action: Operation, key: &[u8]) {
         let one = Tally { requests: 1, ..Tally::default() };
-        self.recent.sources.add_source(Sender::client(client), action, longest_prefix(key), &one);
+        self.open_slice.sources.add_source(
+            Sender::client(client),
+            action,
+            longest_prefix(key),
+            &one,
+        );
     }
 
     /// Counts the events that a stream sends at once: the key and the size of each.
@@ -233,7 +238,7 @@ impl Usage {
                 count += 1;
             }
             let tally = Tally { events: count, bytes_returned, ..Tally::default() };
-            self.recent.slice.total.add_measured(&tally);
+            self.open_slice.slice.total.add_measured(&tally);
             self.count(client, Sender::client(client), Operation::Watch, prefix, &tally);
         }
     }
@@ -250,22 +255,22 @@ impl Usage {
         self.clients.add(client.as_bytes(), tally);
         self.operations.add(operation.name().as_bytes(), tally);
         prefixes(prefix).for_each(|prefix| self.prefixes.add(prefix, tally));
-        self.recent.sources.add_source(sender, operation, prefix, tally);
+        self.open_slice.sources.add_source(sender, operation, prefix, tally);
     }
 
     /// Records an event for the history. `at` is on the member's own clock.
     pub fn record(&mut self, at: Micros, event: Event) {
-        self.recent.slice.events.push((at, event));
-        if self.recent.slice.events.len() > 2 * MAX_EVENTS {
-            self.recent.slice.trim();
+        self.open_slice.slice.events.push((at, event));
+        if self.open_slice.slice.events.len() > 2 * MAX_EVENTS {
+            self.open_slice.slice.trim();
         }
     }
 
     /// Returns the clients' part of the time slice for `period`, with all that was counted since
     /// the last call. `started` is the Unix time at which the member's own clock showed 0.
     pub fn take_slice(&mut self, period: Period, started: Micros) -> Slice {
-        self.end_streak();
-        let Recent { mut slice, sources, keys } = std::mem::take(&mut self.recent);
+        self.flush_pending_row();
+        let OpenSlice { mut slice, sources, keys } = std::mem::take(&mut self.open_slice);
         self.total.add(&slice.total);
         for (limit, count) in &slice.latencies {
             *self.latencies.entry(*limit).or_default() += count;
@@ -288,8 +293,8 @@ impl Usage {
                 .map(|(what, it)| UsageRow { what, ..row(it) })
                 .collect();
         }
-        slice.sources = sources.into_uses();
-        slice.keys = keys.into_uses();
+        slice.sources = sources.into_rows();
+        slice.keys = keys.into_rows();
         slice
     }
 
@@ -320,13 +325,13 @@ impl Usage {
 
     /// The number of requests and watch events so far.
     pub const fn activity(&self) -> u64 {
-        let recent = &self.recent.slice.total;
+        let recent = &self.open_slice.slice.total;
         self.total.requests + self.total.events + recent.requests + recent.events
     }
 
     /// The part of an observation that is about the clients.
     pub fn observe(&mut self, detail: ObservationDetail) -> Observation {
-        self.end_streak();
+        self.flush_pending_row();
         let rings = [&self.leader_events, &self.member_events, &self.request_events];
         let mut events = Vec::from_iter(rings.into_iter().flatten().cloned());
         events.sort_by_key(|(at, _)| *at);
@@ -341,8 +346,8 @@ impl Usage {
             events,
             ..Observation::default()
         };
-        observation.total.add(&self.recent.slice.total);
-        for (limit, count) in &self.recent.slice.latencies {
+        observation.total.add(&self.open_slice.slice.total);
+        for (limit, count) in &self.open_slice.slice.latencies {
             *observation.latencies.entry(*limit).or_default() += count;
         }
         if detail == ObservationDetail::Full {

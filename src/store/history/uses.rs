@@ -36,7 +36,7 @@ pub struct UsageRow {
 }
 
 /// The measures by which rows are ranked. A row is kept if it has a large share of any of them.
-const MEASURES: [fn(&Tally) -> u64; 8] = [
+const RANKING_MEASURES: [fn(&Tally) -> u64; 8] = [
     |it| it.requests,
     |it| it.commits,
     |it| it.events,
@@ -65,9 +65,11 @@ impl UsageRow {
     /// Keeps the `count` rows that have the largest share of any measure, the largest first. A
     /// prefix has at least the share of the longer prefixes inside it, so it outlives them.
     pub fn keep_largest(rows: &mut Vec<UsageRow>, count: usize) {
-        let sums = MEASURES.map(|of| rows.iter().map(|row| of(&row.tally) as f64).sum::<f64>());
+        let sums =
+            RANKING_MEASURES.map(|of| rows.iter().map(|row| of(&row.tally) as f64).sum::<f64>());
         let importance = |row: &UsageRow| {
-            let parts = MEASURES.iter().zip(sums).map(|(of, sum)| of(&row.tally) as f64 / sum);
+            let parts =
+                RANKING_MEASURES.iter().zip(sums).map(|(of, sum)| of(&row.tally) as f64 / sum);
             // A measure whose sum is 0 gives NaN, which `max` ignores.
             (parts.fold(0.0, f64::max) * 1e9) as u64
         };
@@ -100,17 +102,23 @@ impl UsageRow {
 }
 
 struct Row {
-    who: Arc<str>,
+    sender: Arc<str>,
     is_controller: bool,
     operation: Operation,
-    what: Vec<u8>,
+    key_or_prefix: Vec<u8>,
     tally: Tally,
 }
 
 impl Row {
     fn new(who: Sender, operation: Operation, what: &[u8], tally: &Tally) -> Row {
         let Sender { name, is_controller } = who;
-        Row { who: name.clone(), is_controller, operation, what: what.into(), tally: *tally }
+        Row {
+            sender: name.clone(),
+            is_controller,
+            operation,
+            key_or_prefix: what.into(),
+            tally: *tally,
+        }
     }
 }
 
@@ -130,25 +138,28 @@ impl Sender<'_> {
     }
 
     /// The Kubernetes `controller` that acts through `client`, or else that client.
-    pub fn behind<'a>(client: &'a Arc<str>, controller: Option<&'a Arc<str>>) -> Sender<'a> {
+    pub fn controller_or_client<'a>(
+        client: &'a Arc<str>,
+        controller: Option<&'a Arc<str>>,
+    ) -> Sender<'a> {
         Sender { name: controller.unwrap_or(client), is_controller: controller.is_some() }
     }
 }
 
 /// Counts the [`UsageRow`]s of one slice, in a fixed amount of memory.
 #[derive(Default)]
-pub struct UseTable {
+pub struct UsageTable {
     /// The rows, by the hash of their names, so that a request with known names copies nothing.
     rows: FxHashMap<u64, Row>,
     /// The requests that have found the table full since it last dropped rows.
-    missed: usize,
+    misses: usize,
 }
 
-impl UseTable {
+impl UsageTable {
     const MAX_ROWS: usize = 128;
     /// A full table drops rows only after this many misses, so that a stream of new names costs
     /// little.
-    const MISSES_BEFORE_EVICTION: usize = 8 * UseTable::MAX_ROWS;
+    const MISSES_BEFORE_EVICTION: usize = 8 * UsageTable::MAX_ROWS;
 
     /// Counts the requests of `who` for the key or prefix `what`. Returns whether the table had
     /// room for them.
@@ -159,7 +170,7 @@ impl UseTable {
             row.tally.add_measured(tally);
             return true;
         }
-        if self.rows.len() >= UseTable::MAX_ROWS {
+        if self.rows.len() >= UsageTable::MAX_ROWS {
             return false;
         }
         self.rows.insert(hash, Row::new(who, operation, what, tally));
@@ -170,8 +181,8 @@ impl UseTable {
     /// become busy.
     pub fn add_key(&mut self, who: Sender, key: &[u8], tally: &Tally) {
         if !self.add(who, Operation::Any, key, tally) {
-            self.missed += tally.weight().max(1) as usize;
-            if self.missed >= UseTable::MISSES_BEFORE_EVICTION {
+            self.misses += tally.weight().max(1) as usize;
+            if self.misses >= UsageTable::MISSES_BEFORE_EVICTION {
                 self.make_room();
                 self.add(who, Operation::Any, key, tally);
             }
@@ -185,10 +196,10 @@ impl UseTable {
             return;
         }
         let hash = FxBuildHasher.hash_one((&**who.name, operation));
-        let has_room = self.rows.len() < 2 * UseTable::MAX_ROWS;
+        let has_room = self.rows.len() < 2 * UsageTable::MAX_ROWS;
         match self.rows.get_mut(&hash) {
             Some(rest) => {
-                rest.what.truncate(common_prefix(&rest.what, prefix));
+                rest.key_or_prefix.truncate(common_prefix(&rest.key_or_prefix, prefix));
                 rest.tally.add_measured(tally);
             }
             None if has_room => {
@@ -200,19 +211,19 @@ impl UseTable {
 
     /// Drops the less busy half of the rows.
     fn make_room(&mut self) {
-        self.missed = 0;
+        self.misses = 0;
         let mut weights = Vec::from_iter(self.rows.values().map(|row| row.tally.weight()));
-        let (_, median, _) = weights.select_nth_unstable(UseTable::MAX_ROWS / 2);
+        let (_, median, _) = weights.select_nth_unstable(UsageTable::MAX_ROWS / 2);
         self.rows.retain(|_, row| row.tally.weight() > *median);
     }
 
     /// All rows.
-    pub fn into_uses(self) -> Vec<UsageRow> {
+    pub fn into_rows(self) -> Vec<UsageRow> {
         let named = self.rows.into_values().map(|row| UsageRow {
-            who: printable(row.who.as_bytes()),
+            who: printable(row.sender.as_bytes()),
             is_controller: row.is_controller,
             operation: row.operation,
-            what: printable(&row.what),
+            what: printable(&row.key_or_prefix),
             covers_other_keys: false,
             tally: row.tally,
         });

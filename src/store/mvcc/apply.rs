@@ -120,7 +120,7 @@ fn decode(after: Index, entries: &[Entry]) -> impl Iterator<Item = DecodedEntry>
 #[derive(Debug)]
 pub struct ApplyJob {
     /// The result so far. Its state is the one before the entries.
-    applied: ApplyResult,
+    result_so_far: ApplyResult,
     entries: Arc<[Entry]>,
     /// The decoded entries, if [`ApplyJob::can_run_inline`] has needed them.
     decoded: Option<Vec<DecodedEntry>>,
@@ -130,7 +130,7 @@ pub struct ApplyJob {
 
 /// The result of one of this member's own writes.
 #[derive(Debug)]
-pub(crate) struct OwnResult {
+pub(crate) struct LocalWriteResult {
     pub index: Index,
     pub request: RequestId,
     pub result: Result<Outcome, Error>,
@@ -144,7 +144,7 @@ pub struct ApplyResult {
     /// The identity of this member's process, if it has clients. Results are built only for the
     /// writes of those clients.
     me: Option<Origin>,
-    pub(crate) results: Vec<OwnResult>,
+    pub(crate) results: Vec<LocalWriteResult>,
     /// The IDs of the leases that may have been granted or deleted.
     pub(crate) changed_leases: Vec<i64>,
     /// Whether this member's state differs from another's, or an entry could not be decoded.
@@ -162,7 +162,7 @@ impl ApplyJob {
     /// Creates a job for a member without clients, as during startup. `entries` follow `state`.
     pub(crate) fn new(state: State, entries: Arc<[Entry]>, release: Option<Revision>) -> ApplyJob {
         ApplyJob {
-            applied: ApplyResult::new(state),
+            result_so_far: ApplyResult::new(state),
             entries,
             decoded: None,
             free_history_before: release,
@@ -171,15 +171,15 @@ impl ApplyJob {
 
     /// Makes the job build results for the clients of `me`, and go on with these `digests`.
     pub(crate) fn for_clients(mut self, me: Origin, digests: Digests) -> ApplyJob {
-        self.applied.me = Some(me);
-        self.applied.digests = digests;
+        self.result_so_far.me = Some(me);
+        self.result_so_far.digests = digests;
         self
     }
 
     /// Makes the job apply its first entry without the damaged value that the entry needs, because
     /// no member has a copy.
     pub(crate) fn skipping_lost_values(mut self) -> ApplyJob {
-        self.applied.skips_lost_values_through = self.applied.state.index + 1;
+        self.result_so_far.skips_lost_values_through = self.result_so_far.state.index + 1;
         self
     }
 
@@ -187,7 +187,7 @@ impl ApplyJob {
     /// never touches the disk (rule R64). This may decode the entries, and keeps the result for
     /// [`ApplyJob::run`].
     pub fn can_run_inline(&mut self) -> bool {
-        let state = &self.applied.state;
+        let state = &self.result_so_far.state;
         let bytes: usize = self.entries.iter().map(|entry| entry.command.len()).sum();
         let is_large = self.entries.len() > MAX_INLINE_ENTRIES || bytes > MAX_INLINE_BYTES;
         let sweeps = state.keys.needs_sweep() || self.free_history_before.is_some();
@@ -201,15 +201,15 @@ impl ApplyJob {
     /// Applies the entries, and frees some compacted versions. Stops before an entry that needs a
     /// damaged value.
     pub fn run(self) -> ApplyResult {
-        let ApplyJob { mut applied, entries, decoded, free_history_before: release } = self;
-        let first_index = applied.state.index;
-        let changes_before = applied.state.keys.history_len();
+        let ApplyJob { mut result_so_far, entries, decoded, free_history_before: release } = self;
+        let first_index = result_so_far.state.index;
+        let changes_before = result_so_far.state.keys.history_len();
         match decoded {
-            Some(decoded) => applied.apply_all(decoded),
-            None => applied.apply_all(decode(first_index, &entries)),
+            Some(decoded) => result_so_far.apply_all(decoded),
+            None => result_so_far.apply_all(decode(first_index, &entries)),
         }
 
-        let State { keys, index, .. } = &mut applied.state;
+        let State { keys, index, .. } = &mut result_so_far.state;
         if let Some(revision) = release {
             keys.release_history(revision);
         }
@@ -219,7 +219,7 @@ impl ApplyJob {
         keys.sweep(MIN_SWEEP_STEPS + 2 * new_changes);
         keys.values_mut().locate_and_evict(*index);
         keys.assert_consistent();
-        applied
+        result_so_far
     }
 }
 
@@ -278,7 +278,7 @@ impl ApplyResult {
         };
         if is_own {
             let index = self.state.index;
-            self.results.push(OwnResult { index, request: command.request, result });
+            self.results.push(LocalWriteResult { index, request: command.request, result });
         }
         Ok(())
     }

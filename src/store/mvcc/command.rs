@@ -75,7 +75,7 @@ pub(crate) struct CommandSummary {
     pub changes_keys: Option<()>,
     /// The lease of a [`Write::Revoke`].
     #[prost(int64, optional, tag = "9")]
-    pub revokes: Option<i64>,
+    pub revoked_lease: Option<i64>,
     /// Present for a [`Write::UpdateMember`].
     #[prost(message, optional, tag = "13")]
     pub updates_member: Option<()>,
@@ -267,10 +267,10 @@ mod tests {
     fn a_summary_has_the_fields_of_its_command() {
         let revocation = summary_of(Write::Revoke(9));
         assert_eq!((revocation.incarnation, revocation.request), (7, 8));
-        assert_eq!((revocation.revokes, revocation.updates_member), (Some(9), None));
+        assert_eq!((revocation.revoked_lease, revocation.updates_member), (Some(9), None));
 
         let update = summary_of(Write::UpdateMember(MemberInfo { id: 1, ..MemberInfo::default() }));
-        assert_eq!((update.revokes, update.updates_member), (None, Some(())));
+        assert_eq!((update.revoked_lease, update.updates_member), (None, Some(())));
 
         assert_eq!(summary_of(AuthChange::Enable(true).into()).changes_users, Some(()));
 
@@ -279,6 +279,6 @@ mod tests {
 
         let other = summary_of(Write::Compact(9));
         assert_eq!((other.changes_users, other.changes_keys), (None, None));
-        assert_eq!((other.revokes, other.updates_member), (None, None));
+        assert_eq!((other.revoked_lease, other.updates_member), (None, None));
     }
 }

@@ -1,12 +1,12 @@
 //! Why a request fails, and why an entry cannot be applied yet.
 
-use crate::values::{Unavailable, Version};
+use crate::values::{UnavailableReason, Version};
 
 /// The effect of an entry depends on the value of this key version, which cannot be read. Other
 /// members may be able to read it, so this member must wait for the value's repair to stay
 /// consistent with them (rule R61).
 #[derive(Clone, Debug)]
-pub struct BlockedOnValue(pub Version, pub Unavailable);
+pub struct BlockedOnValue(pub Version, pub UnavailableReason);
 
 /// Why a write has no outcome.
 #[derive(Clone, Debug)]
@@ -52,11 +52,11 @@ impl Error {
     }
 }
 
-impl From<Unavailable> for Error {
-    fn from(unavailable: Unavailable) -> Error {
+impl From<UnavailableReason> for Error {
+    fn from(unavailable: UnavailableReason) -> Error {
         match unavailable {
-            Unavailable::Repairing => Error::Repairing,
-            Unavailable::Lost => Error::Unreadable,
+            UnavailableReason::Repairing => Error::Repairing,
+            UnavailableReason::Lost => Error::Unreadable,
         }
     }
 }

@@ -94,7 +94,7 @@ pub fn start_from<F: Files>(
     let last = snapshot.base.last();
     recovered.state = snapshot.state.clone();
     recovered.loss = None;
-    let stored = &mut recovered.stored;
+    let stored = &mut recovered.raft_state;
     stored.term = last.term;
     stored.voted_for = None;
     stored.commit = last.index;

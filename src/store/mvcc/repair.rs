@@ -88,8 +88,8 @@ pub struct RepairResult(pub(crate) TaskResult);
 
 #[derive(Debug)]
 pub(crate) enum TaskResult {
-    Served(Member, FetchResponse),
-    Checked,
+    CopiesServed(Member, FetchResponse),
+    FilesChecked,
     /// The next step begins at this key.
     Scrubbed(Bytes),
 }
@@ -110,12 +110,12 @@ impl RepairJob {
         let storage = keys.values().storage().expect("a member's state has files");
         RepairResult(match &self.task {
             RepairJobKind::ServeCopies(member, fetch) => {
-                TaskResult::Served(*member, self.copies_for(fetch))
+                TaskResult::CopiesServed(*member, self.copies_for(fetch))
             }
             RepairJobKind::CheckFiles(files) => {
                 let versions = versions_in(keys, files).into_iter().map(|(_, version)| version);
                 storage.check_all(versions.collect());
-                TaskResult::Checked
+                TaskResult::FilesChecked
             }
             RepairJobKind::Scrub(step) => TaskResult::Scrubbed(self.scrub(storage, step)),
         })

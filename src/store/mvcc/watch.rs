@@ -67,7 +67,7 @@ pub struct Watchers {
     /// The revision at the time of an unanswered progress request.
     progress_requested_at: Option<Revision>,
     /// Whether the next poll schedules the periodic notifications.
-    has_ticked: bool,
+    is_progress_tick_due: bool,
     fragment_bytes: usize,
     steps: Cell<u64>,
     errors: Vec<WatchError>,
@@ -91,7 +91,7 @@ impl Watchers {
             next_id: 0,
             last_served_id: 0,
             progress_requested_at: None,
-            has_ticked: false,
+            is_progress_tick_due: false,
             fragment_bytes,
             steps: Cell::new(0),
             errors: Vec::new(),
@@ -152,7 +152,7 @@ impl Watchers {
 
         let range = Arc::new(KeyRange::new(&request.key, &request.range_end));
         let trigger = self.index.set(&self.listener, id, &range);
-        self.add_unsynced(id, RevisionRange { first, last: trigger.after });
+        self.add_unsynced(id, RevisionRange { first, last: trigger.after_revision });
         self.start_revisions.insert((first, id));
         let shares = (share, self.index.topic_counts().add(&range));
         self.watchers.insert(id, Watcher::new(request, range, shares, trigger, keys.compacted()));
@@ -195,7 +195,7 @@ impl Watchers {
 
     /// Schedules a notification for each idle watcher that asked for periodic ones.
     pub const fn tick(&mut self) {
-        self.has_ticked = true;
+        self.is_progress_tick_due = true;
     }
 
     /// The next responses, in fragments where a watcher asked for them. The result is empty if all
@@ -229,7 +229,7 @@ impl Watchers {
     ) -> Option<Vec<WatchResponse>> {
         let through = self.collect_fired_triggers(keys);
 
-        let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
+        let ticking = if self.is_progress_tick_due { self.watchers.len() } else { 0 };
         // A watcher with unsent events from earlier polls is catching up, and may read old values
         // from the disk.
         if !self.unsynced.is_empty()
@@ -238,7 +238,7 @@ impl Watchers {
             return None;
         }
 
-        let oldest = self.fired_triggers.iter().map(|hit| hit.first).min();
+        let oldest = self.fired_triggers.iter().map(|hit| hit.first_revision).min();
         let is_far_behind =
             oldest.is_some_and(|first| keys.changes_since(first) > MAX_QUICK_POLL_CHANGES);
         if is_far_behind {
@@ -328,7 +328,8 @@ impl Watchers {
     /// Schedules the watchers whose trigger has fired, or whose periodic progress notification is
     /// due.
     fn schedule(&mut self) {
-        for FiredTrigger { id, serial, first } in std::mem::take(&mut self.fired_triggers) {
+        for FiredTrigger { id, serial, first_revision } in std::mem::take(&mut self.fired_triggers)
+        {
             // The watcher may be cancelled, and another may have its ID.
             let Some(watcher) = self.watchers.get_mut(&id) else { continue };
             if watcher.trigger.serial != serial {
@@ -337,13 +338,13 @@ impl Watchers {
 
             watcher.trigger = self.index.set(&self.listener, id, &watcher.range);
             let span = RevisionRange {
-                first: first.max(watcher.next_revision),
-                last: watcher.trigger.after,
+                first: first_revision.max(watcher.next_revision),
+                last: watcher.trigger.after_revision,
             };
             self.add_unsynced(id, span);
         }
 
-        if std::mem::take(&mut self.has_ticked) {
+        if std::mem::take(&mut self.is_progress_tick_due) {
             for (id, watcher) in &mut self.watchers {
                 watcher.is_progress_due = watcher.request.progress_notify && !watcher.is_active;
                 watcher.is_active = false;

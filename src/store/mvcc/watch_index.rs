@@ -33,7 +33,7 @@ pub(crate) struct FiredTrigger {
     pub id: i64,
     pub serial: TriggerId,
     /// A lower bound on the revision of the first change in the trigger's range.
-    pub first: Revision,
+    pub first_revision: Revision,
 }
 
 /// Receives the fired triggers of one watch stream.
@@ -65,7 +65,7 @@ pub(crate) struct Trigger {
     pub serial: TriggerId,
     /// The trigger fires for the changes after this revision. The owner must look for earlier ones
     /// itself.
-    pub after: Revision,
+    pub after_revision: Revision,
 }
 
 enum TriggerChange {
@@ -76,7 +76,7 @@ enum TriggerChange {
 /// The state that the watch streams and the index share. Its lock is held only briefly.
 #[derive(Default)]
 struct Inbox {
-    edits: BTreeMap<TriggerId, TriggerChange>,
+    trigger_changes: BTreeMap<TriggerId, TriggerChange>,
     last_serial: TriggerId,
     /// The index has taken the new and removed triggers for all changes up to this revision.
     claimed_through: Revision,
@@ -85,7 +85,7 @@ struct Inbox {
     /// The latest revision that has fired a trigger.
     last_woken_revision: Revision,
     /// The streams to wake when `fired_through` grows.
-    waiting: Vec<Arc<Listener>>,
+    waiting_listeners: Vec<Arc<Listener>>,
 }
 
 /// The triggers that are set. Those with the same range share one entry.
@@ -94,7 +94,7 @@ struct Triggers {
     ranges: RangeMap<BTreeMap<TriggerId, TriggerOwner>>,
     /// The streams with newly fired triggers. They are woken when all triggers of a revision have
     /// fired.
-    to_wake: Vec<Arc<Listener>>,
+    listeners_to_wake: Vec<Arc<Listener>>,
     /// The latest revision that has fired a trigger.
     last_woken_revision: Revision,
     steps: u64,
@@ -155,8 +155,8 @@ impl WatchIndex {
     pub fn advance_if_quick(&self, keys: &Keys) -> bool {
         let Ok(mut triggers) = self.0.triggers.try_lock() else { return false };
         let inbox = locked(&self.0.inbox);
-        let has_much_mail = inbox.edits.len() > MAX_QUICK_ADVANCE_STEPS
-            || inbox.waiting.len() > MAX_QUICK_ADVANCE_STEPS;
+        let has_much_mail = inbox.trigger_changes.len() > MAX_QUICK_ADVANCE_STEPS
+            || inbox.waiting_listeners.len() > MAX_QUICK_ADVANCE_STEPS;
         drop(inbox);
         if has_much_mail {
             return false;
@@ -179,7 +179,7 @@ impl WatchIndex {
             return None;
         }
         inbox.claimed_through = inbox.claimed_through.max(keys.revision());
-        let edits = std::mem::take(&mut inbox.edits);
+        let edits = std::mem::take(&mut inbox.trigger_changes);
         drop(inbox);
         for (serial, edit) in edits {
             triggers.edit(serial, edit);
@@ -191,9 +191,9 @@ impl WatchIndex {
         let mut inbox = locked(&self.0.inbox);
         inbox.fired_through = keys.revision();
         inbox.last_woken_revision = triggers.last_woken_revision;
-        let waiting = std::mem::take(&mut inbox.waiting);
+        let waiting = std::mem::take(&mut inbox.waiting_listeners);
         drop(inbox);
-        for listener in std::mem::take(&mut triggers.to_wake).into_iter().chain(waiting) {
+        for listener in std::mem::take(&mut triggers.listeners_to_wake).into_iter().chain(waiting) {
             (listener.wake)();
         }
     }
@@ -213,9 +213,9 @@ impl WatchIndex {
     ) -> Subscription {
         let listener = Listener::new(wake);
         let range = Arc::new(KeyRange::new(start, end));
-        let trigger = self.set(&listener, SUBSCRIBER, &range);
-        let _topic_share = self.0.topic_counts.add(&range);
-        Subscription { index: self.clone(), listener, range, trigger, _topic_share }
+        let trigger = self.set(&listener, SUBSCRIPTION_WATCH_ID, &range);
+        let _topic_registration = self.0.topic_counts.add(&range);
+        Subscription { index: self.clone(), listener, range, trigger, _topic_registration }
     }
 
     /// The triggers have fired for all changes up to this revision.
@@ -229,7 +229,7 @@ impl WatchIndex {
         if inbox.fired_through > revision {
             (listener.wake)();
         } else {
-            inbox.waiting.push(listener.clone());
+            inbox.waiting_listeners.push(listener.clone());
         }
     }
 
@@ -240,22 +240,22 @@ impl WatchIndex {
         let mut inbox = locked(&self.0.inbox);
         inbox.last_serial += 1;
         let serial = inbox.last_serial;
-        inbox.edits.insert(serial, edit);
-        Trigger { serial, after: inbox.claimed_through }
+        inbox.trigger_changes.insert(serial, edit);
+        Trigger { serial, after_revision: inbox.claimed_through }
     }
 
     /// Removes a trigger, which may have fired already.
     pub(crate) fn remove(&self, trigger: Trigger, range: &Arc<KeyRange>) {
         let mut inbox = locked(&self.0.inbox);
-        let was_still_here = inbox.edits.remove(&trigger.serial).is_some();
+        let was_still_here = inbox.trigger_changes.remove(&trigger.serial).is_some();
         if !was_still_here {
-            inbox.edits.insert(trigger.serial, TriggerChange::Remove(range.clone()));
+            inbox.trigger_changes.insert(trigger.serial, TriggerChange::Remove(range.clone()));
         }
     }
 }
 
 /// The ID of a subscription, which is the only watcher of its listener.
-const SUBSCRIBER: i64 = 0;
+const SUBSCRIPTION_WATCH_ID: i64 = 0;
 
 /// An internal watcher that is only woken by changes, and gets no events.
 pub struct Subscription {
@@ -263,7 +263,7 @@ pub struct Subscription {
     listener: Arc<Listener>,
     range: Arc<KeyRange>,
     trigger: Trigger,
-    _topic_share: TopicRegistration,
+    _topic_registration: TopicRegistration,
 }
 
 impl Subscription {
@@ -271,8 +271,8 @@ impl Subscription {
     /// must then read the latest state, because only later changes wake it again.
     pub fn take(&mut self) -> Option<Revision> {
         let hit = self.listener.take_fired_triggers().pop()?;
-        self.trigger = self.index.set(&self.listener, SUBSCRIBER, &self.range);
-        Some(hit.first)
+        self.trigger = self.index.set(&self.listener, SUBSCRIPTION_WATCH_ID, &self.range);
+        Some(hit.first_revision)
     }
 }
 
@@ -298,15 +298,16 @@ impl Triggers {
         }
     }
 
-    fn fire_triggers(&mut self, range: &Arc<KeyRange>, first: Revision) {
+    fn fire_triggers(&mut self, range: &Arc<KeyRange>, first_revision: Revision) {
         for (serial, TriggerOwner { listener, id }) in self.ranges.remove(range).unwrap_or_default()
         {
             self.steps += 1;
-            self.last_woken_revision = self.last_woken_revision.max(first);
-            locked(&listener.fired_triggers).push(FiredTrigger { id, serial, first });
-            let is_listed = self.to_wake.last().is_some_and(|last| Arc::ptr_eq(last, &listener));
+            self.last_woken_revision = self.last_woken_revision.max(first_revision);
+            locked(&listener.fired_triggers).push(FiredTrigger { id, serial, first_revision });
+            let is_listed =
+                self.listeners_to_wake.last().is_some_and(|last| Arc::ptr_eq(last, &listener));
             if !is_listed {
-                self.to_wake.push(listener);
+                self.listeners_to_wake.push(listener);
             }
         }
     }

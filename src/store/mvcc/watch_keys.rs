@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A watcher is usual if its key and the end of its range have at most this size together.
-const MAX_USUAL_BYTES: usize = 1 << 10;
+const LONG_KEY_THRESHOLD_BYTES: usize = 1 << 10;
 /// The most bytes that the keys of all watchers with long keys may take together.
-const MAX_LONG_BYTES: usize = 32 << 20;
+const LONG_KEY_BUDGET_BYTES: usize = 32 << 20;
 
 /// The size of the long keys of all watchers. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -17,22 +17,22 @@ pub struct KeyBudget(Arc<AtomicUsize>);
 
 /// One watcher's part of the [`KeyBudget`]. Dropping it returns that part.
 #[derive(Debug)]
-pub struct KeyShare {
+pub struct KeyBudgetPermit {
     budget: KeyBudget,
     bytes: usize,
 }
 
 impl KeyBudget {
     /// The share for a watcher whose keys have `key_bytes`; `None` if too little is left.
-    pub fn take(&self, key_bytes: usize) -> Option<KeyShare> {
-        let bytes = if key_bytes > MAX_USUAL_BYTES { key_bytes } else { 0 };
-        let add = |used: usize| Some(used + bytes).filter(|sum| *sum <= MAX_LONG_BYTES);
+    pub fn take(&self, key_bytes: usize) -> Option<KeyBudgetPermit> {
+        let bytes = if key_bytes > LONG_KEY_THRESHOLD_BYTES { key_bytes } else { 0 };
+        let add = |used: usize| Some(used + bytes).filter(|sum| *sum <= LONG_KEY_BUDGET_BYTES);
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
-        Some(KeyShare { budget: self.clone(), bytes })
+        Some(KeyBudgetPermit { budget: self.clone(), bytes })
     }
 }
 
-impl Drop for KeyShare {
+impl Drop for KeyBudgetPermit {
     fn drop(&mut self) {
         self.budget.0.fetch_sub(self.bytes, Ordering::Relaxed);
     }

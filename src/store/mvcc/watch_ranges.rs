@@ -24,21 +24,21 @@ impl Marked for Arc<KeyRange> {
 #[derive(Default)]
 pub struct RangeMap<T> {
     /// The ranges of one key. There can be very many, and a hash finds them most quickly.
-    single: HashMap<Bytes, (Arc<KeyRange>, T)>,
-    wide: BTreeMap<Arc<KeyRange>, T>,
-    /// The keys of `wide`, in the same order.
-    searchable: List<Arc<KeyRange>>,
+    single_keys: HashMap<Bytes, (Arc<KeyRange>, T)>,
+    wide_ranges: BTreeMap<Arc<KeyRange>, T>,
+    /// The keys of `wide_ranges`, in the same order.
+    wide_range_index: List<Arc<KeyRange>>,
 }
 
 impl<T: Default> RangeMap<T> {
     pub fn is_empty(&self) -> bool {
-        self.single.is_empty() && self.wide.is_empty()
+        self.single_keys.is_empty() && self.wide_ranges.is_empty()
     }
 
     /// All ranges, in order.
     pub fn ranges(&self) -> Vec<Arc<KeyRange>> {
-        let single = self.single.values().map(|(range, _)| range);
-        let mut all = Vec::from_iter(single.chain(self.wide.keys()).cloned());
+        let single = self.single_keys.values().map(|(range, _)| range);
+        let mut all = Vec::from_iter(single.chain(self.wide_ranges.keys()).cloned());
         all.sort_unstable();
         all
     }
@@ -46,24 +46,24 @@ impl<T: Default> RangeMap<T> {
     /// The value of `range`, which is added if it is missing.
     pub fn entry(&mut self, range: Arc<KeyRange>) -> &mut T {
         if range.is_single_key() {
-            let entry = self.single.entry(range.start.clone());
+            let entry = self.single_keys.entry(range.start.clone());
             let (_, value) = entry.or_insert_with(|| (range, T::default()));
             return value;
         }
-        if !self.wide.contains_key(&range) {
-            self.searchable.insert(self.position(&range), range.clone());
+        if !self.wide_ranges.contains_key(&range) {
+            self.wide_range_index.insert(self.position(&range), range.clone());
         }
-        self.wide.entry(range).or_default()
+        self.wide_ranges.entry(range).or_default()
     }
 
     pub fn remove(&mut self, range: &KeyRange) -> Option<T> {
         if range.is_single_key() {
-            let (_, value) = self.single.remove(&range.start)?;
-            self.single.shrink_to(MIN_CAPACITY.max(4 * self.single.len()));
+            let (_, value) = self.single_keys.remove(&range.start)?;
+            self.single_keys.shrink_to(MIN_CAPACITY.max(4 * self.single_keys.len()));
             return Some(value);
         }
-        let value = self.wide.remove(range)?;
-        let removed = self.searchable.remove(self.position(range));
+        let value = self.wide_ranges.remove(range)?;
+        let removed = self.wide_range_index.remove(self.position(range));
         assert_eq!(*removed, *range, "another range is removed");
         Some(value)
     }
@@ -73,15 +73,15 @@ impl<T: Default> RangeMap<T> {
         &'a self,
         key: &'a [u8],
     ) -> impl Iterator<Item = (&'a Arc<KeyRange>, &'a T)> {
-        let single = self.single.get(key).map(|(range, value)| (range, value));
-        let (begun, _) = self.searchable.search(|range| *range.start <= *key);
-        let candidates = self.searchable.marked(0..begun, |end| end.is_after(key));
+        let single = self.single_keys.get(key).map(|(range, value)| (range, value));
+        let (begun, _) = self.wide_range_index.search(|range| *range.start <= *key);
+        let candidates = self.wide_range_index.marked(0..begun, |end| end.is_after(key));
         let wide = candidates.filter(|range| range.end.is_after(key));
-        wide.map(|range| (range, &self.wide[range])).chain(single)
+        wide.map(|range| (range, &self.wide_ranges[range])).chain(single)
     }
 
     fn position(&self, range: &KeyRange) -> usize {
-        let (position, _) = self.searchable.search(|other| **other < *range);
+        let (position, _) = self.wide_range_index.search(|other| **other < *range);
         position
     }
 }

@@ -12,7 +12,7 @@ use crate::state::{Change, Keys, Revision, Version, returned_bytes};
 use crate::topics::TopicRegistration;
 use crate::watch_cache::{EventCache, EventQuery};
 use crate::watch_index::Trigger;
-use crate::watch_keys::KeyShare;
+use crate::watch_keys::KeyBudgetPermit;
 use crate::watch_response::{compacted, response};
 
 /// A response takes no further revision once it is this large. One revision is never split, unless
@@ -56,7 +56,7 @@ impl RevisionRange {
 pub struct Watcher {
     pub request: WatchCreateRequest,
     pub range: Arc<KeyRange>,
-    _shares: (KeyShare, TopicRegistration),
+    _guards: (KeyBudgetPermit, TopicRegistration),
     /// The watcher's latest trigger in the index.
     pub trigger: Trigger,
     /// The first revision whose events the watcher may still get.
@@ -121,7 +121,7 @@ struct ResponsePlan<'a> {
     /// The memory that the events will take.
     bytes: u64,
     /// The first revision that did not fit, if there is one.
-    rest_from: Option<Revision>,
+    resume_revision: Option<Revision>,
 }
 
 impl<'a> ResponsePlan<'a> {
@@ -133,7 +133,7 @@ impl<'a> ResponsePlan<'a> {
             let is_new_revision = change.revision() > newest;
             let is_full = plan.bytes >= RESPONSE_BYTES || revisions == RESPONSE_REVISIONS;
             if is_new_revision && is_full {
-                plan.rest_from = Some(change.revision());
+                plan.resume_revision = Some(change.revision());
                 break;
             }
 
@@ -176,7 +176,7 @@ impl Watcher {
     pub const fn new(
         request: WatchCreateRequest,
         range: Arc<KeyRange>,
-        shares: (KeyShare, TopicRegistration),
+        shares: (KeyBudgetPermit, TopicRegistration),
         trigger: Trigger,
         compacted: Revision,
     ) -> Watcher {
@@ -184,7 +184,7 @@ impl Watcher {
             next_revision: request.start_revision,
             request,
             range,
-            _shares: shares,
+            _guards: shares,
             trigger,
             compacted,
             is_active: false,
@@ -262,10 +262,10 @@ impl Watcher {
 
         let events = plan.events.iter().map(|planned| reading.event(planned));
         let events = events.collect::<Result<Vec<_>, _>>()?;
-        if plan.rest_from.is_none() {
+        if plan.resume_revision.is_none() {
             cache.keep(wanted, &events);
         }
-        self.next_revision = plan.rest_from.unwrap_or(up_to_date);
+        self.next_revision = plan.resume_revision.unwrap_or(up_to_date);
         Ok(events)
     }
 }

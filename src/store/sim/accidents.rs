@@ -19,24 +19,24 @@ use crate::process::RESTART_AFTER;
 use crate::quota;
 use crate::workload::{get, put, put_of};
 
-const MOMENT: Micros = Micros::from_millis(20);
+const SHORT_DELAY: Micros = Micros::from_millis(20);
 const SECOND: Micros = Micros::from_seconds(1);
 /// A downtime so long that the member stays down until the scenario restarts it explicitly.
-pub const UNTIL_BOOTED: Micros = Micros::from_seconds(100_000);
+pub const UNTIL_RESTARTED: Micros = Micros::from_seconds(100_000);
 /// The possible delays, in seconds, with which the members that hold the last writes restart after
 /// the other members.
-const TOGETHER: &[u64] = &[0];
-const WITHIN_PATIENCE: &[u64] = &[0, 6];
-const AT_ANY_TIME: &[u64] = &[0, 6, 20];
+const NO_RESTART_DELAY: &[u64] = &[0];
+const SHORT_RESTART_DELAYS: &[u64] = &[0, 6];
+const ANY_RESTART_DELAYS: &[u64] = &[0, 6, 20];
 
 /// The role of each host in one failure scenario.
 pub struct Roles {
     /// The host that receives the last writes and then suffers the failure.
     pub victim: usize,
     /// The other hosts that hold the last writes. With the victim, they are a bare majority.
-    pub keepers: Vec<usize>,
+    pub up_to_date_hosts: Vec<usize>,
     /// The remaining hosts, a minority that may lack the last writes.
-    pub behind: Vec<usize>,
+    pub lagging_hosts: Vec<usize>,
 }
 
 impl Cluster {
@@ -69,16 +69,17 @@ impl Cluster {
         self.wait_for_recovery();
         self.run_for(SECOND);
         let leader = self.leader().expect("a healthy cluster has a leader");
-        let mut keepers = self.running();
-        keepers.sort_by_cached_key(|host| (*host != leader, self.random.below(u64::MAX)));
-        let behind = keepers.split_off(keepers.len() / 2 + 1);
-        let victim = keepers.remove(self.random.below(keepers.len() as u64) as usize);
-        Roles { victim, keepers, behind }
+        let mut up_to_date_hosts = self.running();
+        up_to_date_hosts.sort_by_cached_key(|host| (*host != leader, self.random.below(u64::MAX)));
+        let lagging_hosts = up_to_date_hosts.split_off(up_to_date_hosts.len() / 2 + 1);
+        let victim =
+            up_to_date_hosts.remove(self.random.below(up_to_date_hosts.len() as u64) as usize);
+        Roles { victim, up_to_date_hosts, lagging_hosts }
     }
 
     /// A random value size. The value may share a disk page with others, fill about one page, or
     /// need several.
-    fn any_size(&mut self) -> u64 {
+    fn random_value_size(&mut self) -> u64 {
         let most = *self.random.pick(&[200, 200, 200, 5_000, 20_000]).expect("there are some");
         self.random.below(most)
     }
@@ -88,33 +89,33 @@ impl Cluster {
         for _ in 0..=self.random.below(8) {
             let leader = self.leader().expect("a healthy cluster has a leader");
             let key = format!("k{}", self.judge.commit()).into();
-            let value = vec![self.random.below(3) as u8; self.any_size() as usize].into();
+            let value = vec![self.random.below(3) as u8; self.random_value_size() as usize].into();
             self.must_put(leader, [PutRequest { key, value, ..PutRequest::default() }].into_iter());
-            self.run_for(MOMENT);
+            self.run_for(SHORT_DELAY);
         }
     }
 
     /// Cuts the power of each of `hosts` that is running.
-    pub fn switch_off(&mut self, hosts: &[usize]) {
+    pub fn cut_power_of(&mut self, hosts: &[usize]) {
         for &host in hosts {
-            self.crash(host, true, UNTIL_BOOTED);
+            self.crash(host, true, UNTIL_RESTARTED);
         }
     }
 
     /// Makes writes that only a bare majority gets, or that the others get late (rule R75).
     fn write_to_bare_majority(&mut self, roles: &Roles) {
         if self.one_in(2) {
-            self.switch_off(&roles.behind);
+            self.cut_power_of(&roles.lagging_hosts);
         }
         self.write_some();
     }
 
-    /// Restarts the members that are down, in random order. The `keepers`, which hold the last
-    /// writes, start after a delay drawn from `delays` (in seconds).
+    /// Restarts the members that are down, in random order. The `up_to_date_hosts`, which hold the
+    /// last writes, start after a delay drawn from `delays` (in seconds).
     fn restart_stopped_members(&mut self, roles: &Roles, delays: &[u64]) {
         let delay = Micros::from_seconds(*self.random.pick(delays).expect("there are some"));
         for host in 0..self.hosts.len() {
-            let late = if roles.keepers.contains(&host) { delay } else { Micros(0) };
+            let late = if roles.up_to_date_hosts.contains(&host) { delay } else { Micros(0) };
             let at = self.now + late + Micros(self.random.below(RESTART_AFTER.0));
             self.at(at, move |cluster| cluster.start(host));
         }
@@ -127,7 +128,7 @@ impl Cluster {
 
     /// Replaces the data directory of the stopped `host` with `copy`.
     pub fn roll_back(&mut self, host: usize, copy: Disk) {
-        self.note(host, format_args!("is rolled back"));
+        self.log_event(host, format_args!("is rolled back"));
         self.hosts[host].was_rolled_back = true;
         *self.hosts[host].files.disk() = copy;
     }
@@ -148,7 +149,7 @@ impl Cluster {
         for host in self.running() {
             let names = self.files_read_at_startup(host);
             let log_free_at = self.process(host).log_free_at;
-            self.switch_off(&[host]);
+            self.cut_power_of(&[host]);
             if self.now <= log_free_at {
                 // The power loss may have ruined a page already.
                 continue;
@@ -160,45 +161,45 @@ impl Cluster {
                 at = self.random.below((used + PAGE_BYTES / 2) as u64) as usize;
             }
             if self.one_in(4) {
-                self.note(host, format_args!("has a stale page at byte {at} of {name}"));
+                self.log_event(host, format_args!("has a stale page at byte {at} of {name}"));
                 self.hosts[host].files.disk().make_stale(&name, at, &mut earlier[host]);
             } else {
-                self.spoil_page(host, &name, at);
+                self.corrupt_page(host, &name, at);
             }
         }
-        self.restart_stopped_members(roles, AT_ANY_TIME);
+        self.restart_stopped_members(roles, ANY_RESTART_DELAYS);
         self.count("crashes with a bad page at each member");
     }
 
     /// The power fails during a write, and the largest minority does not come back.
     fn power_loss_during_write(&mut self, roles: &Roles) {
         self.write_some();
-        let size = self.any_size();
+        let size = self.random_value_size();
         self.ask(roles.victim, put_of(size));
         let span = self.random_time_up_to_double(self.setup.sync);
         self.run_for(span);
-        self.switch_off(&self.running());
-        let others = if self.one_in(2) { &roles.keepers } else { &roles.behind };
+        self.cut_power_of(&self.running());
+        let others = if self.one_in(2) { &roles.up_to_date_hosts } else { &roles.lagging_hosts };
         for &host in others.iter().chain([&roles.victim]) {
             self.start(host);
         }
         self.run_until(Micros::from_seconds(20), |it| it.leader().is_some());
         let serves = self.leader().is_some_and(|leader| self.call(leader, put()).is_ok());
         assert!(serves, "an ordinary crash needs an operator");
-        self.restart_stopped_members(roles, TOGETHER);
+        self.restart_stopped_members(roles, NO_RESTART_DELAY);
         self.count("power losses during a write");
     }
 
     /// Crashes all members, and destroys more pages at the end of the victim's log than the log's
     /// parity can restore.
-    fn bad_end(&mut self, roles: &Roles) {
+    fn destroy_log_tail(&mut self, roles: &Roles) {
         self.write_to_bare_majority(roles);
-        self.switch_off(&self.running());
+        self.cut_power_of(&self.running());
         let (name, end) = self.end_of_log(roles.victim);
         for page in 0..2 + self.random.below(3) as usize {
-            self.spoil_page(roles.victim, &name, end.saturating_sub(page * PAGE_BYTES));
+            self.corrupt_page(roles.victim, &name, end.saturating_sub(page * PAGE_BYTES));
         }
-        self.restart_stopped_members(roles, WITHIN_PATIENCE);
+        self.restart_stopped_members(roles, SHORT_RESTART_DELAYS);
         self.count("logs without their last pages");
     }
 
@@ -208,9 +209,9 @@ impl Cluster {
         let synced = self.copy_of_disk(roles.victim);
         self.write_to_bare_majority(roles);
         let crashing = if self.one_in(2) { self.running() } else { vec![roles.victim] };
-        self.switch_off(&crashing);
+        self.cut_power_of(&crashing);
         self.roll_back(roles.victim, synced);
-        self.restart_stopped_members(roles, TOGETHER);
+        self.restart_stopped_members(roles, NO_RESTART_DELAY);
         self.count("lost writes");
     }
 
@@ -222,24 +223,24 @@ impl Cluster {
         if self.setup.members > 1 && self.one_in(2) {
             copy = SharedFiles::new(0).disk().clone();
         }
-        self.crash(roles.victim, false, MOMENT);
+        self.crash(roles.victim, false, SHORT_DELAY);
         self.wait_for_recovery();
         self.run_for(SECOND);
-        self.switch_off(&roles.behind);
+        self.cut_power_of(&roles.lagging_hosts);
         self.run_until(Micros::from_seconds(20), |it| it.leader().is_some());
         self.write_some();
-        self.switch_off(&self.running());
+        self.cut_power_of(&self.running());
         self.roll_back(roles.victim, copy);
         for _ in 0..self.random.below(4) {
             self.start(roles.victim);
             self.run_for(SECOND + SECOND);
-            self.crash(roles.victim, false, UNTIL_BOOTED);
+            self.crash(roles.victim, false, UNTIL_RESTARTED);
         }
         if self.one_in(2) {
             self.start(roles.victim);
             self.run_for(SECOND + SECOND);
         }
-        self.restart_stopped_members(roles, AT_ANY_TIME);
+        self.restart_stopped_members(roles, ANY_RESTART_DELAYS);
         self.count("old folders");
     }
 
@@ -250,14 +251,14 @@ impl Cluster {
         let names = self.files_read_at_startup(roles.victim);
         let log_free_at = self.process(roles.victim).log_free_at;
         let is_writing = self.now <= log_free_at;
-        self.switch_off(&self.running());
+        self.cut_power_of(&self.running());
         // A power loss during a write may have ruined a page already.
         if !is_writing && self.one_in(2) {
             let name = self.random.pick(&names).expect("a member has files");
-            self.spoil_page(roles.victim, name, 0);
+            self.corrupt_page(roles.victim, name, 0);
         }
         self.convert_directory(roles.victim);
-        self.restart_stopped_members(roles, AT_ANY_TIME);
+        self.restart_stopped_members(roles, ANY_RESTART_DELAYS);
     }
 
     /// Moves the victim's data directory away while it runs, and puts the directory back for its
@@ -266,21 +267,24 @@ impl Cluster {
         let victim = roles.victim;
         self.write_some();
         self.run_for(SECOND);
-        let log_end = self.process(victim).synced.index;
+        let log_end = self.process(victim).synced_log_end.index;
         self.input(victim, Node::on_directory_lost);
         let refusal = self.input(victim, |node, now| node.write(now, Write::Compact(1)));
         assert!(self.node(victim).waiting_requests() == 0, "request {refusal} is not refused");
         let is_alone = self.hosts.len() == 1;
         if !is_alone {
-            self.ask(roles.behind[0], put());
+            self.ask(roles.lagging_hosts[0], put());
             let has_other_leader = |it: &Cluster| it.leader().is_some_and(|host| host != victim);
             assert!(self.run_until(Micros::from_seconds(20), has_other_leader), "it keeps leading");
             self.write_some();
         }
-        assert!(self.process(victim).synced.index == log_end, "a lost directory takes a write");
+        assert!(
+            self.process(victim).synced_log_end.index == log_end,
+            "a lost directory takes a write"
+        );
         // The others must have everything, also if the victim was in the bare majority before.
-        self.switch_off(&self.running());
-        self.restart_stopped_members(roles, TOGETHER);
+        self.cut_power_of(&self.running());
+        self.restart_stopped_members(roles, NO_RESTART_DELAY);
         self.count("lost folders");
     }
 
@@ -289,7 +293,7 @@ impl Cluster {
     fn destroy_file_of_only_member(&mut self) {
         self.write_some();
         let names = self.files_read_at_startup(0);
-        self.switch_off(&[0]);
+        self.cut_power_of(&[0]);
         let name = self.random.pick(&names).expect("a member has files");
         self.destroy(0, name);
         let kept = self.start_alone_as_advised(0);
@@ -308,7 +312,7 @@ impl Cluster {
             Cluster::lost_directory,
             Cluster::bad_pages,
             Cluster::power_loss_during_write,
-            Cluster::bad_end,
+            Cluster::destroy_log_tail,
             Cluster::lost_writes,
             Cluster::old_directory,
         ];
@@ -340,6 +344,6 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     let snapshot_entries = *random.pick(&[6, 1_000]).expect("there are some");
     let old = std::mem::replace(cluster, Cluster::on_real_pages(seed, founders, snapshot_entries));
     cluster.counts = old.counts;
-    cluster.story = old.story.map(|story| story + "A new cluster has accidents.\n");
+    cluster.event_log = old.event_log.map(|story| story + "A new cluster has accidents.\n");
     cluster.run_failure_scenarios();
 }

@@ -15,7 +15,7 @@ use crate::process::{RESTART_AFTER, value_files};
 
 /// How soon a member whose term file is lost asks the other members again for an upper bound on its
 /// term.
-const ASK_AGAIN_AFTER: Micros = Micros::from_millis(200);
+const TERM_QUERY_INTERVAL: Micros = Micros::from_millis(200);
 
 impl Cluster {
     /// Opens the files of `host` as the server does. `None` if it must wait for other members.
@@ -29,10 +29,10 @@ impl Cluster {
         if !has_run {
             return Some(self.open(host));
         }
-        let initial = &self.hosts[0].known;
+        let initial = &self.hosts[0].initial_members;
         let restart = Restart {
             me: own.rank,
-            first_incarnation: own.since,
+            first_incarnation: own.first_incarnation,
             initial_members: initial,
             is_last_member: false,
             accepts_loss: false,
@@ -44,9 +44,9 @@ impl Cluster {
         if let Err(cause) = &opened
             && cause.next_step(restart) == RecoveryStep::AskOthers
         {
-            assert!(self.may_have_forgotten(host), "a member loses its term: {cause:?}");
+            assert!(self.may_have_lost_synced_write(host), "a member loses its term: {cause:?}");
             let Some(all) = self.term_bound_of(host) else {
-                self.at(self.now + ASK_AGAIN_AFTER, move |cluster| cluster.start(host));
+                self.at(self.now + TERM_QUERY_INTERVAL, move |cluster| cluster.start(host));
                 return None;
             };
             opened = Disk::open_with_term(handle, &values, restart, cause, all, id);
@@ -56,7 +56,7 @@ impl Cluster {
             Ok((disk, recovered)) => {
                 if !recovered.repairs.is_empty() {
                     let repairs = &recovered.repairs;
-                    self.note(host, format_args!("repairs {repairs:?}"));
+                    self.log_event(host, format_args!("repairs {repairs:?}"));
                     self.count("repairs at a start");
                 }
                 Some(Ok((disk, recovered)))
@@ -72,7 +72,7 @@ impl Cluster {
             }
             Err(StartupFailure::Forked) => {
                 self.count("members removed as advised");
-                self.leaving = Some(host);
+                self.host_being_removed = Some(host);
                 self.retire(host);
                 None
             }
@@ -94,13 +94,13 @@ impl Cluster {
     }
 
     /// Whether `host` has had an accident that can lose a synced write.
-    fn may_have_forgotten(&self, host: usize) -> bool {
+    fn may_have_lost_synced_write(&self, host: usize) -> bool {
         self.damaged_host == Some(host) || self.hosts[host].was_rolled_back
     }
 
     /// Stops `host`, because another member has found its data directory to be outdated.
     pub fn on_outdated_directory(&mut self, host: usize, flag: Flag) {
-        assert!(self.may_have_forgotten(host), "an intact disk counts as outdated");
+        assert!(self.may_have_lost_synced_write(host), "an intact disk counts as outdated");
         self.count("outdated folders");
         let is_killed_first = flag == Flag::Outdated && self.one_in(2);
         if !is_killed_first && let Err(error) = flag.set(&mut self.hosts[host].files) {
@@ -119,7 +119,7 @@ impl Cluster {
             let restart = Restart {
                 me: own.rank,
                 first_incarnation: 0,
-                initial_members: &own.known,
+                initial_members: &own.initial_members,
                 is_last_member: false,
                 accepts_loss,
             };
@@ -130,7 +130,10 @@ impl Cluster {
             Ok((_, recovered)) => {
                 // Only damage to the very last write can be mistaken for a torn write, and the
                 // member always reports that it dropped one.
-                return recovered.torn_write.is_none().then(|| recovered.stored.log.last_index());
+                return recovered
+                    .torn_write
+                    .is_none()
+                    .then(|| recovered.raft_state.log.last_index());
             }
             Err(StartupFailure::LostOnlyCopy { intact, .. }) => intact,
             Err(other) => panic!("a lone member names no way to start it: {other:?}"),
@@ -160,12 +163,12 @@ fn force_new_cluster_from_disk(
     said: IntactPrefix,
 ) -> String {
     assert!(said.index > 0, "an empty store replaces a damaged one");
-    let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+    let whole = recovery::with_whole_log(recovered.state.clone(), recovered.raft_state.log.clone());
     let keys = &whole.state.keys;
     let is_as_said = keys.count() == said.keys && keys.revision() == said.revision;
     assert!(is_as_said, "a recovery keeps something else than {said:?}");
-    let alone =
-        recovery::single_member_snapshot(whole, id, recovered.stored.term).expect("it is a member");
+    let alone = recovery::single_member_snapshot(whole, id, recovered.raft_state.term)
+        .expect("it is a member");
     let kept_in = recovery::start_from(alone, &mut disk, &mut recovered).expect("the disk works");
     kept_in.expect("a recovery keeps no old files")
 }

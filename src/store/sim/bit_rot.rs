@@ -12,7 +12,7 @@ use crate::process::SEGMENT_BYTES;
 
 const KEYS: [&str; 4] = ["r1", "r2", "r3", "r4"];
 /// The time for restarts, for repairs, and for saving them.
-const SETTLING: Micros = Micros::from_seconds(8);
+const SETTLING_TIME: Micros = Micros::from_seconds(8);
 
 /// The value for `key`. It is unique in a run, so that it can be found in the members' files.
 fn value_of(key: &str) -> Bytes {
@@ -137,7 +137,7 @@ impl Cluster {
         let host = self.any_running().expect("a member runs");
         match self.random.below(4) {
             0 => self.crash(host, true, Micros::from_millis(200)),
-            1 => self.hosts[host].applies_from = self.now + Micros::from_seconds(4),
+            1 => self.hosts[host].apply_stalled_until = self.now + Micros::from_seconds(4),
             _ => {}
         }
         for key in KEYS {
@@ -156,7 +156,7 @@ impl Cluster {
         let revision = self.judge.model.latest().revision;
         let host = self.any_running().expect("a member runs");
         self.ask(host, Call::Write(Write::Compact(revision)));
-        self.run_for(SETTLING);
+        self.run_for(SETTLING_TIME);
     }
 
     /// Restarts the members one by one, with a scrub (the background check of stored values) that
@@ -199,7 +199,7 @@ pub fn check(cluster: &mut Cluster) {
             cluster.input(host, |_, _| {});
         }
     }
-    cluster.run_for(SETTLING);
+    cluster.run_for(SETTLING_TIME);
     // An election can reveal that a member's data directory has diverged from the cluster's. The
     // operator has then removed that member (rule R80).
     for &host in hosts.iter().filter(|host| !cluster.hosts[**host].is_retired) {

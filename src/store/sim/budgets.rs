@@ -13,15 +13,15 @@ use crate::workload::put;
 
 /// One run in this many has a resource budget. Such runs are rare because their load test takes
 /// longer than a whole ordinary run.
-const EVERY: u64 = 100;
+const SEED_INTERVAL: u64 = 100;
 /// The time that the controller gets to adapt after the load changes. Resource usage is then
 /// measured for the same time.
-const SETTLING: Micros = Micros::from_seconds(30);
+const SETTLING_TIME: Micros = Micros::from_seconds(30);
 /// The measured resource usage may exceed its limit by this factor.
-const KEPT: f64 = 1.1;
+const TOLERANCE_FACTOR: f64 = 1.1;
 
 const fn has_budget(seed: u64) -> bool {
-    seed % EVERY == 2
+    seed % SEED_INTERVAL == 2
 }
 
 /// The resource budget that applies while a run injects faults. Even that phase's few requests
@@ -91,7 +91,8 @@ impl Cluster {
                     self.run_for(Micros(100 * ticks.unwrap_or(1)));
                 }
                 Writers::Serial(clients) => {
-                    (self.process(host).asked.len()..clients).for_each(|_| self.ask(host, put()));
+                    (self.process(host).pending_calls.len()..clients)
+                        .for_each(|_| self.ask(host, put()));
                     self.run_for(Micros(500));
                 }
             }
@@ -100,19 +101,20 @@ impl Cluster {
 
     /// Lets the controller settle on `writers`, and measures the time after that.
     pub fn settle_on(&mut self, host: usize, writers: Writers) -> Settled {
-        self.write_for(host, writers, SETTLING);
+        self.write_for(host, writers, SETTLING_TIME);
         let written = |it: &mut Cluster| {
             Vec::from_iter(it.running().into_iter().map(|host| it.process(host).log_bytes))
         };
         let before = written(self);
-        let known_news = self.budget_news.len();
+        let known_news = self.budget_events.len();
         self.counts.clear();
-        self.waited = Default::default();
-        self.write_for(host, writers, SETTLING);
+        self.latency_stats = Default::default();
+        self.write_for(host, writers, SETTLING_TIME);
         let bytes = written(self).into_iter().zip(before).map(|(now, then)| now - then).max();
-        let counts = [self.counted("messages"), self.counted("syncs"), bytes.unwrap_or(0)];
-        let rate = |it: Resource| counts[it as usize] as f64 / SETTLING.as_seconds() * it.seconds();
-        let gaps = self.budget_news[known_news..].iter().filter_map(|news| match news {
+        let counts = [self.count_of("messages"), self.count_of("syncs"), bytes.unwrap_or(0)];
+        let rate =
+            |it: Resource| counts[it as usize] as f64 / SETTLING_TIME.as_seconds() * it.seconds();
+        let gaps = self.budget_events[known_news..].iter().filter_map(|news| match news {
             BudgetEvent::Decision(BudgetDecision {
                 choice: BudgetSetting::Batches { gap_us, .. },
                 measured_saving: None,
@@ -135,8 +137,8 @@ impl Cluster {
         let facts = format!("{writers:?} give {settled:?} and {balance:?}");
         let spent = settled.spent[balance.resource as usize];
         let limit = balance.shortfall.map_or(balance.allowed, |it| it.smallest);
-        assert!(spent <= KEPT * limit, "a budget is exceeded without a word: {facts}");
-        assert!(self.waited.longest <= Goals::LATENCY, "a write misses its goal: {facts}");
+        assert!(spent <= TOLERANCE_FACTOR * limit, "a budget is exceeded without a word: {facts}");
+        assert!(self.latency_stats.longest <= Goals::LATENCY, "a write misses its goal: {facts}");
         // Random arrivals can cause one correction and its reversal. An oscillating controller
         // would reverse more often.
         let turns = settled.gaps_us.windows(3).filter(|it| (it[0] < it[1]) != (it[1] < it[2]));
@@ -162,7 +164,7 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     let mut setup = setup(members, budget);
     setup.set_delays(Micros(pick(&[300, 2_000, 10_000])), Micros(pick(&[2_000, 8_000])));
     let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
-    cluster.story = old.story.map(|story| story + "A new cluster has a budget.\n");
+    cluster.event_log = old.event_log.map(|story| story + "A new cluster has a budget.\n");
     let leaders = cluster.judge.leaders.len();
     for _ in 0..3 {
         let writers = match pick(&[0, 0, 0, 1, 2]) {

@@ -207,9 +207,9 @@ impl Case {
     /// Runs the cluster, and describes each event in a line.
     pub fn story(&self) -> String {
         let mut cluster = self.cluster();
-        cluster.story = Some(format!("{self:?}\n"));
+        cluster.event_log = Some(format!("{self:?}\n"));
         let verdict = self.check(&mut cluster).map_or_else(|one| one.detail, |()| "good".into());
-        cluster.story.unwrap_or_default() + &verdict + "\n"
+        cluster.event_log.unwrap_or_default() + &verdict + "\n"
     }
 
     fn cluster(&self) -> Cluster {
@@ -231,7 +231,7 @@ impl Case {
             cluster.repeat(operator_gap, FAULTS_END, Cluster::change_limit);
         }
         if self.is_spread_out {
-            cluster.spread_out(FAULTS_END);
+            cluster.vary_network_delays(FAULTS_END);
         }
         for &(time, seed) in &self.faults {
             cluster.at(time, move |cluster| cluster.inject_fault(seed));
@@ -256,7 +256,7 @@ impl Case {
             starvation::check(cluster);
             cluster.balance().check();
             cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
-            cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
+            cluster.counts.insert("leases expired", cluster.judge.lease_expired_at.len() as u64);
             cluster.counts.insert("early commits at followers", cluster.judge.early_commits);
             distance::check(cluster, self.seed);
             accidents::check(cluster, self.seed);

@@ -9,7 +9,7 @@ use crate::process::SEGMENT_BYTES;
 use crate::workload::{LONGEST_TTL, get, put};
 
 /// The time to elect a leader, to catch up and to finish membership changes.
-const RECOVERY: Micros = Micros::from_seconds(15);
+const RECOVERY_TIME: Micros = Micros::from_seconds(15);
 /// An upper bound for the entries of the last burst of requests.
 const BURST_BYTES: u64 = 48_000;
 /// An upper bound for a small put in the log's files.
@@ -20,7 +20,7 @@ pub fn after_faults(cluster: &mut Cluster) {
     for host in &cluster.hosts {
         host.files.fail_after(u64::MAX);
     }
-    cluster.run_for(RECOVERY + Micros::from_seconds(LONGEST_TTL));
+    cluster.run_for(RECOVERY_TIME + Micros::from_seconds(LONGEST_TTL));
     check_recovery(cluster);
     cluster.reopen_unused_connections();
     cluster.read_time = Micros(0);
@@ -45,9 +45,9 @@ pub fn lift_limits(cluster: &mut Cluster) {
 /// on fast machines.
 pub fn restore_fast_machines(cluster: &mut Cluster) {
     cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
-    cluster.patience = Micros::NEVER;
+    cluster.max_allowed_latency = Micros::NEVER;
     for host in &mut cluster.hosts {
-        host.distance = Micros(0);
+        host.extra_network_delay = Micros(0);
         host.install_time = Micros(0);
     }
     cluster.run_for(Micros::from_seconds(2));
@@ -58,8 +58,8 @@ fn check_recovery(cluster: &mut Cluster) {
     assert!(cluster.judge.model.latest().leases.is_empty(), "a lease never expires");
     let members = cluster.judge.members.clone();
     let voters = members.current().filter(|(_, member)| !member.is_learner).map(|(rank, _)| rank);
-    let is_done =
-        cluster.leaving.is_none() && cluster.configuration().voters == MemberSet::from_iter(voters);
+    let is_done = cluster.host_being_removed.is_none()
+        && cluster.configuration().voters == MemberSet::from_iter(voters);
     assert!(is_done, "a membership change never ends");
     for host in cluster.running() {
         let id = cluster.hosts[host].id;
@@ -75,14 +75,17 @@ fn check_recovery(cluster: &mut Cluster) {
         }
         let applied = cluster.node(host).state().index;
         assert!(applied == cluster.judge.commit(), "member {rank} stays at index {applied}");
-        assert!(cluster.process(host).asked.is_empty(), "member {rank} never answers a request");
+        assert!(
+            cluster.process(host).pending_calls.is_empty(),
+            "member {rank} never answers a request"
+        );
     }
     assert_eq!(cluster.running().len(), members.current().count(), "a member does not start");
 }
 
 /// An idle cluster keeps its leader, and sends little more than heartbeats and their replies.
 pub fn check_idle_cluster(cluster: &mut Cluster) {
-    let before = cluster.counted("messages");
+    let before = cluster.count_of("messages");
     let leaders = cluster.judge.leaders.len();
     let leader = cluster.leader().expect("a cluster at rest has a leader");
     let interval_of = |it: &Cluster| it.node(leader).raft().tuning().heartbeat_interval_us;
@@ -94,7 +97,7 @@ pub fn check_idle_cluster(cluster: &mut Cluster) {
         cluster.run_for(Micros(interval));
         shortest = shortest.min(interval_of(cluster));
     }
-    let idle = cluster.counted("messages") - before;
+    let idle = cluster.count_of("messages") - before;
     let followers = cluster.running().len() as u64 - 1;
     assert!(idle <= 12 * followers * interval / shortest, "an idle cluster sends {idle} messages");
     assert_eq!(cluster.judge.leaders.len(), leaders, "an idle cluster changes its leader");
@@ -114,10 +117,10 @@ pub fn max_request_latency(setup: &Setup) -> Micros {
 /// Checks that requests are now served without waiting for a timeout or a heartbeat.
 fn check_speed(cluster: &mut Cluster) {
     let Setup { latency, sync, .. } = cluster.setup;
-    cluster.patience = max_request_latency(&cluster.setup);
+    cluster.max_allowed_latency = max_request_latency(&cluster.setup);
     let span = Micros(4 * (latency + sync).0);
     cluster.repeat(Micros(span.0 / 16), cluster.now + span, Cluster::send_requests);
-    cluster.run_for(span + cluster.patience + Micros::from_seconds(LONGEST_TTL));
+    cluster.run_for(span + cluster.max_allowed_latency + Micros::from_seconds(LONGEST_TTL));
 }
 
 /// Checks that every member serves writes, and drops its old log entries after enough new ones.
@@ -126,7 +129,7 @@ pub fn check_space(cluster: &mut Cluster) {
         cluster.setup.settings;
     let hosts = cluster.running();
     // A segment stays until a snapshot has passed all its entries, even overwritten ones.
-    let puts = cluster.highest_written - cluster.judge.commit() + snapshot_entries;
+    let puts = cluster.highest_written_index - cluster.judge.commit() + snapshot_entries;
     for &host in hosts.iter().cycle().take(hosts.len() + puts as usize) {
         let rank = cluster.hosts[host].rank.0;
         let began = cluster.now;
@@ -135,7 +138,7 @@ pub fn check_space(cluster: &mut Cluster) {
     }
     cluster.run_for(Micros::from_seconds(1));
     for &host in &hosts {
-        let is_synced = cluster.process(host).synced.index == cluster.judge.commit();
+        let is_synced = cluster.process(host).synced_log_end.index == cluster.judge.commit();
         assert!(is_synced, "a member has not synced what it served a second ago");
     }
     for host in hosts {

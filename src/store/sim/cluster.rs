@@ -17,9 +17,9 @@ use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::{Index, Member, MemberSet, Micros, Term};
 
 use crate::balance::Balance;
-use crate::judge::{Asked, Judge, Reply};
+use crate::judge::{Judge, PendingCall, Reply};
 use crate::meters::Meters;
-use crate::times::Times;
+use crate::times::LatencyDistribution;
 use crate::watching::Watch;
 
 /// The disk page size in most runs. It is scaled down so that a few entries fill a log segment.
@@ -74,12 +74,12 @@ impl Setup {
 pub struct Host {
     pub id: u64,
     pub rank: Member,
-    pub since: u32,
+    pub first_incarnation: u32,
     /// The cluster's member list at the time when this host joined.
-    pub known: Arc<Members>,
+    pub initial_members: Arc<Members>,
     pub files: SharedFiles,
     /// The speed of this host's clock relative to true time, in parts per thousand.
-    pub rate: u64,
+    pub clock_rate: u64,
     pub process: Option<Process>,
     /// Whether this host has stopped for good.
     pub is_retired: bool,
@@ -87,15 +87,15 @@ pub struct Host {
     /// This host's disk is stalled until this time: no fsync completes earlier.
     pub stalled_until: Micros,
     /// No entry is applied before this time.
-    pub applies_from: Micros,
+    pub apply_stalled_until: Micros,
     /// The extra network delay of each message from or to this host.
-    pub distance: Micros,
+    pub extra_network_delay: Micros,
     /// The extra time to store a snapshot from the leader.
     pub install_time: Micros,
     /// The extra time of each sync.
     pub sync_delay: Micros,
     /// Fsync times measured on a real disk. One is drawn for each fsync and added to `sync_delay`.
-    pub sync_times: Option<Times>,
+    pub sync_times: Option<LatencyDistribution>,
     /// The bytes of the messages that this host has sent to each member, by the member's rank
     /// (index).
     pub sent_bytes: [u64; RANKS],
@@ -105,11 +105,11 @@ pub struct Host {
     pub starts: u64,
     /// The machine is powered off until this time, so connection attempts get no response, not even
     /// a refusal.
-    pub is_off_until: Micros,
-    /// The content of this host's `history` file. `synced_history` says how many of its bytes are
-    /// synced.
+    pub powered_off_until: Micros,
+    /// The content of this host's `history` file. `synced_history_bytes` says how many of its bytes
+    /// are synced.
     pub history_file: Vec<u8>,
-    pub synced_history: usize,
+    pub synced_history_bytes: usize,
 }
 
 /// Identifies one start of one member. The member's own incarnation number cannot do that, because
@@ -133,7 +133,7 @@ pub struct Process {
     pub disk: Disk<SharedFiles>,
     pub watch_index: WatchIndex,
     pub incarnation: u32,
-    pub started: Micros,
+    pub started_at: Micros,
     pub turn_at: Micros,
     /// How many consecutive turns of the node's event loop have asked for another turn immediately.
     pub busy_turns: u32,
@@ -142,15 +142,15 @@ pub struct Process {
     /// The bytes written to the log, counted in whole pages as a kernel would count them.
     pub log_bytes: u64,
     /// The term and the last log index that are synced to disk.
-    pub synced: LogEnd,
+    pub synced_log_end: LogEnd,
     /// The commit index up to which the checker (`Judge`) has verified this process.
     /// `checked_applied` is the same for the applied index.
     pub checked_commit: Index,
     pub checked_applied: Index,
-    pub asked: BTreeMap<RequestId, Asked>,
+    pub pending_calls: BTreeMap<RequestId, PendingCall>,
     pub links: [Link; RANKS],
     /// The members whose incoming connections this process believes to be open.
-    pub callers: MemberSet,
+    pub incoming_connections: MemberSet,
     /// For each follower that this leader has not yet sent its commit index, since when that has
     /// been so, by this process's clock.
     pub behind_since: BTreeMap<Member, Micros>,
@@ -174,12 +174,12 @@ pub struct Link {
     /// Whether an attempt to connect was refused since the connection was last open.
     pub was_refused: bool,
     /// The term and index of the last entry that was sent on this connection.
-    pub sent: LogEnd,
+    pub last_sent_entry: LogEnd,
     /// How many more times the leader may resend entries on this connection. Each rejected append
     /// allows one resend.
-    pub repeats: u32,
+    pub allowed_resends: u32,
     /// The frames that wait for the connection to open, each with the time at which it was queued.
-    pub waiting: Vec<(Micros, Vec<u8>)>,
+    pub queued_frames: Vec<(Micros, Vec<u8>)>,
 }
 
 /// One direction of the network between two hosts, beside what [`Setup`] says about all of them.
@@ -198,24 +198,24 @@ impl Path {
 
 /// A request that has ended.
 #[derive(Clone, Copy, Debug)]
-pub struct Served {
+pub struct FinishedRequest {
     pub host: usize,
     /// The kind of request; `None` for a query about a lease.
     pub kind: Option<RequestKind>,
-    pub asked_at: Micros,
-    pub took: Micros,
+    pub sent_at: Micros,
+    pub latency: Micros,
     pub has_failed: bool,
 }
 
 /// How long requests have waited.
 #[derive(Default)]
-pub struct Waited {
+pub struct LatencyStats {
     pub sum: Micros,
     pub longest: Micros,
     /// How many requests took longer than the default latency goal.
-    pub slow: u64,
+    pub slow_requests: u64,
     pub longest_queue: Micros,
-    pub last: RequestTimeline,
+    pub last_timeline: RequestTimeline,
 }
 
 pub struct Event {
@@ -240,12 +240,12 @@ pub struct Cluster {
     pub paths: BTreeMap<(usize, usize), Path>,
     /// Round trips measured on a real network, from one host to another. Simulated message delays
     /// vary as much as these samples do.
-    pub round_trips: BTreeMap<(usize, usize), Times>,
+    pub round_trips: BTreeMap<(usize, usize), LatencyDistribution>,
     /// Until when nothing gets from one host to another.
-    pub blocked: BTreeMap<(usize, usize), Micros>,
+    pub blocked_until: BTreeMap<(usize, usize), Micros>,
     /// Until when connection attempts from one host to another are actively refused, rather than
     /// just unanswered.
-    pub refused: BTreeMap<(usize, usize), Micros>,
+    pub refused_until: BTreeMap<(usize, usize), Micros>,
     /// Whether the nodes are told when their connection attempts are refused.
     pub reports_refusals: bool,
     /// Until this time, each acknowledged write is followed at once by a read at another member.
@@ -255,34 +255,34 @@ pub struct Cluster {
     /// The time that one read from a disk takes.
     pub read_time: Micros,
     /// The host that the operator is removing.
-    pub leaving: Option<usize>,
+    pub host_being_removed: Option<usize>,
     /// The one host that may lose a part of its log or its state file during the faults.
     pub damaged_host: Option<usize>,
     /// The highest index that any member has written to its disk.
-    pub highest_written: Index,
+    pub highest_written_index: Index,
     /// Whether the workload has clients with names and tokens.
     pub has_users: bool,
     /// When `laconic doctor` fetches the members' histories; `None` if the members keep none in
     /// this run.
-    pub asked_at: Option<Micros>,
+    pub diagnosed_at: Option<Micros>,
     pub watches: Vec<Watch>,
     pub judge: Judge,
     /// The latest answer to any client.
-    pub answer: Option<Result<Reply, Error>>,
+    pub last_reply: Option<Result<Reply, Error>>,
     /// The longest time that an answer may take.
-    pub patience: Micros,
-    pub waited: Waited,
+    pub max_allowed_latency: Micros,
+    pub latency_stats: LatencyStats,
     /// Every finished request, or `None` if this run does not record them.
-    pub served: Option<Vec<Served>>,
+    pub finished_requests: Option<Vec<FinishedRequest>>,
     /// What the members have reported about their leaders.
-    pub changes: Vec<LeaderChange>,
+    pub leader_changes: Vec<LeaderChange>,
     /// The events that the leaders' budget controllers have reported.
-    pub budget_news: Vec<BudgetEvent>,
+    pub budget_events: Vec<BudgetEvent>,
     /// The messages and fsyncs used by processes that have since stopped.
-    pub spent_before: Balance,
+    pub costs_of_past_processes: Balance,
     pub counts: Counts,
     /// The run's event log, with one line per event; `None` if it is not recorded.
-    pub story: Option<String>,
+    pub event_log: Option<String>,
 }
 
 impl Cluster {
@@ -323,7 +323,7 @@ impl Cluster {
 
     /// The messages and fsyncs that all processes of this run have used, with their minimums.
     pub fn balance(&self) -> Balance {
-        let mut sum = self.spent_before;
+        let mut sum = self.costs_of_past_processes;
         for host in self.running() {
             sum += Balance::of(self.node(host));
         }
@@ -358,12 +358,12 @@ impl Cluster {
         *self.counts.entry(name).or_default() += 1;
     }
 
-    pub fn counted(&self, name: &str) -> u64 {
+    pub fn count_of(&self, name: &str) -> u64 {
         self.counts.get(name).copied().unwrap_or(0)
     }
 
-    pub fn note(&mut self, host: usize, text: fmt::Arguments<'_>) {
-        if let Some(story) = &mut self.story {
+    pub fn log_event(&mut self, host: usize, text: fmt::Arguments<'_>) {
+        if let Some(story) = &mut self.event_log {
             *story += &format!("{} member {}: {text}\n", self.now, self.hosts[host].rank.0);
         }
     }

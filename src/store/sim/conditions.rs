@@ -54,7 +54,8 @@ impl Condition {
         let [one, other, ..] = followers[..] else { return };
         cluster.setup = Setup::calm(cluster.setup.members, cluster.setup.settings.clone());
         // These machines may be slower than those of the run so far.
-        cluster.patience = cluster.patience.max(max_request_latency(&cluster.setup));
+        cluster.max_allowed_latency =
+            cluster.max_allowed_latency.max(max_request_latency(&cluster.setup));
         cluster.run_for(SECOND);
         // The leader measures the new round trips.
         for _ in 0..12 {
@@ -114,7 +115,11 @@ impl Cluster {
     /// Waits for the last answers.
     fn finish_load(&mut self) {
         let is_idle = |cluster: &Cluster| {
-            cluster.hosts.iter().flat_map(|host| &host.process).all(|one| one.asked.is_empty())
+            cluster
+                .hosts
+                .iter()
+                .flat_map(|host| &host.process)
+                .all(|one| one.pending_calls.is_empty())
         };
         assert!(self.run_until(SECOND, is_idle), "a healthy majority does not keep committing");
     }
@@ -128,15 +133,20 @@ impl Cluster {
 }
 
 fn far_follower(cluster: &mut Cluster, [leader, far, _]: Hosts) {
-    cluster.hosts[far].distance = cluster.random_time_up_to_double(Micros::from_millis(75));
-    let snapshots = cluster.counted("snapshots sent");
-    cluster.patience = SECOND;
+    cluster.hosts[far].extra_network_delay =
+        cluster.random_time_up_to_double(Micros::from_millis(75));
+    let snapshots = cluster.count_of("snapshots sent");
+    cluster.max_allowed_latency = SECOND;
     cluster.load(leader, 24, 5);
     let behind = cluster.judge.commit() - cluster.node(far).state().index;
     assert!(behind <= 8, "a distant follower falls {behind} entries behind");
     cluster.finish_load();
     cluster.serve(far, get());
-    assert_eq!(cluster.counted("snapshots sent"), snapshots, "a distant follower needs a snapshot");
+    assert_eq!(
+        cluster.count_of("snapshots sent"),
+        snapshots,
+        "a distant follower needs a snapshot"
+    );
 }
 
 /// Each put takes two seconds on a link, which is as long as the longest election timeout.
@@ -145,7 +155,7 @@ fn slow_links(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
     cluster.run_for(SECOND);
     cluster.setup.latency = Micros::from_millis(30);
     cluster.setup.bandwidth = size / 2;
-    cluster.patience = Micros::NEVER;
+    cluster.max_allowed_latency = Micros::NEVER;
     for host in [leader, leader, follower] {
         cluster.serve(host, put_of(size));
     }
@@ -153,12 +163,12 @@ fn slow_links(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
 
 fn stalled_disk(cluster: &mut Cluster, stalled: usize, healthy: usize) {
     cluster.hosts[stalled].stalled_until = cluster.now + Micros(5 * SECOND.0);
-    cluster.patience = SECOND;
+    cluster.max_allowed_latency = SECOND;
     // The load fills the flow-control window three times. The member with the stalled disk may be
     // sent half of that load.
     cluster.load(healthy, 96, 4);
     cluster.finish_load();
-    let synced = cluster.process(stalled).synced.index;
+    let synced = cluster.process(stalled).synced_log_end.index;
     let unsynced = cluster.appends_after(stalled, synced);
     assert!(unsynced <= 192, "a member with a stalled disk collects {unsynced} appends");
     let clock = cluster.clock(stalled);
@@ -168,20 +178,20 @@ fn stalled_disk(cluster: &mut Cluster, stalled: usize, healthy: usize) {
 fn slow_snapshot(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
     cluster.crash(follower, false, Micros(2 * SECOND.0));
     cluster.hosts[follower].install_time = Micros(5 * SECOND.0);
-    let snapshots = cluster.counted("snapshots sent");
-    cluster.patience = SECOND;
+    let snapshots = cluster.count_of("snapshots sent");
+    cluster.max_allowed_latency = SECOND;
     cluster.load(leader, 16, 10);
     cluster.finish_load();
-    let sent = cluster.counted("snapshots sent") - snapshots;
+    let sent = cluster.count_of("snapshots sent") - snapshots;
     assert!(sent <= 1, "a follower that stores slowly gets {sent} snapshots");
 }
 
 /// A lease of 2 s is renewed while the leader needs 3 s to apply an entry.
 fn slow_apply(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
     let id = 100;
-    cluster.patience = Micros::NEVER;
+    cluster.max_allowed_latency = Micros::NEVER;
     cluster.serve(leader, Call::Write(Write::Grant(LeaseGrantRequest { id, ttl: 2 })));
-    cluster.hosts[leader].applies_from = cluster.now + Micros(3 * SECOND.0);
+    cluster.hosts[leader].apply_stalled_until = cluster.now + Micros(3 * SECOND.0);
     cluster.serve(follower, put());
     let host = if cluster.one_in(2) { leader } else { follower };
     for _ in 0..4 {
@@ -194,7 +204,7 @@ fn slow_apply(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
 
 fn transfer(cluster: &mut Cluster, [leader, target, _]: Hosts) {
     cluster.setup.latency = Micros::from_millis(5);
-    cluster.patience = SECOND;
+    cluster.max_allowed_latency = SECOND;
     let rank = cluster.hosts[target].rank;
     let delay = cluster.random.below(20_000);
     cluster.at_host(leader, cluster.now + SECOND + Micros(delay), move |cluster| {

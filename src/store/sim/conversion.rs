@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use laconic_campaign::SharedFiles;
-use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity};
+use laconic_mvcc::disk::conversion::{Layout, MARKER_TEXT, is_identity};
 use laconic_wal::Files;
 use laconic_wal::names::{
     HISTORY, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, RESERVE, SEGMENT, SNAPSHOT, STATE,
@@ -68,7 +68,7 @@ impl Cluster {
             };
             if !files.list(&name).contains(&name) {
                 store(&mut files, &name, &content);
-                self.note(host, format_args!("gets {name} with {} bytes", content.len()));
+                self.log_event(host, format_args!("gets {name} with {} bytes", content.len()));
                 added.insert(name, content);
             }
         }
@@ -102,7 +102,10 @@ impl Cluster {
             let is_usable = admits_earlier_version(&mut files);
             assert!(!(has_moved && is_usable), "an earlier version starts without all its files");
         }
-        assert!(files.read(IDENTITY).is_ok_and(|it| it == MARKER.as_bytes()), "it has no marker");
+        assert!(
+            files.read(IDENTITY).is_ok_and(|it| it == MARKER_TEXT.as_bytes()),
+            "it has no marker"
+        );
         assert!(!admits_earlier_version(&mut files), "an earlier version starts in the new layout");
         assert!(files.list(UNFINISHED_MARKER).is_empty(), "a conversion leaves a file behind");
         for (name, content) in foreign {

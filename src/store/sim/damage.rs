@@ -12,8 +12,8 @@ use crate::cluster::Cluster;
 
 /// The time allowed for members with damaged logs to repair them one after the other, and to elect
 /// a leader.
-const RECOVERY: Micros = Micros::from_seconds(40);
-const MOMENT: Micros = Micros::from_millis(100);
+const RECOVERY_TIME: Micros = Micros::from_seconds(40);
+const SHORT_DOWNTIME: Micros = Micros::from_millis(100);
 
 /// Replaces the content of a file for good, even on a disk that is full or failing.
 fn overwrite_file(files: &SharedFiles, name: &str, content: Option<&[u8]>) {
@@ -73,17 +73,17 @@ impl Cluster {
         if let Some(byte) = content.get_mut(at).filter(|_| self.one_in(2)) {
             *byte ^= 1 << self.random.below(8);
             overwrite_file(&files, name, Some(&content));
-            self.note(host, format_args!("has a flipped bit at byte {at} of {name}"));
+            self.log_event(host, format_args!("has a flipped bit at byte {at} of {name}"));
         } else {
-            self.spoil_page(host, name, at);
+            self.corrupt_page(host, name, at);
         }
     }
 
     /// Corrupts, in a random way, the page that holds byte `at` of the file `name` of `host`.
-    pub fn spoil_page(&mut self, host: usize, name: &str, at: usize) {
+    pub fn corrupt_page(&mut self, host: usize, name: &str, at: usize) {
         let how = *self.random.pick(&BadPage::ALL).expect("there are some");
         self.hosts[host].files.disk().spoil(name, at, how);
-        self.note(host, format_args!("has a bad page at byte {at} of {name}: {how:?}"));
+        self.log_event(host, format_args!("has a bad page at byte {at} of {name}: {how:?}"));
     }
 
     /// Stops a member for the time `down`, and destroys some or all of the files that it reads at
@@ -91,7 +91,8 @@ impl Cluster {
     /// all data survives.
     pub fn destroy_files(&mut self, suggested: usize, down: Micros) {
         let host = self.damaged_host.unwrap_or(suggested);
-        let has_spare_voter = self.configuration().voters.len() >= 3 && self.leaving.is_none();
+        let has_spare_voter =
+            self.configuration().voters.len() >= 3 && self.host_being_removed.is_none();
         if !has_spare_voter || self.incarnation(host).is_none() {
             return;
         }
@@ -122,11 +123,11 @@ impl Cluster {
             1 => overwrite_file(&files, name, Some(&content[..at])),
             _ => {
                 for page in 0..1 << self.random.below(5) {
-                    self.spoil_page(host, name, at + page * self.setup.page_bytes);
+                    self.corrupt_page(host, name, at + page * self.setup.page_bytes);
                 }
             }
         }
-        self.note(host, format_args!("has damage of kind {how} at byte {at} of {name}"));
+        self.log_event(host, format_args!("has damage of kind {how} at byte {at} of {name}"));
         self.count("files destroyed");
     }
 
@@ -160,7 +161,7 @@ impl Cluster {
     pub fn put_markers(&mut self, count: usize) {
         self.setup.settings.snapshot_entries = u64::MAX;
         for host in self.running() {
-            self.crash(host, false, MOMENT);
+            self.crash(host, false, SHORT_DOWNTIME);
         }
         self.wait_for_recovery();
         let host = self.leader().expect("a healthy cluster has a leader");
@@ -186,7 +187,7 @@ impl Cluster {
                 })
             })
         };
-        assert!(self.run_until(RECOVERY, has_recovered), "damaged members never recover");
+        assert!(self.run_until(RECOVERY_TIME, has_recovered), "damaged members never recover");
     }
 }
 
@@ -206,7 +207,7 @@ pub fn check(cluster: &mut Cluster) {
     let shift = cluster.random.below(hosts.len() as u64) as usize;
     for (place, &host) in hosts.iter().enumerate() {
         let names = cluster.files_read_at_startup(host);
-        let down = cluster.random_time_up_to_double(MOMENT);
+        let down = cluster.random_time_up_to_double(SHORT_DOWNTIME);
         cluster.crash(host, true, down);
         if worst == Some(host) {
             cluster.damaged_host = worst;

@@ -42,14 +42,14 @@ impl Cluster {
             let Host { stalled_until, install_time, .. } = &mut self.hosts[host];
             *stalled_until = (self.now + *install_time).max(*stalled_until);
         }
-        if job.unstored.term > self.process(host).synced.term {
+        if job.unstored.term > self.process(host).synced_log_end.term {
             // The term file is synced first.
             self.log_job(host);
         }
         let (begin, end) = self.log_job(host);
         let index = job.unstored.after + job.unstored.entries.len() as Index;
         let synced = LogEnd { term: job.unstored.term, index };
-        self.highest_written = self.highest_written.max(synced.index);
+        self.highest_written_index = self.highest_written_index.max(synced.index);
         // The bytes reach the disk some time before their sync, so a crash can come in between.
         let midway = begin + Micros(self.random.below(end.since(begin).0));
         self.at_host(host, midway, move |cluster| {
@@ -71,7 +71,7 @@ impl Cluster {
             }
             cluster.count("syncs");
             cluster.meter(host, |meters, now| meters.syncs.end(now));
-            cluster.process(host).synced = synced;
+            cluster.process(host).synced_log_end = synced;
             let written = Written { bytes: 0, took: end.since(begin) };
             cluster.input(host, |node, now| node.on_written(now, written));
         });
@@ -83,7 +83,10 @@ impl Cluster {
         self.at_host(host, end, move |cluster| {
             cluster.maybe_break_disk(host);
             let mut saved = job.run();
-            cluster.note(host, format_args!("saves state {}: {saved:?}", job.snapshot.state.index));
+            cluster.log_event(
+                host,
+                format_args!("saves state {}: {saved:?}", job.snapshot.state.index),
+            );
             let (_, end) = cluster.log_job(host);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;

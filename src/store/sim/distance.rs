@@ -15,7 +15,7 @@ use crate::judge::Judge;
 use crate::workload::{get, put};
 
 /// One seed in this many ends with one of the scripted scenarios.
-const EVERY: u64 = 4;
+const SEED_INTERVAL: u64 = 4;
 const SECOND: Micros = Micros::from_seconds(1);
 const OUTAGE: Micros = Micros::from_seconds(12);
 
@@ -49,12 +49,12 @@ impl Judge {
 impl Cluster {
     /// Gives the members different network delays until the time `until`. Meanwhile each
     /// acknowledged write is followed by a read at another member.
-    pub fn spread_out(&mut self, until: Micros) {
+    pub fn vary_network_delays(&mut self, until: Micros) {
         self.reads_back_until = until;
         for host in 0..self.hosts.len() {
             let millis = *self.random.pick(&[0, 3, 15, 40]).expect("there are some");
-            self.hosts[host].distance = Micros::from_millis(millis);
-            self.at(until, move |cluster| cluster.hosts[host].distance = Micros(0));
+            self.hosts[host].extra_network_delay = Micros::from_millis(millis);
+            self.at(until, move |cluster| cluster.hosts[host].extra_network_delay = Micros(0));
         }
     }
 
@@ -72,7 +72,7 @@ impl Cluster {
     /// leader first.
     pub fn settle_with_round_trip<const N: usize>(&mut self, round_trip: Micros) -> [usize; N] {
         for host in &mut self.hosts {
-            host.distance = Micros(round_trip.0 / 4);
+            host.extra_network_delay = Micros(round_trip.0 / 4);
         }
         self.run_for(Micros::from_seconds(6));
 
@@ -153,12 +153,12 @@ fn abandoned_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.block(leader, other, OUTAGE);
     cluster.crash(follower, false, Micros::from_millis(20));
     cluster.wait_for_successor(leader);
-    cluster.blocked.clear();
+    cluster.blocked_until.clear();
     cluster.disconnect(leader, follower);
     cluster.disconnect(leader, other);
 
     cluster.run_for(OUTAGE);
-    assert!(cluster.answer.is_some_and(|it| it.is_ok()), "a read waits for an abandoned entry");
+    assert!(cluster.last_reply.is_some_and(|it| it.is_ok()), "a read waits for an abandoned entry");
 }
 
 /// A firewall makes the leader seem dead, while it is alive and still holds a read lease.
@@ -171,13 +171,13 @@ fn refusal_under_a_lease(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
 
 /// For some seeds, replaces `cluster` with a new one and runs one of the scripted scenarios on it.
 pub fn check(cluster: &mut Cluster, seed: u64) {
-    if !seed.is_multiple_of(EVERY) {
+    if !seed.is_multiple_of(SEED_INTERVAL) {
         return;
     }
     let mut random = RandomStream::new(seed, "distance", 0);
     let mut settings = Settings::new(Settings::ELECTION_TIMEOUT);
     settings.tuning.reads = Reads::Confirm;
-    let trap: fn(&mut Cluster, Hosts) = match seed / EVERY % 6 {
+    let trap: fn(&mut Cluster, Hosts) = match seed / SEED_INTERVAL % 6 {
         0 | 3 => forgotten_write,
         1 | 4 => {
             // A tight message budget stops the leader from sending each batch to both followers.
@@ -195,7 +195,7 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
 
     let old = std::mem::replace(cluster, Cluster::new(seed, Setup::calm(3, settings)));
     cluster.counts = old.counts;
-    cluster.story = old.story.map(|story| story + "A new cluster has long links.\n");
+    cluster.event_log = old.event_log.map(|story| story + "A new cluster has long links.\n");
     cluster.count("traps on long links");
 
     let hosts = cluster.settle_with_round_trip(Micros::from_millis(15 + random.below(60)));

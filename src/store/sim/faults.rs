@@ -67,8 +67,8 @@ impl Cluster {
     /// Delays all traffic from one host to another for `span`.
     pub fn block(&mut self, from: usize, to: usize, span: Micros) {
         let rank = self.hosts[to].rank.0;
-        self.note(from, format_args!("cannot reach {rank} for {span} s"));
-        self.blocked.insert((from, to), self.now + span);
+        self.log_event(from, format_args!("cannot reach {rank} for {span} s"));
+        self.blocked_until.insert((from, to), self.now + span);
     }
 
     /// Separates `side` from the other hosts for `span`.
@@ -106,7 +106,7 @@ impl Cluster {
         let span = Micros(self.random.below(LONGEST_FAULT.0) >> (2 * self.random.below(3)));
         let fault = FAULTS[self.random.below(FAULTS.len() as u64) as usize];
         let name = self.inject(fault, host, other, span);
-        self.note(host, format_args!("fault for {span} s: {name}"));
+        self.log_event(host, format_args!("fault for {span} s: {name}"));
         self.count(name);
     }
 
@@ -157,12 +157,13 @@ impl Cluster {
                 self.pause_with_stopped_clock(host, end)
             }
             Fault::PauseWithStoppedClock | Fault::SlowApply => {
-                self.hosts[host].applies_from = end;
+                self.hosts[host].apply_stalled_until = end;
                 "slow applies"
             }
             Fault::Distance => {
-                self.hosts[host].distance = self.random_time_up_to_double(Micros::from_millis(75));
-                self.at(end, move |cluster| cluster.hosts[host].distance = Micros(0));
+                self.hosts[host].extra_network_delay =
+                    self.random_time_up_to_double(Micros::from_millis(75));
+                self.at(end, move |cluster| cluster.hosts[host].extra_network_delay = Micros(0));
                 "distant members"
             }
             Fault::SilentConnection => {
@@ -227,7 +228,7 @@ impl Cluster {
         self.pause(host, until);
         // A process's clock counts from its start time, so moving that time forward hides the pause
         // from it.
-        self.process(host).started += until.since(from);
+        self.process(host).started_at += until.since(from);
         "pauses with a stopped clock"
     }
 

@@ -20,8 +20,8 @@ use crate::judge::{Call, Sender};
 use crate::workload::put_of;
 
 /// One seed in this many has each kind of flood.
-const EVERY: u64 = 100;
-const GREEDY: Flow = Flow { client: 1, subflow: 0 };
+const SEED_INTERVAL: u64 = 100;
+const GREEDY_FLOW: Flow = Flow { client: 1, subflow: 0 };
 const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 2 };
 const STEP: Micros = Micros::from_millis(10);
 /// The quiet client writes and renews its lease once in this many steps of the flood.
@@ -42,25 +42,25 @@ struct Put {
 }
 
 /// Stands in for the client-facing part of a server, with its admission control.
-struct Front {
+struct Frontend {
     host: usize,
     gate: AdmissionGate<Put>,
     /// The admitted puts that the node has not answered yet, each with the time of its admission.
     admitted: BTreeMap<RequestId, (Put, Micros)>,
 }
 
-impl Front {
+impl Frontend {
     /// Offers a put to admission control. Returns its position in the queue if it must wait.
     fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) -> Option<QueuePosition> {
         let put = Put { flow, bytes, sent_at: cluster.now };
         if !self.gate.try_admit(cost_of(bytes)) {
             return Some(self.gate.enqueue(flow, cost_of(bytes), bytes, put));
         }
-        self.pass_on(cluster, put);
+        self.submit(cluster, put);
         None
     }
 
-    fn pass_on(&mut self, cluster: &mut Cluster, put: Put) {
+    fn submit(&mut self, cluster: &mut Cluster, put: Put) {
         let id = cluster.ask_now(self.host, put_of(put.bytes), Sender::Member);
         self.admitted.insert(id, (put, cluster.now));
     }
@@ -70,7 +70,7 @@ impl Front {
         let mut answered = Vec::new();
         let mut next = Vec::new();
         self.admitted.retain(|id, &mut (put, since)| {
-            let waits = cluster.process(self.host).asked.contains_key(id);
+            let waits = cluster.process(self.host).pending_calls.contains_key(id);
             if !waits {
                 let took = cluster.now.since(since);
                 let batch_time = cluster.node(self.host).batch_time();
@@ -83,14 +83,14 @@ impl Front {
             }
             waits
         });
-        next.into_iter().for_each(|put| self.pass_on(cluster, put));
+        next.into_iter().for_each(|put| self.submit(cluster, put));
         answered
     }
 }
 
 /// Ends some runs with a new cluster under a flood.
 pub fn check(cluster: &mut Cluster, seed: u64) {
-    match seed % EVERY {
+    match seed % SEED_INTERVAL {
         7 => flood_slow_links(cluster, seed),
         57 => flood_slow_disks(cluster, seed),
         _ => {}
@@ -108,12 +108,13 @@ fn flood_slow_disks(cluster: &mut Cluster, seed: u64) {
     let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };
     setup.set_delays(Micros(300), sync);
     let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
-    cluster.story = old.story.map(|story| story + "A new cluster with slow disks is flooded.\n");
+    cluster.event_log =
+        old.event_log.map(|story| story + "A new cluster with slow disks is flooded.\n");
 
     let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(pick(&[1, 2])));
-    let mut front = Front { host: pick(&[0, 1, 2]) as usize, gate, admitted: BTreeMap::new() };
+    let mut front = Frontend { host: pick(&[0, 1, 2]) as usize, gate, admitted: BTreeMap::new() };
     for _ in 0..FLOOD_STEPS / 2 {
-        let waiting = Vec::from_iter((0..12).flat_map(|_| front.send(cluster, GREEDY, bytes)));
+        let waiting = Vec::from_iter((0..12).flat_map(|_| front.send(cluster, GREEDY_FLOW, bytes)));
         cluster.run_for(STEP);
         front.take_answered(cluster);
         waiting.into_iter().for_each(|place| front.gate.withdraw(place));
@@ -126,11 +127,14 @@ fn flood_slow_disks(cluster: &mut Cluster, seed: u64) {
     let host = pick(&[0, 1, 2]) as usize;
     let quiet = cluster.ask_now(host, put_of(0), Sender::Member);
     let is_answered = |cluster: &Cluster| {
-        cluster.hosts[host].process.as_ref().is_some_and(|it| !it.asked.contains_key(&quiet))
+        cluster.hosts[host]
+            .process
+            .as_ref()
+            .is_some_and(|it| !it.pending_calls.contains_key(&quiet))
     };
     let is_served = cluster.run_until(Micros(SYNCS_AFTER_A_FLOOD * sync.0), is_answered);
     assert!(is_served, "a quiet client waits long after a flood has ended");
-    assert!(cluster.answer.is_some_and(|it| it.is_ok()), "a put fails after a flood has ended");
+    assert!(cluster.last_reply.is_some_and(|it| it.is_ok()), "a put fails after a flood has ended");
     cluster.counts = old.counts;
     cluster.count("floods of slow disks");
 }
@@ -147,15 +151,15 @@ fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
     // cost per second.
     setup.bandwidth = pick(&[300, 600]) * bytes / cost_of(bytes);
     let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
-    cluster.story = old.story.map(|story| story + "A new cluster is flooded.\n");
+    cluster.event_log = old.event_log.map(|story| story + "A new cluster is flooded.\n");
 
     let host = pick(&[0, 1, 2]) as usize;
     let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(pick(&[1, 2])));
-    let mut front = Front { host, gate, admitted: BTreeMap::new() };
+    let mut front = Frontend { host, gate, admitted: BTreeMap::new() };
     cluster.call(host, Call::Write(Write::Grant(LEASE))).expect("a calm cluster grants a lease");
     // The larger flood overfills the queue.
     for _ in 0..pick(&[4_000, 12_000]) {
-        front.send(cluster, GREEDY, bytes);
+        front.send(cluster, GREEDY_FLOW, bytes);
     }
     // The quiet requests come from another client, or from the flooding client but for another
     // resource.
@@ -166,7 +170,7 @@ fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
 }
 
 /// Keeps the flood going, while the `quiet` flow writes and renews the lease.
-fn write_quietly(cluster: &mut Cluster, front: &mut Front, quiet: Flow) {
+fn write_quietly(cluster: &mut Cluster, front: &mut Frontend, quiet: Flow) {
     let leaders = cluster.judge.leaders.len();
     let mut unanswered = Vec::new();
     for step in 0..FLOOD_STEPS {
@@ -180,14 +184,17 @@ fn write_quietly(cluster: &mut Cluster, front: &mut Front, quiet: Flow) {
             if put.flow == quiet {
                 unanswered.retain(|sent_at| *sent_at != put.sent_at);
             } else {
-                front.send(cluster, GREEDY, put.bytes);
+                front.send(cluster, GREEDY_FLOW, put.bytes);
             }
         }
         let is_late = |sent_at: &Micros| cluster.now > *sent_at + LONGEST_QUIET_WRITE;
         assert!(!unanswered.iter().any(is_late), "a quiet client waits behind a flood");
     }
-    assert!(cluster.judge.expired.is_empty(), "a flood expires a lease that is being renewed");
-    assert_eq!(cluster.counted("requests timed out"), 0, "an admitted request times out");
+    assert!(
+        cluster.judge.lease_expired_at.is_empty(),
+        "a flood expires a lease that is being renewed"
+    );
+    assert_eq!(cluster.count_of("requests timed out"), 0, "an admitted request times out");
     assert_eq!(cluster.judge.leaders.len(), leaders, "a flood causes an election");
 }
 
@@ -195,8 +202,8 @@ fn write_quietly(cluster: &mut Cluster, front: &mut Front, quiet: Flow) {
 fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
     for number in 0..laconic_campaign::test_seeds::count(20) {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
-        check(&mut cluster, number * EVERY + 7);
-        assert_eq!(cluster.counted("floods"), 1);
+        check(&mut cluster, number * SEED_INTERVAL + 7);
+        assert_eq!(cluster.count_of("floods"), 1);
     }
 }
 
@@ -204,8 +211,8 @@ fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
 fn r87_abandoned_puts_leave_little_work_on_slow_disks() {
     for number in 0..laconic_campaign::test_seeds::count(20) {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
-        check(&mut cluster, number * EVERY + 57);
-        assert_eq!(cluster.counted("floods of slow disks"), 1);
+        check(&mut cluster, number * SEED_INTERVAL + 57);
+        assert_eq!(cluster.count_of("floods of slow disks"), 1);
     }
 }
 
@@ -215,7 +222,7 @@ fn check_floods_of_slow_disks(seeds: &[u64]) {
     for &seed in seeds {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
         check(&mut cluster, seed);
-        assert_eq!(cluster.counted("floods of slow disks"), 1);
+        assert_eq!(cluster.count_of("floods of slow disks"), 1);
     }
 }
 
@@ -239,11 +246,11 @@ fn r87_a_burst_of_small_puts_takes_few_syncs_on_a_slow_disk() {
         setup.set_delays(Micros(300), sync);
         let mut cluster = Cluster::for_load(1, setup);
         let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(2));
-        let mut front = Front { host, gate, admitted: BTreeMap::new() };
+        let mut front = Frontend { host, gate, admitted: BTreeMap::new() };
         for puts in [1, 1, 1, 1, 1, 1_000] {
             let began = cluster.now;
             for _ in 0..puts {
-                front.send(&mut cluster, GREEDY, 10);
+                front.send(&mut cluster, GREEDY_FLOW, 10);
             }
             while !front.admitted.is_empty() {
                 cluster.run_for(STEP);
@@ -265,5 +272,5 @@ fn r52_one_sync_carries_all_large_writes_that_wait() {
     let leader = cluster.leader().unwrap();
     (0..64).for_each(|_| cluster.ask(leader, put_of(64 << 10)));
     // With 16 appends for each sync, this took four syncs in a row or more.
-    assert!(cluster.run_until(Micros(3 * sync.0), |it| it.counted("requests answered") == 64));
+    assert!(cluster.run_until(Micros(3 * sync.0), |it| it.count_of("requests answered") == 64));
 }

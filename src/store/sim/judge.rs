@@ -59,7 +59,7 @@ pub enum Reply {
 }
 
 /// A call that waits for its answer.
-pub struct Asked {
+pub struct PendingCall {
     pub call: Call,
     pub sender: Sender,
     pub at: Micros,
@@ -77,12 +77,12 @@ pub struct RequestName {
 }
 
 /// A write in the committed log.
-struct Committed {
+struct CommittedWrite {
     write: Write,
     caller: Option<Caller>,
     /// The result that the reference model predicts; `None` for a kind of write that the model does
     /// not cover.
-    expected: Option<Result<Outcome, Error>>,
+    expected_result: Option<Result<Outcome, Error>>,
 }
 
 #[derive(Default)]
@@ -100,15 +100,15 @@ pub struct Judge {
     /// Whether values on the disks may be damaged.
     pub expects_damage: bool,
     /// When each lease expired, by the index of its grant.
-    pub expired: BTreeMap<Index, Micros>,
+    pub lease_expired_at: BTreeMap<Index, Micros>,
     /// Until when each lease must last, given the grants and renewals that clients have seen. The
     /// key is the log index of the lease's grant.
-    promised: BTreeMap<Index, Micros>,
+    lease_guaranteed_until: BTreeMap<Index, Micros>,
     /// How many entries a follower has committed before its leader.
     pub early_commits: u64,
     /// The committed entries.
     pub log: Vec<Entry>,
-    writes: BTreeMap<RequestName, Committed>,
+    writes: BTreeMap<RequestName, CommittedWrite>,
     members_at: BTreeMap<Index, Arc<Members>>,
 }
 
@@ -165,7 +165,7 @@ impl Judge {
                 self.record_lease_guarantee(self.model.latest().leases[&new.id], now)
             }
             (Write::Expire(lease), Some(Ok(_))) => {
-                self.expired.insert(lease.granted, now);
+                self.lease_expired_at.insert(lease.granted, now);
                 self.check_expiry(*lease);
             }
             (Write::Alarm(_), _) => assert!(self.expects_divergence, "a false alarm is raised"),
@@ -175,7 +175,8 @@ impl Judge {
         if request != NO_REQUEST {
             let name = RequestName { origin, incarnation, request };
             let caller = command.caller.map(|caller| *caller);
-            let earlier = self.writes.insert(name, Committed { write, caller, expected: result });
+            let earlier =
+                self.writes.insert(name, CommittedWrite { write, caller, expected_result: result });
             assert!(earlier.is_none(), "a write is applied twice: {name:?}");
         }
     }
@@ -184,19 +185,19 @@ impl Judge {
     /// measured by the fastest clock.
     fn record_lease_guarantee(&mut self, lease: Lease, from: Micros) {
         let length = Micros(lease.ttl as u64 * 1_000_000_000 / (1_000 + self.drift));
-        let until = self.promised.entry(lease.granted).or_default();
+        let until = self.lease_guaranteed_until.entry(lease.granted).or_default();
         *until = (from + length).max(*until);
         self.check_expiry(lease);
     }
 
     fn check_expiry(&self, lease: Lease) {
-        let until = &self.promised[&lease.granted];
-        let expired = self.expired.get(&lease.granted);
+        let until = &self.lease_guaranteed_until[&lease.granted];
+        let expired = self.lease_expired_at.get(&lease.granted);
         assert!(expired.is_none_or(|at| at >= until), "{lease:?} expires before {until} s");
     }
 
     pub fn check_state(&mut self, state: &State) {
-        let point = &self.model.points[state.index as usize];
+        let point = &self.model.states[state.index as usize];
         let keys = &state.keys;
         let has_keys_of = |at: i64| {
             let model = &self.model.keys[at as usize];
@@ -230,8 +231,13 @@ impl Judge {
     }
 
     /// Checks the answer to a write that did not time out.
-    pub fn check_write(&self, name: RequestName, asked: &Asked, result: &Result<Outcome, Error>) {
-        let Committed { write, caller, expected } =
+    pub fn check_write(
+        &self,
+        name: RequestName,
+        asked: &PendingCall,
+        result: &Result<Outcome, Error>,
+    ) {
+        let CommittedWrite { write, caller, expected_result } =
             self.writes.get(&name).expect("an answered write is committed");
         assert!(
             matches!(&asked.call, Call::Write(own) if own == write),
@@ -240,21 +246,22 @@ impl Judge {
         if let Sender::Client(client) = &asked.sender {
             assert_eq!(caller, client, "an entry names the wrong caller");
         }
-        if let Some(expected) = expected.as_ref().filter(|_| !self.expects_divergence) {
-            assert_eq!(result, expected, "the answer to {write:?} is wrong");
+        if let Some(expected_result) = expected_result.as_ref().filter(|_| !self.expects_divergence)
+        {
+            assert_eq!(result, expected_result, "the answer to {write:?} is wrong");
         }
     }
 
     /// Checks that a read of the users and roles from `state` is linearizable. The keys in that
     /// state may be older.
-    pub fn check_users(&self, asked: &Asked, state: &State) {
+    pub fn check_users(&self, asked: &PendingCall, state: &State) {
         let users = Users::of(&state.auth);
-        let mut during = self.model.points[asked.commit as usize..].iter();
+        let mut during = self.model.states[asked.commit as usize..].iter();
         assert!(during.any(|point| *point.users == users), "a read of the users is stale");
     }
 
     /// Checks a read that is answered from `state`, or a query that is answered with `result`.
-    pub fn check_read(&mut self, asked: &Asked, state: &State, result: ReadResult) {
+    pub fn check_read(&mut self, asked: &PendingCall, state: &State, result: ReadResult) {
         let first = asked.commit as usize;
         let last = match result {
             // A renewal does not wait until its member has applied the log.
@@ -263,7 +270,7 @@ impl Judge {
         };
         assert!(first <= last, "a read is stale: it sees index {last}, not {first}");
         // Every state that a lease had during the call, newest first.
-        let points = self.model.points[first..=last].iter().rev();
+        let points = self.model.states[first..=last].iter().rev();
         let during = |id| points.map(move |point| point.leases.get(&id).copied());
         match (&asked.call, result) {
             (Call::Read(request), ReadResult::Confirmed) => {

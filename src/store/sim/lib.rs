@@ -64,6 +64,6 @@ mod workload;
 
 pub use case::{Case, Violation};
 pub use cluster::Counts;
-pub use diagnosis::{DiagnosisCase, Grade, Graded};
-pub use replay::{Arrival, Machine, Replay, Replayed, Request};
-pub use times::Times;
+pub use diagnosis::{DiagnosisCase, Grade, GradedRun};
+pub use replay::{Arrival, Machine, Replay, ReplayResult, Request};
+pub use times::LatencyDistribution;

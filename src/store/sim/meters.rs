@@ -17,16 +17,17 @@ use crate::judge::Call;
 pub struct Meters {
     pub usage: Usage,
     pub syncs: WorkMeter,
-    pub applying: WorkMeter,
+    pub apply_jobs: WorkMeter,
     /// The probe meter of the link to each host, and whether that connection was open when it was
     /// last checked.
     pub links: BTreeMap<usize, (ProbeMeter, bool)>,
     pub pauses: Processor,
     pub history: History,
     pub schedule: SaveSchedule,
-    /// When the history's last time slice ended. `reading` has the node's counters at that time.
+    /// When the history's last time slice ended. `last_node_reading` has the node's counters at
+    /// that time.
     pub sampled_at: Micros,
-    pub reading: NodeReading,
+    pub last_node_reading: NodeReading,
     pub is_ready: bool,
 }
 

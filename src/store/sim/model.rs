@@ -14,7 +14,7 @@ use crate::model_users::{Map, Users, covers};
 
 /// The state after one log entry.
 #[derive(Clone)]
-pub struct Point {
+pub struct StateAtIndex {
     pub revision: i64,
     pub compacted: i64,
     pub leases: BTreeMap<i64, Lease>,
@@ -23,17 +23,17 @@ pub struct Point {
     pub limits: BTreeMap<Bytes, u64>,
     pub has_overdraft: bool,
     /// For each limited prefix whose last put exceeded the limit: the first revision of such a put.
-    pub full_from: BTreeMap<Bytes, i64>,
+    pub over_limit_since: BTreeMap<Bytes, i64>,
     /// The overdraft that each over-limit prefix has used, in bytes, since it exceeded its limit or
     /// since the last compaction.
-    pub drawn: BTreeMap<Bytes, u64>,
+    pub used_overdraft: BTreeMap<Bytes, u64>,
 }
 
 pub struct Model {
     /// All keys at each revision, indexed by the revision.
     pub keys: Vec<Map>,
     /// The state after each log entry, indexed by the log index.
-    pub points: Vec<Point>,
+    pub states: Vec<StateAtIndex>,
 }
 
 fn select(keys: &Map, start: &Bytes, end: &Bytes) -> Vec<KeyValue> {
@@ -83,23 +83,23 @@ fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp, part: &dyn Fn(&Bytes, u
 
 impl Default for Model {
     fn default() -> Model {
-        let first = Point {
+        let first = StateAtIndex {
             revision: 1,
             compacted: -1,
             leases: BTreeMap::new(),
             users: Rc::default(),
             limits: BTreeMap::new(),
             has_overdraft: false,
-            full_from: BTreeMap::new(),
-            drawn: BTreeMap::new(),
+            over_limit_since: BTreeMap::new(),
+            used_overdraft: BTreeMap::new(),
         };
-        Model { keys: vec![Map::new(); 2], points: vec![first] }
+        Model { keys: vec![Map::new(); 2], states: vec![first] }
     }
 }
 
 impl Model {
-    pub fn latest(&self) -> &Point {
-        &self.points[self.points.len() - 1]
+    pub fn latest(&self) -> &StateAtIndex {
+        &self.states[self.states.len() - 1]
     }
 
     /// Applies the next entry, and returns its expected result. Returns `None` for an entry without
@@ -119,13 +119,13 @@ impl Model {
             self.note_full_prefixes(&mut point);
         }
         let done = Outcome::Done(point.revision);
-        self.points.push(point);
+        self.states.push(point);
         Some(result?.map(|response| response.map_or(done, |it| Outcome::Keys(it.into()))))
     }
 
     fn change(
         &self,
-        point: &mut Point,
+        point: &mut StateAtIndex,
         keys: &mut Map,
         write: &Write,
     ) -> Option<Result<Option<Response>, Error>> {
@@ -133,8 +133,8 @@ impl Model {
             Write::Limit(Limit { ref prefix, max_bytes, .. }) => {
                 point.limits.insert(prefix.clone(), max_bytes);
                 point.limits.retain(|_, max_bytes| *max_bytes > 0);
-                point.full_from.retain(|prefix, _| point.limits.contains_key(prefix));
-                point.drawn.retain(|prefix, _| point.limits.contains_key(prefix));
+                point.over_limit_since.retain(|prefix, _| point.limits.contains_key(prefix));
+                point.used_overdraft.retain(|prefix, _| point.limits.contains_key(prefix));
                 Ok(None)
             }
             Write::BeginOverdraft(()) => {
@@ -147,12 +147,12 @@ impl Model {
             Write::Compact(revision) if revision > point.revision => Err(Error::FutureRevision),
             Write::Compact(revision) => {
                 point.compacted = revision;
-                point.drawn.clear();
+                point.used_overdraft.clear();
                 Ok(None)
             }
             Write::Grant(ref new) if point.leases.contains_key(&new.id) => Err(Error::LeaseExists),
             Write::Grant(LeaseGrantRequest { id, ttl }) => {
-                point.leases.insert(id, Lease { id, ttl, granted: self.points.len() as Index });
+                point.leases.insert(id, Lease { id, ttl, granted: self.states.len() as Index });
                 Ok(None)
             }
             Write::Expire(lease) if point.leases.get(&lease.id) != Some(&lease) => {
@@ -175,7 +175,7 @@ impl Model {
     }
 
     /// The size of all versions under `prefix` that can be read at `point`.
-    pub fn bytes_under(&self, point: &Point, prefix: &[u8]) -> u64 {
+    pub fn bytes_under(&self, point: &StateAtIndex, prefix: &[u8]) -> u64 {
         let readable = &self.keys[point.compacted.max(0) as usize..=point.revision as usize];
         let versions =
             readable.iter().flat_map(Map::values).filter(|it| it.key.starts_with(prefix));
@@ -183,18 +183,18 @@ impl Model {
         distinct.values().map(|it| cost(&it.key, &it.value)).sum()
     }
 
-    fn exceeds_limit(&self, point: &Point, keys: &Map, op: &RequestOp) -> bool {
+    fn exceeds_limit(&self, point: &StateAtIndex, keys: &Map, op: &RequestOp) -> bool {
         point.limits.iter().any(|(prefix, max_bytes)| {
             let added = most_added(keys, prefix, op, &|_, bytes| bytes);
             let is_full = added > 0 && self.bytes_under(point, prefix) + added > *max_bytes;
-            let pool = point.drawn.get(prefix).unwrap_or(&0)
+            let pool = point.used_overdraft.get(prefix).unwrap_or(&0)
                 + most_added(keys, prefix, op, &|key, bytes| overdraft_used_by(keys, key, bytes));
             let has_overdraft = point.has_overdraft && pool <= 16 << 10;
             is_full && !(has_overdraft && self.is_in_overdraft(point, prefix, op))
         })
     }
 
-    fn is_in_overdraft(&self, point: &Point, prefix: &[u8], op: &RequestOp) -> bool {
+    fn is_in_overdraft(&self, point: &StateAtIndex, prefix: &[u8], op: &RequestOp) -> bool {
         let put = match &op.request {
             Some(Request::Put(put)) if put.key.starts_with(prefix) => put,
             Some(Request::Txn(txn)) => {
@@ -208,22 +208,22 @@ impl Model {
             most_added(keys, prefix, op, &|key, bytes| overdraft_used_by(keys, key, bytes))
                 <= 1_024;
         let version = |revision: i64| self.keys[revision as usize].get(&put.key);
-        let full_from = point.full_from.get(prefix).copied().unwrap_or(i64::MAX);
+        let full_from = point.over_limit_since.get(prefix).copied().unwrap_or(i64::MAX);
         let revisions = full_from.max(point.compacted + 1)..=point.revision;
         let updates =
             revisions.filter(|at| version(at - 1).is_some() && version(at - 1) != version(*at));
         is_small && if keys.contains_key(&put.key) { updates.count() < 4 } else { put.lease != 0 }
     }
 
-    fn note_full_prefixes(&self, point: &mut Point) {
+    fn note_full_prefixes(&self, point: &mut StateAtIndex) {
         let revision = point.revision;
         let [.., before, after] = &self.keys[..] else { unreachable!("the first revision is 1") };
         for (prefix, max_bytes) in point.limits.clone() {
-            if let Some(drawn) = point.drawn.get_mut(&prefix) {
+            if let Some(drawn) = point.used_overdraft.get_mut(&prefix) {
                 let refunds = |old: &&KeyValue| {
                     let is_deleted =
                         after.get(&old.key).is_none_or(|new| new.create_revision == revision);
-                    let is_older = old.create_revision < point.full_from[&prefix];
+                    let is_older = old.create_revision < point.over_limit_since[&prefix];
                     old.key.starts_with(&prefix) && is_deleted && is_older
                 };
                 for old in before.values().filter(refunds) {
@@ -240,11 +240,11 @@ impl Model {
                 let bytes = puts
                     .iter()
                     .map(|it| overdraft_used_by(before, &it.key, cost(&it.key, &it.value)));
-                *point.drawn.entry(prefix.clone()).or_default() += bytes.sum::<u64>();
-                point.full_from.entry(prefix).or_insert(revision);
+                *point.used_overdraft.entry(prefix.clone()).or_default() += bytes.sum::<u64>();
+                point.over_limit_since.entry(prefix).or_insert(revision);
             } else {
-                point.drawn.remove(&prefix);
-                point.full_from.remove(&prefix);
+                point.used_overdraft.remove(&prefix);
+                point.over_limit_since.remove(&prefix);
             }
         }
     }
@@ -256,12 +256,17 @@ impl Model {
         caller: Option<&Caller>,
         request: &Request,
     ) -> Result<Response, Error> {
-        let point = &self.points[index as usize];
+        let point = &self.states[index as usize];
         point.users.check_read(caller, request)?;
         self.run(point, &mut self.keys[point.revision as usize].clone(), request)
     }
 
-    fn run(&self, point: &Point, keys: &mut Map, request: &Request) -> Result<Response, Error> {
+    fn run(
+        &self,
+        point: &StateAtIndex,
+        keys: &mut Map,
+        request: &Request,
+    ) -> Result<Response, Error> {
         let header = |keys: &Map| {
             let revision = point.revision + i64::from(*keys != self.keys[point.revision as usize]);
             Some(ResponseHeader { revision, ..ResponseHeader::default() })

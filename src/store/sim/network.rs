@@ -41,7 +41,7 @@ impl Link {
     /// Allows the leader to resend entries on this link once. While the connection is closed, these
     /// permissions add up, because queued frames are checked only when they are sent.
     pub const fn allow_resend(&mut self) {
-        self.repeats = if self.peer.is_some() { 1 } else { self.repeats + 1 };
+        self.allowed_resends = if self.peer.is_some() { 1 } else { self.allowed_resends + 1 };
     }
 
     /// Checks that a leader does not resend entries that are still in flight, unless a resend is
@@ -52,11 +52,11 @@ impl Link {
             return;
         }
         let begins_after = LogEnd { term: append.term, index: append.previous.index };
-        if begins_after < self.sent {
-            assert!(self.repeats > 0, "an entry is sent again");
-            self.repeats -= 1;
+        if begins_after < self.last_sent_entry {
+            assert!(self.allowed_resends > 0, "an entry is sent again");
+            self.allowed_resends -= 1;
         }
-        self.sent = LogEnd { term: append.term, index: append.through() };
+        self.last_sent_entry = LogEnd { term: append.term, index: append.through() };
     }
 }
 
@@ -72,7 +72,9 @@ impl Cluster {
 
     /// The fixed part of the delay of every message between these hosts.
     fn distance(&self, from: usize, to: usize) -> Micros {
-        self.hosts[from].distance + self.hosts[to].distance + self.path(from, to).delay
+        self.hosts[from].extra_network_delay
+            + self.hosts[to].extra_network_delay
+            + self.path(from, to).delay
     }
 
     pub fn latency(&mut self, from: usize, to: usize) -> Micros {
@@ -134,7 +136,7 @@ impl Cluster {
     }
 
     pub fn blocked_until(&self, from: usize, to: usize) -> Micros {
-        self.blocked.get(&(from, to)).map_or(self.now, |until| self.now.max(*until))
+        self.blocked_until.get(&(from, to)).map_or(self.now, |until| self.now.max(*until))
     }
 
     fn can_connect(&self, from: usize, to: usize) -> bool {
@@ -143,7 +145,7 @@ impl Cluster {
     }
 
     fn is_refused(&self, from: usize, to: usize) -> bool {
-        self.refused.get(&(from, to)).is_some_and(|until| self.now < *until)
+        self.refused_until.get(&(from, to)).is_some_and(|until| self.now < *until)
     }
 
     /// After `delay`, tells the process on `to` whether its incoming connection from `from` is
@@ -154,7 +156,7 @@ impl Cluster {
             let receiver = cluster.process_id(to);
             let is_open =
                 cluster.incarnation(from).is_some() && cluster.link(from, to).peer == receiver;
-            let callers = &mut cluster.process(to).callers;
+            let callers = &mut cluster.process(to).incoming_connections;
             if is_open == callers.contains(rank) {
                 return;
             }
@@ -169,11 +171,12 @@ impl Cluster {
 
     /// Whether `host` knows that `other` was removed.
     fn knows_removal_of(&self, host: usize, other: usize) -> bool {
-        let Host { rank, since, .. } = &self.hosts[other];
+        let Host { rank, first_incarnation, .. } = &self.hosts[other];
         let raft = self.node(host).raft();
         let configured = raft.log().configuration(raft.commit());
-        configured
-            .is_some_and(|(_, all)| *since < all.since(*rank) || all.has_let_go(*rank, *since))
+        configured.is_some_and(|(_, all)| {
+            *first_incarnation < all.since(*rank) || all.has_let_go(*rank, *first_incarnation)
+        })
     }
 
     /// Gives `host` the addresses of `members`.
@@ -194,7 +197,7 @@ impl Cluster {
         let link = self.link(host, other);
         if link.host < Some(other) {
             // A leader may have sent entries to the former member with this rank.
-            link.repeats = link.host.is_some().into();
+            link.allowed_resends = link.host.is_some().into();
             link.host = Some(other);
             self.disconnect(host, other);
         }
@@ -237,16 +240,16 @@ impl Cluster {
         }
         let rank = self.hosts[to].rank;
         let peer = self.process_id(to);
-        let repeats = self.link(host, to).repeats;
-        let open = Link { host: Some(to), peer, repeats, ..Link::default() };
-        for (since, bytes) in std::mem::replace(self.link(host, to), open).waiting {
+        let allowed_resends = self.link(host, to).allowed_resends;
+        let open = Link { host: Some(to), peer, allowed_resends, ..Link::default() };
+        for (since, bytes) in std::mem::replace(self.link(host, to), open).queued_frames {
             if self.now < since + STALE_AFTER {
                 self.transmit(host, rank, bytes);
             }
         }
         let link = self.link(host, to);
-        link.repeats = link.repeats.min(1);
-        self.note(host, format_args!("connects to {}", rank.0));
+        link.allowed_resends = link.allowed_resends.min(1);
+        self.log_event(host, format_args!("connects to {}", rank.0));
         self.report_incoming_connection(host, to, self.distance(host, to));
         if self.node(host).raft().configuration().has(rank) {
             self.input(host, |node, now| node.on_connected(now, rank));
@@ -266,7 +269,7 @@ impl Cluster {
         self.at_host(host, self.now + round_trip, move |cluster| {
             if cluster.link(host, to).peer.is_none() && cluster.reports_refusals {
                 cluster.count("refused calls");
-                cluster.note(host, format_args!("is refused by {}", rank.0));
+                cluster.log_event(host, format_args!("is refused by {}", rank.0));
                 cluster.input(host, |node, now| node.on_connection_refused(now, rank));
             }
         });
@@ -275,7 +278,7 @@ impl Cluster {
     /// For `span`, a firewall resets the connection from `host` to `to`, and refuses new ones.
     pub fn reject(&mut self, host: usize, to: usize, span: Micros) {
         self.block(host, to, span);
-        self.refused.insert((host, to), self.now + span);
+        self.refused_until.insert((host, to), self.now + span);
         self.at_host(host, self.now, move |cluster| cluster.disconnect(host, to));
     }
 
@@ -283,7 +286,7 @@ impl Cluster {
     /// ones for `span`. The host's outgoing connections do not pass through the proxy.
     pub fn restart_proxy(&mut self, host: usize, span: Micros) {
         for other in self.running().into_iter().filter(|other| *other != host) {
-            self.refused.insert((other, host), self.now + span);
+            self.refused_until.insert((other, host), self.now + span);
             self.at_host(other, self.now, move |cluster| cluster.disconnect(other, host));
             // As the server does, the caller tries again soon after a refusal.
             self.at_host(other, self.now + span, move |cluster| cluster.dial_soon(other, host));
@@ -296,7 +299,7 @@ impl Cluster {
         let link = self.link(host, to);
         if link.peer.is_some() {
             link.peer = None;
-            self.note(host, format_args!("loses its connection to {}", rank.0));
+            self.log_event(host, format_args!("loses its connection to {}", rank.0));
             self.input(host, |node, now| node.on_disconnected(now, rank));
             self.report_incoming_connection(host, to, self.distance(host, to));
         }
@@ -336,17 +339,17 @@ impl Cluster {
         let frame = Frame::decode(&*bytes).expect("a frame can be decoded");
         let is_synced = match &frame.body {
             Body::Raft(Message::AppendReply(reply)) if reply.refusal.is_none() => {
-                LogEnd { term: reply.term, index: reply.through } <= process.synced
+                LogEnd { term: reply.term, index: reply.through } <= process.synced_log_end
             }
             Body::Raft(Message::Append(_) | Message::Vote(_) | Message::VoteReply(_)) => {
-                frame.term <= process.synced.term
+                frame.term <= process.synced_log_end.term
             }
             _ => true,
         };
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
         let announced =
             frame.extension.early_commit_index.map(|index| LogEnd { term: frame.term, index });
-        assert!(announced <= Some(process.synced), "a leader announces an unsynced entry");
+        assert!(announced <= Some(process.synced_log_end), "a leader announces an unsynced entry");
         if frame.extension.early_commit_index.is_some() {
             self.count("appends of announcing leaders");
         }
@@ -356,7 +359,7 @@ impl Cluster {
 
         let link = &mut self.process(host).links[to.rank()];
         let Some(peer) = link.peer else {
-            link.waiting.push((now, bytes));
+            link.queued_frames.push((now, bytes));
             return;
         };
         let to = peer.host;
@@ -463,9 +466,9 @@ fn a_leader_may_go_back_once_for_each_refusal_while_it_has_no_connection() {
     let mut link = Link::default();
     link.allow_resend();
     link.allow_resend();
-    assert_eq!(link.repeats, 2);
+    assert_eq!(link.allowed_resends, 2);
 
     link.peer = Some(ProcessId { host: 1, start: 1 });
     link.allow_resend();
-    assert_eq!(link.repeats, 1, "an open connection checks each frame at once");
+    assert_eq!(link.allowed_resends, 1, "an open connection checks each frame at once");
 }

@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Process};
 use crate::judge::Call;
 
 /// In a calm cluster, a message arrives and its entries are applied within this time.
-pub const AT_ONCE: Micros = Micros::from_millis(1);
+pub const DELIVERY_TIME: Micros = Micros::from_millis(1);
 const ROUNDS: usize = 4;
 
 fn write(request: Request) -> Call {
@@ -82,12 +82,12 @@ pub fn check(cluster: &mut Cluster) {
         let key = format!("topics/{round}/key");
         let is_early = cluster.one_in(2);
         let early = is_early.then(|| cluster.wait_for_key(watching, &key));
-        cluster.run_for(AT_ONCE);
+        cluster.run_for(DELIVERY_TIME);
         cluster.call(writing, put_at(&key)).expect("a calm cluster serves");
         let _waiter = early.unwrap_or_else(|| cluster.wait_for_key(watching, &key));
         // If the watcher starts after the write, its member must first tell the leader, which takes
         // one more message.
-        cluster.run_for(AT_ONCE + AT_ONCE);
+        cluster.run_for(DELIVERY_TIME + DELIVERY_TIME);
         if cluster.serves_watchers(watching) {
             assert!(cluster.is_current(watching), "a watcher waits for a commit notice");
         }

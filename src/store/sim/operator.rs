@@ -30,25 +30,25 @@ impl Cluster {
             self.hosts.push(Host {
                 id: member.id,
                 rank,
-                since: known.slots[rank.rank()].first_incarnation,
-                known: known.clone(),
+                first_incarnation: known.slots[rank.rank()].first_incarnation,
+                initial_members: known.clone(),
                 files,
-                rate: 1_000 + self.setup.drift * self.random.below(3) / 2,
+                clock_rate: 1_000 + self.setup.drift * self.random.below(3) / 2,
                 process: None,
                 is_retired: false,
                 paused_until: self.now,
                 stalled_until: self.now,
-                applies_from: self.now,
-                distance: Micros(0),
+                apply_stalled_until: self.now,
+                extra_network_delay: Micros(0),
                 install_time: Micros(0),
                 sync_delay: Micros(0),
                 sync_times: None,
                 sent_bytes: Default::default(),
                 was_rolled_back: false,
                 starts: 0,
-                is_off_until: Micros(0),
+                powered_off_until: Micros(0),
                 history_file: Vec::new(),
-                synced_history: 0,
+                synced_history_bytes: 0,
             });
             self.at(self.now, move |cluster| cluster.start(host));
         }
@@ -64,7 +64,7 @@ impl Cluster {
         };
         // Remove no member while one is damaged, because the other members must remain a quorum
         // without the damaged one.
-        let is_free = self.leaving.is_none() && self.damaged_host.is_none();
+        let is_free = self.host_being_removed.is_none() && self.damaged_host.is_none();
         let may_leave = is_free && members.current().any(|(_, other)| stays(other));
         if let Some((_, learner)) = learner.filter(|_| self.one_in(2)) {
             self.ask(host, Call::Write(Write::PromoteMember(learner.id)));
@@ -80,7 +80,7 @@ impl Cluster {
                 })),
             );
         } else if may_leave {
-            self.leaving = Some(host);
+            self.host_being_removed = Some(host);
             if self.configuration().voters.len() >= 3 && self.one_in(3) {
                 self.count("machines lost");
                 self.retire(host);
@@ -100,18 +100,18 @@ impl Cluster {
             }
         }
         let Some(host) = self.any_running() else { return };
-        let Some(leaving) = self.leaving else { return };
-        let Host { id, rank, since, .. } = &self.hosts[leaving];
+        let Some(leaving) = self.host_being_removed else { return };
+        let Host { id, rank, first_incarnation, .. } = &self.hosts[leaving];
         let configured = self.configuration();
         if members.find(*id).is_ok() {
             self.ask(host, Call::Write(Write::RemoveMember(*id)));
-        } else if !configured.has(*rank) || configured.since(*rank) > *since {
+        } else if !configured.has(*rank) || configured.since(*rank) > *first_incarnation {
             self.count("members removed");
-            self.leaving = None;
+            self.host_being_removed = None;
             // A removed member that was ever in the Raft configuration must notice its removal and
             // exit by itself, so the operator does not always stop it.
             let host = &self.hosts[leaving];
-            let was_never_admitted = configured.since(host.rank) < host.since;
+            let was_never_admitted = configured.since(host.rank) < host.first_incarnation;
             if was_never_admitted || self.one_in(2) {
                 self.retire(leaving);
             }

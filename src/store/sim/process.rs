@@ -17,8 +17,8 @@ use laconic_records::Fact;
 use laconic_wal::{Files, StoreError};
 
 use crate::balance::Balance;
-use crate::cluster::{Cluster, Host, LogEnd, Process, Served};
-use crate::judge::{Asked, Call, Reply, RequestName, Sender};
+use crate::cluster::{Cluster, FinishedRequest, Host, LogEnd, Process};
+use crate::judge::{Call, PendingCall, Reply, RequestName, Sender};
 
 /// The size of a log segment. It is small, so that snapshots free whole segments even in short
 /// runs.
@@ -28,12 +28,12 @@ pub const SEGMENT_BYTES: usize = 4_096;
 const MIN_SEGMENT_PAGES: usize = 16;
 pub const RESTART_AFTER: Micros = Micros::from_millis(300);
 /// Inputs that arrive within this time are handled in the same turn of the node's event loop.
-const TURN: Micros = Micros(20);
+const TURN_LENGTH: Micros = Micros(20);
 /// How long a reader waits for a damaged value's repair before it retries. It makes
 /// `REPAIR_ATTEMPTS` attempts.
 pub const REPAIR_PAUSE: Micros = Micros::from_millis(200);
 pub const REPAIR_ATTEMPTS: u32 = 30;
-const ON_CORE: &str = "the core's thread waits for the disk (rule R64)";
+const CORE_BLOCKED_MESSAGE: &str = "the core's thread waits for the disk (rule R64)";
 const MAX_BUSY_TURNS: u32 = 1_000;
 
 pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
@@ -43,8 +43,15 @@ pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
 
 impl Cluster {
     pub fn open(&mut self, host: usize) -> Result<(Disk<SharedFiles>, RecoveredState), StoreError> {
-        let Host { files, rank, since, id, .. } = &self.hosts[host];
-        Disk::open(files.clone(), &value_files(files), *rank, *since, &self.hosts[0].known, *id)
+        let Host { files, rank, first_incarnation, id, .. } = &self.hosts[host];
+        Disk::open(
+            files.clone(),
+            &value_files(files),
+            *rank,
+            *first_incarnation,
+            &self.hosts[0].initial_members,
+            *id,
+        )
     }
 
     pub fn start(&mut self, host: usize) {
@@ -63,46 +70,48 @@ impl Cluster {
     pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: RecoveredState) {
         let settings = self.setup.settings.clone();
         let seed = self.random.below(u64::MAX);
-        self.refused.retain(|(_, to), _| *to != host);
+        self.refused_until.retain(|(_, to), _| *to != host);
         self.hosts[host].starts += 1;
         self.hosts[host].process = Some(Process {
             incarnation: recovered.incarnation,
-            synced: LogEnd {
-                term: recovered.stored.term,
-                index: recovered.stored.log.last_index(),
+            synced_log_end: LogEnd {
+                term: recovered.raft_state.term,
+                index: recovered.raft_state.log.last_index(),
             },
             node: Node::new(self.hosts[host].rank, settings, seed, Micros(0), recovered),
             disk,
             watch_index: Default::default(),
-            started: self.now,
+            started_at: self.now,
             turn_at: self.now,
             busy_turns: 0,
             log_bytes: 0,
             log_free_at: self.now,
             checked_commit: 0,
             checked_applied: 0,
-            asked: Default::default(),
+            pending_calls: Default::default(),
             links: Default::default(),
-            callers: Default::default(),
+            incoming_connections: Default::default(),
             behind_since: Default::default(),
             commit_of_last_turn: 0,
             meters: None,
         });
-        if self.asked_at.is_some() {
+        if self.diagnosed_at.is_some() {
             self.begin_history(host);
         }
-        self.learn_addresses(host, &self.hosts[host].known.clone());
+        self.learn_addresses(host, &self.hosts[host].initial_members.clone());
         self.keep_dialling(host);
     }
 
     /// Ends the process, and starts it again after `down`.
     pub fn crash(&mut self, host: usize, loses_power: bool, down: Micros) {
-        self.note(host, format_args!("stops; loses power: {loses_power}"));
+        self.log_event(host, format_args!("stops; loses power: {loses_power}"));
         self.hang_up(host, if loses_power { down } else { self.setup.latency });
         let refuses_until = if loses_power { self.now } else { self.now + down };
-        self.refused.extend((0..self.hosts.len()).map(|other| ((other, host), refuses_until)));
+        self.refused_until
+            .extend((0..self.hosts.len()).map(|other| ((other, host), refuses_until)));
         let Host { process, files, paused_until, .. } = &mut self.hosts[host];
-        self.spent_before += process.take().map(|it| Balance::of(&it.node)).unwrap_or_default();
+        self.costs_of_past_processes +=
+            process.take().map(|it| Balance::of(&it.node)).unwrap_or_default();
         *paused_until = Micros(0);
         files.fail_after(u64::MAX);
         if loses_power {
@@ -119,7 +128,7 @@ impl Cluster {
                 let process = cluster.hosts[host].process.as_mut().expect("the member runs");
                 // Its last input may have committed entries, and no turn follows.
                 cluster.judge.check_core(cluster.now, process.node.raft(), process.checked_commit);
-                let is_synced = process.synced.index >= process.node.state().index;
+                let is_synced = process.synced_log_end.index >= process.node.state().index;
                 assert!(is_synced, "a member stops before it has synced what it served");
                 // An error is ignored, because a failed final write has the same effect as a crash.
                 let _ = process.disk.seal(process.node.raft().commit());
@@ -143,19 +152,21 @@ impl Cluster {
     }
 
     pub fn clock(&mut self, host: usize) -> Micros {
-        Micros(self.now.since(self.process(host).started).0 * self.hosts[host].rate / 1_000)
+        Micros(
+            self.now.since(self.process(host).started_at).0 * self.hosts[host].clock_rate / 1_000,
+        )
     }
 
     /// Calls `call` with the node of `host` and its clock, and schedules a turn of the node's event
     /// loop.
     pub fn input<T>(&mut self, host: usize, call: impl FnOnce(&mut Node, Micros) -> T) -> T {
         let clock = self.clock(host);
-        let soon = self.now + TURN;
+        let soon = self.now + TURN_LENGTH;
         let uses = self.hosts[host].files.uses();
         let process = self.process(host);
         process.turn_at = process.turn_at.min(soon);
         let result = call(&mut process.node, clock);
-        assert_eq!(self.hosts[host].files.uses(), uses, "{ON_CORE}");
+        assert_eq!(self.hosts[host].files.uses(), uses, "{CORE_BLOCKED_MESSAGE}");
         result
     }
 
@@ -182,30 +193,30 @@ impl Cluster {
             Call::Query(query) => node.query(now, *query),
             Call::CheckedRenewal(_) => node.read_users(now),
         });
-        self.note(host, format_args!("request {id} of {sender:?}: {call:?}"));
-        let asked = Asked { call, sender, at: self.now, commit: self.judge.commit() };
-        self.process(host).asked.insert(id, asked);
+        self.log_event(host, format_args!("request {id} of {sender:?}: {call:?}"));
+        let asked = PendingCall { call, sender, at: self.now, commit: self.judge.commit() };
+        self.process(host).pending_calls.insert(id, asked);
         id
     }
 
     /// Sends a request and waits for its answer. No other request may be waiting.
     pub fn call(&mut self, host: usize, call: Call) -> Result<Reply, Error> {
-        self.answer = None;
+        self.last_reply = None;
         self.ask(host, call);
-        self.run_until(Micros::from_seconds(60), |cluster| cluster.answer.is_some());
-        self.answer.expect("a request is answered or times out")
+        self.run_until(Micros::from_seconds(60), |cluster| cluster.last_reply.is_some());
+        self.last_reply.expect("a request is answered or times out")
     }
 
     pub fn turn(&mut self, host: usize) {
         let clock = self.clock(host);
-        let Host { process: Some(process), rate, files, .. } = &mut self.hosts[host] else {
+        let Host { process: Some(process), clock_rate, files, .. } = &mut self.hosts[host] else {
             return;
         };
         let uses = files.uses();
         let actions = process.turn(clock);
-        assert_eq!(files.uses(), uses, "{ON_CORE}");
+        assert_eq!(files.uses(), uses, "{CORE_BLOCKED_MESSAGE}");
         let wait = process.node.deadline().since(clock).min(Micros::from_seconds(60));
-        process.turn_at = self.now + Micros((wait.0 * 1_000).div_ceil(*rate));
+        process.turn_at = self.now + Micros((wait.0 * 1_000).div_ceil(*clock_rate));
         process.busy_turns = if wait.0 == 0 { process.busy_turns + 1 } else { 0 };
         assert!(process.busy_turns < MAX_BUSY_TURNS, "a member never sleeps");
         let raft = process.node.raft();
@@ -217,7 +228,7 @@ impl Cluster {
         if let Some(flag) = process.node.outdated_flag() {
             return self.on_outdated_directory(host, flag);
         }
-        self.judge.check_early_commit(raft, process.synced);
+        self.judge.check_early_commit(raft, process.synced_log_end);
         self.judge.check_core(self.now, raft, commit);
         if state.index != applied {
             assert!(state.index > applied, "a state goes back");
@@ -282,15 +293,15 @@ impl Cluster {
                     // rank (member index) is still open from an earlier member.
                     self.process(host).links[rank.rank()].allow_resend();
                 }
-                self.note(host, format_args!("{:?}", record.fact));
+                self.log_event(host, format_args!("{:?}", record.fact));
             }
             Action::TuningChanged(adjustment) => {
                 self.count("decisions of the controller");
-                self.note(host, format_args!("{adjustment:?}"));
+                self.log_event(host, format_args!("{adjustment:?}"));
             }
             Action::Budget(news) => {
-                self.note(host, format_args!("{news:?}"));
-                self.budget_news.push(*news);
+                self.log_event(host, format_args!("{news:?}"));
+                self.budget_events.push(*news);
             }
             Action::Placement(news) => {
                 self.count(match news {
@@ -298,20 +309,20 @@ impl Cluster {
                     PlacementEvent::TransferMeasured { .. } => "measured gains of such moves",
                     PlacementEvent::TransferReverted { .. } => "such moves undone",
                 });
-                self.note(host, format_args!("{news:?}"));
+                self.log_event(host, format_args!("{news:?}"));
             }
             Action::LeaderChanged(change) => {
                 self.meter(host, |it, now| {
                     it.usage.record(now, laconic_history::Event::LeaderChanged { change })
                 });
-                self.changes.push(change);
+                self.leader_changes.push(change);
             }
         }
     }
 
     /// Renews a lease, after the read of the users that checks the caller's permission has
     /// finished.
-    fn renew_after_check(&mut self, host: usize, asked: &Asked, lease: i64) {
+    fn renew_after_check(&mut self, host: usize, asked: &PendingCall, lease: i64) {
         self.judge.check_users(asked, self.node(host).state());
         self.ask_as(host, Call::Query(Query::Renew(lease)), asked.sender.clone());
     }
@@ -319,16 +330,16 @@ impl Cluster {
     /// Applies committed entries. As in the server, a quick job runs on the Raft thread, and any
     /// other on the apply thread.
     fn apply(&mut self, host: usize, mut job: ApplyJob) {
-        let applies_from = self.hosts[host].applies_from;
+        let applies_from = self.hosts[host].apply_stalled_until;
         let is_quick = job.can_run_inline();
         let drawn = self.random_time_up_to_double(self.setup.apply);
-        self.meter(host, |meters, now| meters.applying.begin(now));
+        self.meter(host, |meters, now| meters.apply_jobs.begin(now));
         let time = if is_quick { Micros(0) } else { drawn };
         self.at_host(host, self.now.max(applies_from) + time, move |cluster| {
             let (applied, waited) = cluster.run_with_disk_delay(host, || job.run());
-            assert!(!is_quick || waited.is_none(), "{ON_CORE}");
+            assert!(!is_quick || waited.is_none(), "{CORE_BLOCKED_MESSAGE}");
             cluster.at_host(host, cluster.now + waited.unwrap_or_default(), move |cluster| {
-                cluster.meter(host, |meters, now| meters.applying.end(now));
+                cluster.meter(host, |meters, now| meters.apply_jobs.end(now));
                 cluster.input(host, |node, now| node.on_applied(now, applied));
             });
         });
@@ -350,7 +361,7 @@ impl Cluster {
     }
 
     fn on_damage(&mut self, host: usize, event: &DamageEvent) {
-        self.note(host, format_args!("{event:?}"));
+        self.log_event(host, format_args!("{event:?}"));
         // A healthy peer can be reported as outdated too, if a start announcement of its earlier
         // process arrives late.
         let is_expected =
@@ -379,7 +390,7 @@ impl Cluster {
         &mut self,
         host: usize,
         name: RequestName,
-        asked: Asked,
+        asked: PendingCall,
         mut result: Result<Outcome, Error>,
         attempts: u32,
     ) {
@@ -397,7 +408,7 @@ impl Cluster {
     fn check_read(
         &mut self,
         host: usize,
-        asked: Asked,
+        asked: PendingCall,
         state: State,
         result: ReadResult,
         attempts: u32,
@@ -435,27 +446,37 @@ impl Cluster {
         id: RequestId,
         answer: Result<Reply, Error>,
         timeline: RequestTimeline,
-    ) -> Option<Asked> {
-        let asked = self.process(host).asked.remove(&id)?;
+    ) -> Option<PendingCall> {
+        let asked = self.process(host).pending_calls.remove(&id)?;
         let is_late = answer == Err(Error::Timeout);
         assert!(
             is_late || self.node(host).raft().may_vote(),
             "a member serves before its admission"
         );
         let took = self.now.since(asked.at);
-        assert!(took <= self.patience, "request {id} takes {took} s in a healthy cluster");
-        self.answer = Some(answer);
+        assert!(
+            took <= self.max_allowed_latency,
+            "request {id} takes {took} s in a healthy cluster"
+        );
+        self.last_reply = Some(answer);
         let error = answer.err().filter(|_| is_late);
         self.meter(host, |meters, _| meters.count(&asked.call, took, error, timeline.clone()));
-        if let Some(served) = &mut self.served {
+        if let Some(served) = &mut self.finished_requests {
             let kind = asked.call.kind();
-            served.push(Served { host, kind, asked_at: asked.at, took, has_failed: is_late });
+            served.push(FinishedRequest {
+                host,
+                kind,
+                sent_at: asked.at,
+                latency: took,
+                has_failed: is_late,
+            });
         }
-        self.waited.sum += took;
-        self.waited.longest = self.waited.longest.max(took);
-        self.waited.slow += u64::from(took > MemberHistory::DEFAULT_LATENCY_GOAL);
-        self.waited.longest_queue = self.waited.longest_queue.max(timeline.queue_time);
-        self.waited.last = timeline;
+        self.latency_stats.sum += took;
+        self.latency_stats.longest = self.latency_stats.longest.max(took);
+        self.latency_stats.slow_requests += u64::from(took > MemberHistory::DEFAULT_LATENCY_GOAL);
+        self.latency_stats.longest_queue =
+            self.latency_stats.longest_queue.max(timeline.queue_time);
+        self.latency_stats.last_timeline = timeline;
         self.count(if is_late { "requests timed out" } else { "requests answered" });
         if is_late { None } else { Some(asked) }
     }

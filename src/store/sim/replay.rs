@@ -11,9 +11,9 @@ use laconic_mvcc::node::Settings;
 use laconic_mvcc::watch::Subscription;
 use laconic_raft::{MemberSet, Micros};
 
-use crate::cluster::{Cluster, Path, Served, Setup};
+use crate::cluster::{Cluster, FinishedRequest, Path, Setup};
 use crate::judge::Call;
-use crate::times::Times;
+use crate::times::LatencyDistribution;
 use crate::workload::{get, put, renewal};
 
 /// Longer values are shortened to this size, because the simulator keeps every write in memory. The
@@ -25,13 +25,13 @@ const PUT_OVERHEAD_BYTES: u64 = 12;
 const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 1_000_000 };
 /// The time that the leader's controller needs to settle on its timers, in addition to twice the
 /// failover goal.
-const SETTLING: Micros = Micros::from_seconds(10);
+const SETTLING_TIME: Micros = Micros::from_seconds(10);
 /// A replay repeats its requests until it has made this many, so that its p99 is meaningful. It
 /// also stops after `ENOUGH_TIMEOUTS` election timeouts, which give it enough heartbeats.
 const ENOUGH_REQUESTS: usize = 1_500;
 const ENOUGH_TIMEOUTS: u64 = 30;
 /// How many leader crashes are simulated to find the longest failover.
-const DEATHS: u64 = 5;
+const LEADER_CRASHES: u64 = 5;
 const LONGEST_WAIT: Micros = Micros::from_seconds(300);
 
 /// What a client asks for.
@@ -71,7 +71,7 @@ pub struct Machine {
     /// The member's name.
     pub name: String,
     /// The measured fsync times of the member's disk.
-    pub syncs: Times,
+    pub syncs: LatencyDistribution,
 }
 
 /// A cluster and its requests.
@@ -81,7 +81,7 @@ pub struct Replay {
     pub machines: Vec<Machine>,
     /// The measured round trips between each pair of machines, keyed by their indices in
     /// `machines`, the lower one first.
-    pub round_trips: BTreeMap<(usize, usize), Times>,
+    pub round_trips: BTreeMap<(usize, usize), LatencyDistribution>,
     /// The index of the leader in `machines`.
     pub leader: usize,
     /// The members' settings.
@@ -94,7 +94,7 @@ pub struct Replay {
 
 /// What a [`Replay`] has cost.
 #[derive(Clone, Debug, Default)]
-pub struct Replayed {
+pub struct ReplayResult {
     /// For how long it has run.
     pub length: Micros,
     /// The messages between the members.
@@ -134,15 +134,15 @@ impl Request {
     }
 }
 
-fn sorted_times<'a>(requests: impl Iterator<Item = &'a Served>) -> Vec<Micros> {
-    let mut times = Vec::from_iter(requests.map(|request| request.took));
+fn sorted_times<'a>(requests: impl Iterator<Item = &'a FinishedRequest>) -> Vec<Micros> {
+    let mut times = Vec::from_iter(requests.map(|request| request.latency));
     times.sort_unstable();
     times
 }
 
 fn has_answered_all(cluster: &Cluster) -> bool {
     let mut processes = cluster.hosts.iter().flat_map(|host| &host.process);
-    processes.all(|process| process.asked.is_empty())
+    processes.all(|process| process.pending_calls.is_empty())
 }
 
 impl Replay {
@@ -179,7 +179,7 @@ impl Replay {
                 cluster.round_trips.insert(link, trips.clone());
             }
         }
-        let settling = self.settings.goals.failover.map(|goal| SETTLING + goal + goal);
+        let settling = self.settings.goals.failover.map(|goal| SETTLING_TIME + goal + goal);
         cluster.run_for(settling.unwrap_or(self.settings.tuning.election_timeout_min()));
         cluster
     }
@@ -247,7 +247,7 @@ impl Replay {
     ///
     /// # Errors
     /// What went wrong, such as a cluster without a leader.
-    pub fn run(&self) -> Result<Replayed, String> {
+    pub fn run(&self) -> Result<ReplayResult, String> {
         catch(|| {
             let mut cluster = self.cluster(0);
             let _watchers = self.watch(&mut cluster);
@@ -256,29 +256,29 @@ impl Replay {
             self.send_recorded_requests(&mut cluster, Micros(self.span.0 / 4 * 3));
 
             cluster.counts.clear();
-            cluster.served = Some(Vec::new());
+            cluster.finished_requests = Some(Vec::new());
             cluster.hosts.iter_mut().for_each(|host| host.sent_bytes = Default::default());
             let (start, passes) = (cluster.now, self.repetition_count());
             (0..passes).for_each(|_| self.send_recorded_requests(&mut cluster, Micros(0)));
 
             let leader = cluster.leader().unwrap_or(self.leader);
-            let spent = Replayed {
+            let spent = ReplayResult {
                 length: Micros(self.span.0 * passes),
-                messages: cluster.counted("messages"),
-                syncs: cluster.counted("syncs"),
+                messages: cluster.count_of("messages"),
+                syncs: cluster.count_of("syncs"),
                 bytes: self.bytes(&cluster, passes),
                 heartbeat: cluster.node(leader).raft().tuning().heartbeat_interval(),
-                ..Replayed::default()
+                ..ReplayResult::default()
             };
 
             // Wait for the pending requests too. If they were left out, a cluster that answers
             // nothing would seem fine.
             cluster.run_until(LONGEST_WAIT, has_answered_all);
-            let mut served = cluster.served.take().unwrap_or_default();
-            served.retain(|request| request.asked_at >= start);
+            let mut served = cluster.finished_requests.take().unwrap_or_default();
+            served.retain(|request| request.sent_at >= start);
 
             let writes = served.iter().filter(|it| it.kind == Some(RequestKind::Write));
-            Replayed {
+            ReplayResult {
                 latencies: sorted_times(served.iter()),
                 write_latencies: sorted_times(writes),
                 failed: served.iter().filter(|request| request.has_failed).count() as u64,
@@ -309,7 +309,7 @@ impl Replay {
         if self.machines.len() < 3 {
             return None;
         }
-        let trials = catch(|| (0..DEATHS).map(trial).collect::<Option<Vec<_>>>());
+        let trials = catch(|| (0..LEADER_CRASHES).map(trial).collect::<Option<Vec<_>>>());
         trials.ok()??.into_iter().max()
     }
 }

@@ -42,7 +42,7 @@ impl Cluster {
         files.disk().crash();
         let (_, recovered) =
             self.open_copy(host, &files).expect("a power loss leaves usable files");
-        recovery::with_whole_log(recovered.state, recovered.stored.log).state
+        recovery::with_whole_log(recovered.state, recovered.raft_state.log).state
     }
 
     /// Creates a new cluster, not started yet, that is to be restored from this one. Its expected
@@ -97,13 +97,14 @@ impl Cluster {
             Err(StoreError::Dismissed { .. }) => return,
             opened => opened.expect("a power loss leaves usable files"),
         };
-        let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
-        let term = recovered.stored.term;
+        let whole =
+            recovery::with_whole_log(recovered.state.clone(), recovered.raft_state.log.clone());
+        let term = recovered.raft_state.term;
         let Some(alone) = recovery::single_member_snapshot(whole, self.hosts[host].id, term) else {
             return;
         };
         let mut next =
-            self.new_cluster_for_restore(1, recovered.state.index, &recovered.stored.log);
+            self.new_cluster_for_restore(1, recovered.state.index, &recovered.raft_state.log);
         let Snapshot { base, state } = &alone;
         next.judge.inherit(base.entry(state.index));
         next.judge.members = state.members.clone();
@@ -113,7 +114,7 @@ impl Cluster {
         let new = &mut next.hosts[0];
         new.id = old.id;
         new.rank = old.rank;
-        new.since = old.since;
+        new.first_incarnation = old.first_incarnation;
         new.files = files;
         next.check_successor();
     }
@@ -143,7 +144,7 @@ impl Cluster {
             let flipped = content[at] ^ 1 << self.random.below(8);
             files.write(name, at, &[flipped]).expect("written");
         }
-        if let Ok((_, RecoveredState { stored, state, .. })) = self.open_copy(host, &files) {
+        if let Ok((_, RecoveredState { raft_state, state, .. })) = self.open_copy(host, &files) {
             // A damaged value is noticed when it is read.
             let expected = &self.judge.model.keys[state.keys.revision() as usize];
             let live = state.keys.range(&[], &[0], state.keys.revision());
@@ -152,8 +153,8 @@ impl Cluster {
                     assert!(found == *right, "damage to {name} changes a value");
                 }
             }
-            let found = LogEnd { term: stored.term, index: stored.log.last_index() };
-            let synced = self.process(host).synced;
+            let found = LogEnd { term: raft_state.term, index: raft_state.log.last_index() };
+            let synced = self.process(host).synced_log_end;
             assert!(found >= synced, "damage to {name} goes unnoticed: {found:?}, not {synced:?}");
         }
     }

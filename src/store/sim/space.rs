@@ -24,7 +24,7 @@ const BATCHES: u8 = 12;
 const GROUPS: u8 = 8;
 const VALUE_BYTES: usize = 4_000;
 /// The time in which a member applies and syncs a write, and cleans up after it.
-const SETTLING: Micros = Micros::from_seconds(4);
+const SETTLING_TIME: Micros = Micros::from_seconds(4);
 
 fn key(group: u8, batch: u8) -> Bytes {
     vec![b's', group, batch].into()
@@ -46,7 +46,7 @@ impl Cluster {
     /// started a segment just after one collection, and the next collection starts only after a
     /// pause.
     pub fn wait_for_clean_up(&mut self, host: usize) {
-        self.run_until(SETTLING, |it| it.directory_bytes(host) <= it.allowed_bytes(host, 200));
+        self.run_until(SETTLING_TIME, |it| it.directory_bytes(host) <= it.allowed_bytes(host, 200));
     }
 
     /// Checks that the data directory of `host` is no larger than `percent` of the store's size,
@@ -130,7 +130,7 @@ impl Cluster {
             DeleteRangeRequest { key: key(first, 0), range_end: "t".into(), prev_kv: false };
         self.must_write(host, Write::Keys(Request::DeleteRange(deletion).into()));
         self.must_compact(host);
-        self.run_for(SETTLING);
+        self.run_for(SETTLING_TIME);
     }
 }
 
@@ -160,15 +160,15 @@ pub fn check(cluster: &mut Cluster) {
         let free = cluster.random.below(3 * SEGMENT_BYTES as u64) + cluster.extra_room(host);
         cluster.hosts[host].files.set_capacity(cluster.directory_bytes(host) + free);
     }
-    let errors = cluster.counted("disk errors");
+    let errors = cluster.count_of("disk errors");
     cluster.delete_groups(host);
-    assert_eq!(cluster.counted("disk errors"), errors, "a clean-up fills the disk");
+    assert_eq!(cluster.count_of("disk errors"), errors, "a clean-up fills the disk");
     for other in cluster.running() {
         cluster.check_directory(other, 200, if other == host { kept_bytes } else { 0 });
     }
-    let saves = cluster.counted("saves begun");
-    cluster.run_for(SETTLING);
-    assert_eq!(cluster.counted("saves begun"), saves, "an idle member keeps saving snapshots");
+    let saves = cluster.count_of("saves begun");
+    cluster.run_for(SETTLING_TIME);
+    assert_eq!(cluster.count_of("saves begun"), saves, "an idle member keeps saving snapshots");
 
     if let Some(backup) = backup {
         let is_whole = backup.state.keys.versions().all(|version| version.is_ok());

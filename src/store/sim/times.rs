@@ -13,18 +13,21 @@ const QUANTILES: u32 = 1_000;
 /// A distribution of durations, as equally likely samples in ascending order. There is at least one
 /// sample.
 #[derive(Clone, Debug)]
-pub struct Times(Arc<[Micros]>);
+pub struct LatencyDistribution(Arc<[Micros]>);
 
-impl Times {
+impl LatencyDistribution {
     /// A time that does not vary.
-    pub fn exactly(time: Micros) -> Times {
-        Times([time].into())
+    pub fn exactly(time: Micros) -> LatencyDistribution {
+        LatencyDistribution([time].into())
     }
 
     /// The times in `histogram`; `None` if it is empty.
-    pub fn of(histogram: &Histogram) -> Option<Times> {
+    pub fn of(histogram: &Histogram) -> Option<LatencyDistribution> {
         let shares = (0..QUANTILES).map(|place| (f64::from(place) + 0.5) / f64::from(QUANTILES));
-        shares.map(|share| histogram.quantile(share)).collect::<Option<_>>().map(Times)
+        shares
+            .map(|share| histogram.quantile(share))
+            .collect::<Option<_>>()
+            .map(LatencyDistribution)
     }
 
     /// The usual time.
@@ -35,7 +38,7 @@ impl Times {
     /// This distribution with another `median`. A longer median adds the difference to each sample,
     /// because the old causes of rare delays remain. A shorter median scales all samples down.
     #[must_use]
-    pub fn with_median(&self, median: Micros) -> Times {
+    pub fn with_median(&self, median: Micros) -> LatencyDistribution {
         let old = self.median();
         let moved = |time: &Micros| {
             if median >= old {
@@ -44,7 +47,7 @@ impl Times {
                 Micros((time.0 as f64 * median.0 as f64 / old.0 as f64) as u64)
             }
         };
-        Times(self.0.iter().map(moved).collect())
+        LatencyDistribution(self.0.iter().map(moved).collect())
     }
 
     pub(crate) fn draw(&self, random: &mut RandomStream) -> Micros {

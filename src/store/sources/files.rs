@@ -21,7 +21,7 @@ const MAX_UNPACKED_BYTES: u64 = 16 << 30;
 /// The most bytes of a temporary copy. A zip or a text in UTF-16 needs such a copy if it is inside
 /// an archive.
 const MAX_COPY_BYTES: u64 = 256 << 20;
-const START_BYTES: u64 = 4_096;
+const FORMAT_DETECTION_BYTES: u64 = 4_096;
 
 /// A file or a directory that was given to the doctor, and may have logs of etcd.
 pub enum LogSource {
@@ -32,11 +32,11 @@ pub enum LogSource {
 }
 
 /// One text that was found.
-pub struct Text<'a> {
+pub struct TextFile<'a> {
     /// The text's path, which leads through the archives around it.
     pub path: &'a Path,
     /// Whether the text was given by itself, and not found in a directory or an archive.
-    pub is_given: bool,
+    pub is_named_by_user: bool,
     pub content: &'a mut dyn BufRead,
 }
 
@@ -44,7 +44,7 @@ pub struct Text<'a> {
 /// again.
 pub fn start_of(content: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
-    match content.take(START_BYTES).read_to_end(&mut start) {
+    match content.take(FORMAT_DETECTION_BYTES).read_to_end(&mut start) {
         Err(error) if start.is_empty() || error.kind() != io::ErrorKind::UnexpectedEof => {
             Err(error)
         }
@@ -74,10 +74,10 @@ fn temporary_copy(content: &mut dyn Read) -> io::Result<NamedTempFile> {
 
 /// Visits each text of one source.
 pub struct Search<'a> {
-    visit: &'a mut dyn FnMut(Text) -> io::Result<()>,
-    given: PathBuf,
+    visit: &'a mut dyn FnMut(TextFile) -> io::Result<()>,
+    root_path: PathBuf,
     /// The files that were visited already. Kubernetes has several links to each log.
-    seen: BTreeSet<PathBuf>,
+    visited_files: BTreeSet<PathBuf>,
     files: u64,
     unpacked_bytes: u64,
     problems: Vec<String>,
@@ -85,13 +85,16 @@ pub struct Search<'a> {
 
 impl Search<'_> {
     /// Calls `visit` for each text in `source`. Returns a line for each part that cannot be read.
-    pub fn run(source: LogSource, visit: &mut dyn FnMut(Text) -> io::Result<()>) -> Vec<String> {
+    pub fn run(
+        source: LogSource,
+        visit: &mut dyn FnMut(TextFile) -> io::Result<()>,
+    ) -> Vec<String> {
         let (LogSource::File(path, _) | LogSource::Directory(path)) = &source;
         let path = path.clone();
         let mut search = Search {
             visit,
-            given: path.clone(),
-            seen: BTreeSet::new(),
+            root_path: path.clone(),
+            visited_files: BTreeSet::new(),
             files: 0,
             unpacked_bytes: 0,
             problems: Vec::new(),
@@ -130,7 +133,7 @@ impl Search<'_> {
             self.files += 1;
             let result = if path.is_dir() && !path.is_symlink() {
                 self.read_directory(&path, depth + 1)
-            } else if path.is_file() && self.seen.insert(path.canonicalize()?) {
+            } else if path.is_file() && self.visited_files.insert(path.canonicalize()?) {
                 open_text(&path).and_then(|mut content| self.file(&path, &mut content))
             } else {
                 continue;
@@ -149,7 +152,7 @@ impl Search<'_> {
     fn content(&mut self, path: &Path, content: &mut dyn Read, layers: usize) -> io::Result<()> {
         let start = start_of(content)?;
         let mut all = Cursor::new(&start).chain(content);
-        let is_given = path == self.given;
+        let is_named_by_user = path == self.root_path;
         // A log can begin with zeros after it was truncated.
         let is_binary = start.iter().skip_while(|byte| **byte == 0).any(|byte| *byte == 0);
 
@@ -168,8 +171,10 @@ impl Search<'_> {
                 let unpack = if layers > 0 { "unpack it and " } else { "" };
                 Err(io::Error::other(format!("it is a snapshot, so {unpack}give its own path")))
             }
-            _ if is_binary && !is_given => Ok(()),
-            _ => (self.visit)(Text { path, is_given, content: &mut BufReader::new(all) }),
+            _ if is_binary && !is_named_by_user => Ok(()),
+            _ => {
+                (self.visit)(TextFile { path, is_named_by_user, content: &mut BufReader::new(all) })
+            }
         }
     }
 

@@ -15,7 +15,8 @@ use crate::files::{LogSource, is_zip_of_logs, start_of};
 const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
 /// The magic bytes of zip, gzip, xz, zstd and bzip2. They are checked after one layer of gzip is
 /// removed.
-const PACKED: [&[u8]; 5] = [b"PK\x03\x04", b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"BZh"];
+const COMPRESSION_MAGICS: [&[u8]; 5] =
+    [b"PK\x03\x04", b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"BZh"];
 
 /// A file or directory that was given to the doctor.
 pub enum Input {
@@ -64,7 +65,8 @@ impl Input {
             Failure::input(path.display(), format!("cannot be read to its end: {error}"))
         })?;
         let is_snapshot = is_database(&start)
-            || (PACKED.iter().any(|magic| start.starts_with(magic)) && !is_zip_of_logs(path))
+            || (COMPRESSION_MAGICS.iter().any(|magic| start.starts_with(magic))
+                && !is_zip_of_logs(path))
             || path.extension().is_some_and(|ending| ending == "db");
         if is_snapshot && !path.is_file() {
             let cause = "a snapshot must be a file, and no pipe; if this is a log, unpack it first";

@@ -37,7 +37,7 @@ impl Installation {
                     .filter(|it| it.is_file())
             };
             let credentials = Credentials {
-                authorities: Some(file(authority, "crt")?),
+                ca_file: Some(file(authority, "crt")?),
                 identity: Some((file(client, "crt")?, file(client, "key")?)),
                 login: None,
             };

@@ -7,14 +7,14 @@ use laconic_raft::Micros;
 use crate::metrics::{Metrics, label};
 use crate::registry::parse_id;
 
-const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
-const COMMITS: &str = "etcd_disk_backend_commit_duration_seconds";
-const ROUND_TRIPS: &str = "etcd_network_peer_round_trip_time_seconds";
+const SYNCS_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds";
+const COMMITS_METRIC: &str = "etcd_disk_backend_commit_duration_seconds";
+const ROUND_TRIPS_METRIC: &str = "etcd_network_peer_round_trip_time_seconds";
 /// The metric with the time of Go's last garbage collection, which is the only clock on a metrics
 /// page.
-pub const LAST_COLLECTION: &str = "go_memstats_last_gc_time_seconds";
+pub const LAST_GC_METRIC: &str = "go_memstats_last_gc_time_seconds";
 /// Go runs a garbage collection at least this often.
-const COLLECTION_GAP: Micros = Micros::from_seconds(120);
+const MAX_GC_INTERVAL: Micros = Micros::from_seconds(120);
 
 fn micros(seconds: f64) -> Micros {
     Micros((seconds * 1e6) as u64)
@@ -22,15 +22,16 @@ fn micros(seconds: f64) -> Micros {
 
 /// For how long the member had run when it served `page`, which was at the latest `now`.
 fn uptime(page: &Metrics, now: Micros) -> Micros {
-    let collected = page.get(LAST_COLLECTION).filter(|seconds| *seconds > 0.0).map(micros);
-    let served = collected.map_or(now, |at| now.clamp(at, at + COLLECTION_GAP));
+    let collected = page.get(LAST_GC_METRIC).filter(|seconds| *seconds > 0.0).map(micros);
+    let served = collected.map_or(now, |at| now.clamp(at, at + MAX_GC_INTERVAL));
     page.get("process_start_time_seconds").map_or(Micros(0), |start| served.since(micros(start)))
 }
 
 /// The metrics since the start of the member that has served `page`.
 pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> LifetimeMetrics {
     let round_trip = |(labels, seconds)| {
-        let (_, count) = page.series(&format!("{ROUND_TRIPS}_count")).find(|it| it.0 == labels)?;
+        let (_, count) =
+            page.series(&format!("{ROUND_TRIPS_METRIC}_count")).find(|it| it.0 == labels)?;
         let samples = Work { count: count as u64, time_us: micros(seconds).0, longest_us: 0 };
         Some((parse_id(label(labels, "To"))?, samples))
     };
@@ -44,11 +45,14 @@ pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> Lifet
     LifetimeMetrics {
         length: uptime(page, now),
         is_learner: count("etcd_server_is_learner") > 0,
-        syncs: page.work(SYNCS),
-        syncs_above: page.counts_above(SYNCS),
-        commits: page.work(COMMITS),
-        commits_above: page.counts_above(COMMITS),
-        round_trips: page.series(&format!("{ROUND_TRIPS}_sum")).filter_map(round_trip).collect(),
+        syncs: page.work(SYNCS_METRIC),
+        syncs_above: page.counts_above(SYNCS_METRIC),
+        commits: page.work(COMMITS_METRIC),
+        commits_above: page.counts_above(COMMITS_METRIC),
+        round_trips: page
+            .series(&format!("{ROUND_TRIPS_METRIC}_sum"))
+            .filter_map(round_trip)
+            .collect(),
         late_heartbeats: count("etcd_server_heartbeat_send_failures_total"),
         leader_changes: count("etcd_server_leader_changes_seen_total").saturating_sub(1),
         transfers: transfers.map(|(_, count)| count as u64).sum(),

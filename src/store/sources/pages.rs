@@ -9,7 +9,7 @@ use laconic_instruments::metrics::exposition::samples;
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::lifetime::{LAST_COLLECTION, lifetime};
+use crate::lifetime::{LAST_GC_METRIC, lifetime};
 use crate::metrics::Metrics;
 use crate::registry::Registry;
 
@@ -78,7 +78,7 @@ impl PageLines {
     /// Keeps `line` if it is a sample of etcd's metrics, and says whether it is.
     pub fn take(&mut self, line: &str) -> bool {
         let is_transfer = line.starts_with("grpc_server_handled") && line.contains("MoveLeader");
-        let mut starts = ["etcd_", "process_", LAST_COLLECTION].into_iter();
+        let mut starts = ["etcd_", "process_", LAST_GC_METRIC].into_iter();
         if !is_transfer && !starts.any(|start| line.starts_with(start)) {
             return false;
         }

@@ -7,7 +7,7 @@ use laconic_history::{Evidence, Period, unix_now};
 use laconic_raft::Micros;
 use laconic_util::text_file::printable;
 
-use crate::files::{LogSource, Search, Text};
+use crate::files::{LogSource, Search, TextFile};
 use crate::lines::{decode, each_line, unwrap};
 use crate::logs::{Members, Origin, Stream, add_histories, names};
 use crate::metrics::Metrics;
@@ -56,7 +56,7 @@ impl Reader {
         }
     }
 
-    fn read(&mut self, Text { path, is_given, content }: Text) -> io::Result<()> {
+    fn read(&mut self, TextFile { path, is_named_by_user, content }: TextFile) -> io::Result<()> {
         let origin =
             |labels: &Vec<String>| Origin { path: path.to_owned(), labels: labels.clone() };
         let mut open = BTreeMap::<Vec<String>, Stream>::new();
@@ -101,13 +101,13 @@ impl Reader {
         });
 
         // Any Go program can panic, so a bare panic counts as etcd's only if its origin says so.
-        let is_excerpt = is_given && !open.values().any(|stream| stream.is_of_etcd);
+        let is_excerpt = is_named_by_user && !open.values().any(|stream| stream.is_of_etcd);
         // Settings and other programs have etcd's name too, so the name alone is weak evidence.
-        let has_log = open.values().any(|stream| stream.has_own_line);
+        let has_log = open.values().any(|stream| stream.has_etcd_line);
         let counts = |it: &Stream| {
             let is_named_log = it.is_of_etcd && (it.has_fault || (!has_log && it.end().is_some()));
             let is_bare_fault = it.has_fault && (is_excerpt || it.origin.names_etcd());
-            it.has_own_line || is_named_log || is_bare_fault
+            it.has_etcd_line || is_named_log || is_bare_fault
         };
         self.streams.extend(open.into_values().filter(counts));
         self.pages.extend(pages.into_pages().map(|page| (origin(&Vec::new()), page)));

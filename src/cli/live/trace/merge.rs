@@ -78,7 +78,7 @@ fn rings_of(files: &[MemberFile]) -> Result<Vec<Vec<Record>>, Failure> {
     for file in files {
         let Some(first) = file.trace.records.first() else { continue };
         let (earlier, ring) = rings.entry(first.source).or_insert((file, Vec::new()));
-        let is_restart = earlier.trace.started != file.trace.started;
+        let is_restart = earlier.trace.started_at != file.trace.started_at;
         let is_copy = !ring.is_empty() && earlier.trace.records.first() == Some(first);
         if is_copy || is_restart && ring.last().is_some_and(|last| last.at > first.at) {
             let other = earlier.path.display();
@@ -109,7 +109,7 @@ fn spans_of(
     names: &BTreeMap<u8, String>,
     offsets: &BTreeMap<Member, i64>,
 ) -> BTreeMap<u8, Vec<Tree>> {
-    files.sort_by_key(|file| file.trace.started.is_none());
+    files.sort_by_key(|file| file.trace.started_at.is_none());
     let mut landmarks = Landmarks::default();
     let mut spans = BTreeMap::<u8, Vec<Tree>>::new();
     for MemberFile { mut trace, modified, .. } in files {
@@ -117,7 +117,7 @@ fn spans_of(
         let by_records = trace.records.first().map(|first| first.source.0);
         let Some(rank) = by_records.or(by_name) else { continue };
         let offset = offsets.get(&Member(rank)).copied().unwrap_or_default();
-        let known = trace.started.map(|started| Micros(started.0.saturating_add_signed(offset)));
+        let known = trace.started_at.map(|started| Micros(started.0.saturating_add_signed(offset)));
         let length_ns = trace.spans.iter().flatten().map(|span| span.time.end).max();
         let by_last_write = modified.since(Micros(length_ns.unwrap_or_default() / 1_000));
         let started = known.or_else(|| landmarks.start_of(&trace)).unwrap_or(by_last_write);
@@ -141,7 +141,7 @@ fn shift(tree: &mut Tree, by_us: i64) -> bool {
 }
 
 fn note_on_old_files(files: &[MemberFile]) -> Option<String> {
-    let old = files.iter().find(|file| file.trace.started.is_none())?;
+    let old = files.iter().find(|file| file.trace.started_at.is_none())?;
     Some(format!(
         "{}: files of version 0.3.0 have only spans, so they give no roles or arrows, and their \
          clocks are estimated",

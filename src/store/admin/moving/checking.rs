@@ -19,7 +19,7 @@ use rustix::fs::statvfs;
 use tempfile::TempDir;
 
 use super::report::Report;
-use super::{Move, Program, initial_cluster};
+use super::{Migration, Program, initial_cluster};
 use crate::calls::{alarms, current_state, members};
 
 /// The disk space that a new member needs besides its data: etcd's two log files, or Laconic's log
@@ -28,7 +28,7 @@ const SPARE_BYTES: u64 = 128 << 20;
 /// About the time to stop a member, to start it, and to elect a leader.
 const RESTART_TIME: Duration = Duration::from_secs(8);
 
-impl Move {
+impl Migration {
     /// Checks the running store, the settings and the disk. The check changes nothing.
     ///
     /// # Errors
@@ -98,7 +98,7 @@ impl Move {
                 report.problem(format!("{name} is a learner, or has never started: remove it"));
                 continue;
             };
-            match Client::new(url, &credentials, self.options.patience)
+            match Client::new(url, &credentials, self.options.startup_timeout)
                 .and_then(|mut client| hash_at(&mut client, member, revision))
             {
                 Ok((version, HashResponse { hash, compact_revision, .. })) => {

@@ -12,7 +12,7 @@ use laconic_server::for_admin::describe;
 use super::report::Report;
 
 /// How many examples of differences a line names.
-const EXAMPLES: usize = 3;
+const MAX_EXAMPLES: usize = 3;
 
 /// Adds to `report` how the state that is `running` at `member` differs from the `saved` one.
 pub fn compare(member: &str, saved: &State, running: &State, report: &mut Report) {
@@ -100,8 +100,8 @@ fn differing_keys<K: Ord + Copy, V: PartialEq>(
 /// A line about the `things` with these `names`; `None` if there are none.
 fn summary(things: &str, names: impl ExactSizeIterator<Item = String>) -> Option<String> {
     let count = names.len();
-    let examples = Vec::from_iter(names.take(EXAMPLES)).join(", ");
-    let more = if count > EXAMPLES { ", ..." } else { "" };
+    let examples = Vec::from_iter(names.take(MAX_EXAMPLES)).join(", ");
+    let more = if count > MAX_EXAMPLES { ", ..." } else { "" };
     (count > 0)
         .then(|| format!("{things} that differ from the snapshot: {count} ({examples}{more})"))
 }

@@ -51,28 +51,28 @@ pub struct Options {
     /// The credentials for the store. Without certificates, those in the settings are used.
     pub credentials: Credentials,
     /// How long to wait for a store that is starting.
-    pub patience: Duration,
+    pub startup_timeout: Duration,
 }
 
 /// A migration between etcd and Laconic, seen from one member's machine.
-pub struct Move {
+pub struct Migration {
     options: Options,
     variables: Environment,
 }
 
-impl Move {
+impl Migration {
     /// Reads the settings. The steps write snapshots, so the caller should set a private umask.
     ///
     /// # Errors
     /// If the settings are invalid, or if the member with that PID does not answer.
-    pub fn new(options: Options) -> Result<Move, Failure> {
+    pub fn new(options: Options) -> Result<Migration, Failure> {
         let variables = match options.pid {
             Some(pid) => variables_of(pid, options.target)?,
             None => environment(),
         };
-        let mut moving = Move { options, variables };
+        let mut moving = Migration { options, variables };
         if moving.options.pid.is_some() {
-            moving.list_todays_members()?;
+            moving.refresh_initial_cluster()?;
         }
         if moving.options.calls_first_member {
             moving.options.endpoints = vec![moving.first_members_url()?];
@@ -89,7 +89,7 @@ impl Move {
 
     /// Replaces `--initial-cluster` by the current members. A member ignores that flag after its
     /// first start, so it is often outdated.
-    fn list_todays_members(&mut self) -> Result<(), Failure> {
+    fn refresh_initial_cluster(&mut self) -> Result<(), Failure> {
         let (flags, _) = self.flags()?;
         let mut client = self.client()?;
         if status(&mut client)?.is_learner {
@@ -130,7 +130,7 @@ impl Move {
         if credentials.identity.is_none() && flags.trusted_ca_file.is_some() {
             credentials.identity = flags.cert_file.zip(flags.key_file);
         }
-        credentials.authorities = credentials.authorities.or(flags.trusted_ca_file);
+        credentials.ca_file = credentials.ca_file.or(flags.trusted_ca_file);
         Ok((endpoints, credentials))
     }
 
@@ -140,7 +140,10 @@ impl Move {
     /// If the settings, an endpoint or a file is invalid.
     pub fn clients(&self) -> Result<Vec<Client>, Failure> {
         let (endpoints, credentials) = self.access()?;
-        endpoints.iter().map(|it| Client::new(it, &credentials, self.options.patience)).collect()
+        endpoints
+            .iter()
+            .map(|it| Client::new(it, &credentials, self.options.startup_timeout))
+            .collect()
     }
 
     fn client(&self) -> Result<Client, Failure> {

@@ -1,7 +1,7 @@
 //! The charts of a budget: the spending beside each limit, the batch wait, and the decisions.
 
 use crate::BudgetsInForce;
-use crate::compliance::{Resource, batch_wait_us, news, spending};
+use crate::compliance::{Resource, batch_wait_us, budget_events, spending};
 use laconic_budget::drawing::{Panel, bar, text};
 use laconic_history::budget_words::event_words;
 use laconic_history::{Evidence, Period};
@@ -12,7 +12,7 @@ use crate::console::plot::{Curve, MARGIN, Plot, Readout, Style};
 use crate::console::series::{Series, Unit};
 
 /// The height of the lane of decisions, in pixels.
-const LANE: f64 = 18.0;
+const LANE_HEIGHT: f64 = 18.0;
 
 fn column(grid: Grid, place: usize) -> Period {
     let from = grid.period().from + Micros(grid.step.0 * place as u64);
@@ -57,13 +57,13 @@ fn batch_wait(evidence: &Evidence, grid: Grid) -> Plot {
 /// A mark for each decision. The tooltip describes the decision.
 fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
     let mut values = vec![String::new(); grid.count];
-    for row in news(evidence, grid.period()) {
+    for row in budget_events(evidence, grid.period()) {
         let place = Micros(row.at_us).since(grid.period().from).0 / grid.step.0;
         if let Some(words) = values.get_mut(place as usize) {
             *words = event_words(&row.news);
         }
     }
-    let mut panel = Panel::new(MARGIN, LANE);
+    let mut panel = Panel::new(MARGIN, LANE_HEIGHT);
     panel.add_to_axis(text("0", 13.0, "Decisions").set("class", "strong fill-ink"));
     for place in (0..grid.count).filter(|place| !values[*place].is_empty()) {
         let Period { from, until } = column(grid, place);

@@ -9,16 +9,16 @@ use laconic_raft::Micros;
 
 /// Evidence is reused for this long, so that many open pages cause no more requests to the members
 /// than one does.
-const FRESH_FOR: Duration = Duration::from_millis(500);
+const CACHE_TTL: Duration = Duration::from_millis(500);
 /// After this time the whole history is fetched again. That drops what is too old, and takes the
 /// coarser slices.
-const START_AGAIN_AFTER: Duration = Duration::from_secs(60);
+const FULL_REFETCH_INTERVAL: Duration = Duration::from_secs(60);
 /// The last slices are fetched again, because the members' clocks are known only roughly.
 const OVERLAP: Micros = Micros::from_seconds(3);
 
 /// Whether a member also measures what fills the quota. That keeps a CPU core busy for a while.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Storage {
+pub enum StorageCount {
     /// The member measures its storage.
     Count,
     /// The member skips the measurement.
@@ -26,7 +26,7 @@ pub enum Storage {
 }
 
 /// Asks the members for their history since a time. An error says why none has answered.
-pub type Fetch = Box<dyn FnMut(Micros, Storage) -> Result<Evidence, String> + Send>;
+pub type Fetch = Box<dyn FnMut(Micros, StorageCount) -> Result<Evidence, String> + Send>;
 
 /// When all evidence was last fetched, from which time on, and when it was last extended.
 #[derive(Clone, Copy)]
@@ -40,7 +40,7 @@ struct FetchTimes {
 pub struct LiveEvidence {
     fetch: Fetch,
     evidence: Evidence,
-    fetched: Option<FetchTimes>,
+    fetch_times: Option<FetchTimes>,
 }
 
 /// Puts the `earlier` history of a member before its `later` one, which may repeat some slices.
@@ -60,7 +60,7 @@ pub(crate) fn join(mut earlier: MemberHistory, later: &mut MemberHistory) {
 impl LiveEvidence {
     /// Follows the cluster that `fetch` asks.
     pub fn new(fetch: Fetch) -> LiveEvidence {
-        LiveEvidence { fetch, evidence: Evidence::default(), fetched: None }
+        LiveEvidence { fetch, evidence: Evidence::default(), fetch_times: None }
     }
 
     /// Fetches and adds the new slices. Returns false if an absent member has returned, whose
@@ -68,7 +68,7 @@ impl LiveEvidence {
     fn extend(&mut self) -> Result<bool, String> {
         let known_until = self.evidence.members.iter().map(|member| member.now).min();
         let mut fresh =
-            (self.fetch)(known_until.unwrap_or_default().since(OVERLAP), Storage::Skip)?;
+            (self.fetch)(known_until.unwrap_or_default().since(OVERLAP), StorageCount::Skip)?;
         if fresh.members.iter().any(|member| self.evidence.member(member.state.rank).is_none()) {
             return Ok(false);
         }
@@ -87,16 +87,17 @@ impl LiveEvidence {
     /// If no member answers.
     pub fn since(&mut self, start: Micros) -> Result<&Evidence, String> {
         let since = start.since(Diagnosis::LEAD_TIME);
-        let is_usable = |it: &FetchTimes| it.since <= since && it.at.elapsed() < START_AGAIN_AFTER;
-        match self.fetched.filter(is_usable) {
-            Some(fetched) if fetched.extended_at.elapsed() < FRESH_FOR => {}
+        let is_usable =
+            |it: &FetchTimes| it.since <= since && it.at.elapsed() < FULL_REFETCH_INTERVAL;
+        match self.fetch_times.filter(is_usable) {
+            Some(fetched) if fetched.extended_at.elapsed() < CACHE_TTL => {}
             Some(fetched) if self.extend()? => {
-                self.fetched = Some(FetchTimes { extended_at: Instant::now(), ..fetched });
+                self.fetch_times = Some(FetchTimes { extended_at: Instant::now(), ..fetched });
             }
             _ => {
-                self.evidence = (self.fetch)(since, Storage::Count)?;
+                self.evidence = (self.fetch)(since, StorageCount::Count)?;
                 let now = Instant::now();
-                self.fetched = Some(FetchTimes { at: now, since, extended_at: now });
+                self.fetch_times = Some(FetchTimes { at: now, since, extended_at: now });
             }
         }
         Ok(&self.evidence)

@@ -13,7 +13,7 @@ const DAY: u64 = 86_400;
 const MAX_COLUMNS: u64 = 180;
 const MAX_TICKS: u64 = 7;
 /// The end of the year 9999. No later date can be written.
-const LAST_SECOND: u64 = 253_402_300_799;
+const MAX_UNIX_SECONDS: u64 = 253_402_300_799;
 
 /// The equal columns into which a time window is divided.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +35,7 @@ fn step_for(length: Micros, most: u64) -> Micros {
 
 /// `time` as `2027-01-31T12:00:00Z`.
 fn format_timestamp(time: Micros) -> String {
-    let seconds = Duration::from_secs((time.0 / 1_000_000).min(LAST_SECOND));
+    let seconds = Duration::from_secs((time.0 / 1_000_000).min(MAX_UNIX_SECONDS));
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + seconds).to_string()
 }
 
@@ -62,7 +62,7 @@ pub fn period_words(Period { from, until }: Period) -> String {
 impl Grid {
     /// The columns that cover `window`.
     pub fn of(window: Period) -> Grid {
-        let until = window.until.min(Micros::from_seconds(LAST_SECOND));
+        let until = window.until.min(Micros::from_seconds(MAX_UNIX_SECONDS));
         let window = Period::new(window.from.min(until), until);
         let step = step_for(window.length(), MAX_COLUMNS);
         let from = Micros(window.from.0 / step.0 * step.0);

@@ -17,15 +17,15 @@ const MAX_PARTS: u64 = 200;
 pub struct Measure {
     pub name: &'static str,
     pub unit: Unit,
-    of: fn(&Tally) -> u64,
+    value_of: fn(&Tally) -> u64,
 }
 
 pub const MEASURES: [Measure; 5] = [
-    Measure { name: "requests", unit: Unit::Rate, of: |it| it.requests },
-    Measure { name: "commits", unit: Unit::Rate, of: |it| it.commits },
-    Measure { name: "bytes written", unit: Unit::ByteRate, of: |it| it.bytes_written },
-    Measure { name: "bytes read", unit: Unit::ByteRate, of: |it| it.bytes_returned },
-    Measure { name: "watch events", unit: Unit::Rate, of: |it| it.events },
+    Measure { name: "requests", unit: Unit::Rate, value_of: |it| it.requests },
+    Measure { name: "commits", unit: Unit::Rate, value_of: |it| it.commits },
+    Measure { name: "bytes written", unit: Unit::ByteRate, value_of: |it| it.bytes_written },
+    Measure { name: "bytes read", unit: Unit::ByteRate, value_of: |it| it.bytes_returned },
+    Measure { name: "watch events", unit: Unit::Rate, value_of: |it| it.events },
 ];
 
 /// One prefix over time.
@@ -50,9 +50,9 @@ impl Measure {
         let all = || slices(evidence, grid.period());
         for row in all().flat_map(|slice| &slice.prefixes).filter(|row| !row.what.is_empty()) {
             let sum = sums.entry(&row.what).or_default();
-            *sum = sum.saturating_add((self.of)(&row.tally));
+            *sum = sum.saturating_add((self.value_of)(&row.tally));
         }
-        let least = (total(all().map(|slice| (self.of)(&slice.total))) / MAX_PARTS).max(1);
+        let least = (total(all().map(|slice| (self.value_of)(&slice.total))) / MAX_PARTS).max(1);
         let mut notable = Vec::from_iter(sums.keys().copied().filter(|name| sums[name] >= least));
         notable.sort_by_key(|name| Reverse(name.len()));
 
@@ -76,7 +76,7 @@ impl Measure {
         let names = self.busiest(evidence, grid);
         let amount = |slice: &Slice, name: &str| {
             let row = slice.prefixes.iter().find(|row| row.what == name);
-            row.map_or(0, |row| (self.of)(&row.tally))
+            row.map_or(0, |row| (self.value_of)(&row.tally))
         };
         let row = |prefix: &&str| {
             let own = |slice: &Slice| own_amount(prefix, &names, |name| amount(slice, name));

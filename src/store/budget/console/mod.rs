@@ -31,6 +31,6 @@ mod timers;
 mod verdict;
 mod view;
 
-pub use following::{Fetch, LiveEvidence, Storage};
+pub use following::{Fetch, LiveEvidence, StorageCount};
 pub use page::report_page;
 pub use site::{Console, Source};

@@ -14,14 +14,14 @@ use crate::console::series::{Series, Unit, peak};
 pub const MARGIN: f64 = 208.0;
 /// The height of a plot, and the room above it, in pixels.
 const HEIGHT: f64 = 62.0;
-const ABOVE: f64 = 14.0;
+const TOP_MARGIN: f64 = 14.0;
 /// The height of a row of the heat map, in pixels.
-const ROW: f64 = 17.0;
+const ROW_HEIGHT: f64 = 17.0;
 /// The number of shades in the heat map. The style sheet has a colour for each, and each stands for
 /// a third of the value of the one above.
 pub const SHADES: u32 = 6;
 /// The number of letters that fit into the margin.
-const LABEL_LETTERS: usize = 30;
+const MAX_LABEL_CHARS: usize = 30;
 
 /// A series as the tooltip shows it.
 #[derive(Serialize)]
@@ -75,7 +75,7 @@ fn step_chart_path(series: &Series, y: impl Fn(f64) -> f64, style: Style) -> Str
     let mut first = 0;
     for run in series.chunk_by(|one, next| one.is_some() == next.is_some()) {
         if let Some(value) = run[0] {
-            let start = if style == Style::Area { ABOVE + HEIGHT } else { y(value) };
+            let start = if style == Style::Area { TOP_MARGIN + HEIGHT } else { y(value) };
             // Writing to a string does not fail.
             let _ = write!(path, "M{first} {}", coordinate(start));
             for value in run.iter().flatten() {
@@ -110,20 +110,20 @@ impl Plot {
     /// The panel, with its title and its legend at the left.
     pub fn panel(&self) -> Panel {
         let (scale, ticks) = self.scale();
-        let y = |value: f64| ABOVE + HEIGHT * (1.0 - scale.share(value).clamp(0.0, 1.0));
-        let mut panel = Panel::new(MARGIN, ABOVE + HEIGHT + 4.0);
-        panel.add_to_axis(text("0", ABOVE + 8.0, self.title).set("class", "strong fill-ink"));
+        let y = |value: f64| TOP_MARGIN + HEIGHT * (1.0 - scale.share(value).clamp(0.0, 1.0));
+        let mut panel = Panel::new(MARGIN, TOP_MARGIN + HEIGHT + 4.0);
+        panel.add_to_axis(text("0", TOP_MARGIN + 8.0, self.title).set("class", "strong fill-ink"));
         for tick in ticks {
             panel.label(y(tick), &self.unit.words(tick));
             panel.rule(y(tick));
         }
-        let mut canvas = canvas(self.curves[0].series.len(), ABOVE + HEIGHT);
+        let mut canvas = canvas(self.curves[0].series.len(), TOP_MARGIN + HEIGHT);
         for (place, Curve { name, colour, style, series }) in self.curves.iter().enumerate() {
             let (symbol, class) = match style {
                 Style::Area => (Symbol::Square, format!("area fill-{colour}")),
                 Style::Line => (Symbol::Line, format!("curve no-fill stroke-{colour}")),
             };
-            let line = ABOVE + 23.0 + 14.0 * place as f64;
+            let line = TOP_MARGIN + 23.0 + 14.0 * place as f64;
             panel.add_to_axis(symbol.at(8.0 / MARGIN, line - 4.0, &class));
             panel.add_to_axis(text("21", line, name).set("class", "fill-quiet"));
             let path = Path::new().set("d", step_chart_path(series, y, *style));
@@ -140,7 +140,7 @@ impl Plot {
 
 /// `name` without its start, if it is too long for the margin. The end tells prefixes apart.
 pub fn label(name: &str) -> String {
-    match name.chars().count().checked_sub(LABEL_LETTERS) {
+    match name.chars().count().checked_sub(MAX_LABEL_CHARS) {
         Some(excess @ 1..) => "…".chars().chain(name.chars().skip(excess + 1)).collect(),
         _ => name.to_owned(),
     }
@@ -153,11 +153,11 @@ fn shade(value: f64, most: f64) -> u32 {
 
 /// The heat map of `rows`, whose hottest cell has `most`.
 pub fn heat_map(rows: &[Row], columns: usize, most: f64) -> Panel {
-    let height = ROW * rows.len() as f64;
+    let height = ROW_HEIGHT * rows.len() as f64;
     let mut panel = Panel::new(MARGIN, height);
     let mut paths = vec![String::new(); SHADES as usize + 1];
     for (place, row) in rows.iter().enumerate() {
-        let y = ROW * place as f64;
+        let y = ROW_HEIGHT * place as f64;
         panel.add_to_axis(text("0", y + 12.0, &label(&row.prefix)).set("class", "fill-ink"));
         let shade_of = |rate: f64| if rate > 0.0 { shade(rate, most) } else { 0 };
         let shades = Vec::from_iter(row.rates.iter().map(|rate| rate.map(shade_of)));
@@ -165,7 +165,8 @@ pub fn heat_map(rows: &[Row], columns: usize, most: f64) -> Panel {
         for run in shades.chunk_by(PartialEq::eq) {
             if let Some(shade) = run[0] {
                 let width = run.len();
-                paths[shade as usize] += &format!("M{first} {y}h{width}v{}h-{width}z", ROW - 1.0);
+                paths[shade as usize] +=
+                    &format!("M{first} {y}h{width}v{}h-{width}z", ROW_HEIGHT - 1.0);
             }
             first += run.len();
         }

@@ -7,13 +7,13 @@ use laconic_raft::Micros;
 /// The longest window, which is as long as the members keep their history.
 const WEEK: Micros = Micros::from_seconds(7 * 86_400);
 /// A window has at least this length while it follows the present.
-const MIN_FOLLOWING: Micros = Micros::from_seconds(10);
+const MIN_LIVE_WINDOW: Micros = Micros::from_seconds(10);
 
 /// The time on the axis, and the part of it that is selected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Query {
     /// The length of the window, or `None` for the default.
-    pub last: Option<Micros>,
+    pub window_length: Option<Micros>,
     /// The end of the window, or `None` for the latest time that is known.
     pub until: Option<Micros>,
     pub selection: Option<Period>,
@@ -30,7 +30,7 @@ impl Query {
         let mut to = None;
         for (name, value) in form_urlencoded::parse(text.as_bytes()) {
             let field = match &*name {
-                "last" => &mut query.last,
+                "last" => &mut query.window_length,
                 "until" => &mut query.until,
                 "from" => &mut from,
                 "to" => &mut to,
@@ -51,7 +51,7 @@ impl Query {
     /// The window that the query asks for, if the latest time is `now`.
     pub fn window(&self, now: Micros, usual: Micros) -> Period {
         let until = self.until.unwrap_or(now);
-        Period::new(until.since(self.last.unwrap_or(usual).min(WEEK)), until)
+        Period::new(until.since(self.window_length.unwrap_or(usual).min(WEEK)), until)
     }
 
     /// The part of `window` to show, which leaves out a long empty time before the `known` period.
@@ -59,7 +59,7 @@ impl Query {
         if self.until.is_some() {
             return window;
         }
-        let first = known.from.min(window.until.since(MIN_FOLLOWING));
+        let first = known.from.min(window.until.since(MIN_LIVE_WINDOW));
         Period::new(window.from.max(first), window.until)
     }
 }

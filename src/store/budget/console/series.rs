@@ -101,7 +101,8 @@ pub fn minimum_messages(evidence: &Evidence, slice: &Slice) -> u64 {
     let lacks_slice = |member: &MemberHistory| member.during(slice.period).is_empty();
     let missing = voters.clone().filter(|rank| evidence.member(*rank).is_none_or(lacks_slice));
     let mut spent = slice.spent;
-    Coverage { voters: voters.count() as u64, missing: missing.count() as u64 }.limit(&mut spent);
+    Coverage { voters: voters.count() as u64, missing_voters: missing.count() as u64 }
+        .limit(&mut spent);
     min_messages(&spent)
 }
 

@@ -17,7 +17,7 @@ use crate::console::series::{
 use crate::console::verdict::{css_class_of_severity, title};
 
 /// The height of a member's lane, in pixels.
-const LANE: f64 = 14.0;
+const LANE_HEIGHT: f64 = 14.0;
 
 /// The most troubles that get a lane. The worst ones are chosen.
 const MAX_INCIDENTS: usize = 6;
@@ -79,9 +79,9 @@ fn role(rank: u8, slice: &Slice) -> (&'static str, &'static str) {
 /// One lane for each member, with its role over time. A gap means that it has no history there.
 fn member_role_lanes(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Panel {
     let ranks = ranks(evidence);
-    let mut panel = Panel::new(MARGIN, LANE * ranks.len() as f64);
+    let mut panel = Panel::new(MARGIN, LANE_HEIGHT * ranks.len() as f64);
     for (place, rank) in ranks.into_iter().enumerate() {
-        let y = LANE * place as f64;
+        let y = LANE_HEIGHT * place as f64;
         let name = evidence.name_of(rank);
         panel.label(y + 5.0, &plot::label(&name));
         let slices = evidence.member(rank).map_or(&[][..], |it| it.during(grid.period()));

@@ -14,8 +14,8 @@ use crate::console::timeline::timeline;
 use crate::console::timers::TimerCheck;
 use crate::console::verdict::{PeriodChoice, verdict};
 
-const KEYS_OF_REPORT: &str = "The cluster over time. The arrow keys read its values.";
-const KEYS_OF_CONSOLE: &str = "Drag to diagnose a period. Keys: ← → read the values, Shift \
+const REPORT_KEYBOARD_HINT: &str = "The cluster over time. The arrow keys read its values.";
+const CONSOLE_KEYBOARD_HINT: &str = "Drag to diagnose a period. Keys: ← → read the values, Shift \
                                selects, and Esc clears.";
 
 /// The purpose of a page, which decides what comes first.
@@ -33,7 +33,7 @@ struct Parts {
     verdict: Html,
     timeline: Html,
     /// The members, the changes, the culprits and the levels.
-    side: [Html; 4],
+    side_panels: [Html; 4],
     messages: Html,
     load: Html,
 }
@@ -45,7 +45,7 @@ impl Parts {
         Parts {
             verdict: verdict(report, choice).into(),
             timeline,
-            side: [
+            side_panels: [
                 members(evidence, diagnosis).into(),
                 changes(diagnosis).into(),
                 optional(culprits(evidence, diagnosis.verdict.period)),
@@ -58,8 +58,8 @@ impl Parts {
 
     fn arrange(self, layout: Layout) -> Html {
         let keys = match layout {
-            Layout::Console => KEYS_OF_CONSOLE,
-            Layout::Report => KEYS_OF_REPORT,
+            Layout::Console => CONSOLE_KEYBOARD_HINT,
+            Layout::Report => REPORT_KEYBOARD_HINT,
         };
         let part = |name: &str, content: Html| tag("div").set("data-part", name).with(content);
         let layers = ["selection", "cursor"].map(|name| tag("div").class(name).set("hidden", ""));
@@ -69,7 +69,7 @@ impl Parts {
         let charts = tag("section")
             .with(tag("div").class("scroll").with(plot))
             .with(tag("p").class("quiet keys").with(keys));
-        let side = ["members", "changes", "culprits", "levels"].into_iter().zip(self.side);
+        let side = ["members", "changes", "culprits", "levels"].into_iter().zip(self.side_panels);
         let side = tag("div").with_all(side.map(|(name, content)| part(name, content)));
         let verdict = part("verdict", self.verdict);
         let columns = tag("div").class("columns").with(charts).with(side);

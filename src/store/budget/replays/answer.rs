@@ -4,18 +4,18 @@ use laconic_history::counts::Observation;
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use super::choice::{Basis, BatchWaitPoint, FailoverPoint, Search};
+use super::choice::{BatchWaitPoint, FailoverPoint, ReportBaseline, Search};
 use super::figures::Figures;
-use super::measure::{Accuracy, Measure};
-use super::observed::Observed;
+use super::measure::{Accuracy, Calibration};
+use super::observed::ObservedCluster;
 use super::what_if::{self, Change, WhatIf};
 use crate::findings::Finding;
 
 /// What the user wants to know beyond the usual.
 #[derive(Clone, Debug, Default)]
-pub struct Question {
+pub struct ReplayOptions {
     /// Whether the advice may double the goals for latency and failover.
-    pub accepts_price: bool,
+    pub may_relax_goals: bool,
     /// How the cluster of a what-if differs from the observed one.
     pub changes: Vec<Change>,
 }
@@ -38,7 +38,7 @@ pub struct Replays {
     pub batch_wait_curve: Vec<BatchWaitPoint>,
     /// The idle cluster with each failover goal. It is empty if the cluster survives no failure.
     pub failover_curve: Vec<FailoverPoint>,
-    /// The answer to [`Question::changes`].
+    /// The answer to [`ReplayOptions::changes`].
     pub what_if: Option<WhatIf>,
 }
 
@@ -51,13 +51,13 @@ pub enum ReplayError {
     Failed(String),
 }
 
-impl Question {
+impl ReplayOptions {
     /// Checks the changes against the members in `all`.
     ///
     /// # Errors
     /// The change that does not fit, and why.
     pub fn check(&self, all: &[Observation]) -> Result<(), String> {
-        let Some(observed) = Observed::of(all, Micros(0)) else { return Ok(()) };
+        let Some(observed) = ObservedCluster::of(all, Micros(0)) else { return Ok(()) };
         what_if::with_changes(&observed.replay, &self.changes).map(|_| ())
     }
 }
@@ -69,25 +69,29 @@ impl Replays {
     /// If a change does not fit the cluster, or a replay fails.
     pub(crate) fn of(
         all: &[Observation],
-        basis: &Basis,
-        question: &Question,
+        basis: &ReportBaseline,
+        question: &ReplayOptions,
     ) -> Result<(Replays, Vec<Finding>), ReplayError> {
-        let Some(observed) = Observed::of(all, basis.settings.latency_goal) else {
+        let Some(observed) = ObservedCluster::of(all, basis.settings.latency_goal) else {
             return Err(ReplayError::Failed("no member knows the cluster's voters".to_owned()));
         };
         let changed = what_if::with_changes(&observed.replay, &question.changes);
         let changed = changed.map_err(ReplayError::BadChange)?;
 
         let replayed = observed.replay.run().map_err(ReplayError::Failed)?;
-        let (measure, accuracy) = Measure::compare(&observed, &replayed);
+        let (measure, accuracy) = Calibration::compare(&observed, &replayed);
         let unchanged = measure.with_failover(&observed.replay, &replayed);
         let what_if = (!question.changes.is_empty())
             .then(|| WhatIf::of(&changed, &question.changes, &observed, measure))
             .transpose()
             .map_err(ReplayError::Failed)?;
 
-        let search =
-            Search { observed: &observed, basis, accepts_price: question.accepts_price, measure };
+        let search = Search {
+            observed: &observed,
+            basis,
+            may_relax_goals: question.may_relax_goals,
+            measure,
+        };
         let choice = search.choose(replayed).map_err(ReplayError::Failed)?;
         let replays = Replays {
             observed: observed.figures,
@@ -104,11 +108,11 @@ impl Replays {
 }
 
 /// The finding about the timers of the members in `all`. It needs only two replays.
-pub(crate) fn timers_finding(all: &[Observation], basis: &Basis) -> Option<Finding> {
-    let observed = Observed::of(all, basis.settings.latency_goal)?;
+pub(crate) fn timers_finding(all: &[Observation], basis: &ReportBaseline) -> Option<Finding> {
+    let observed = ObservedCluster::of(all, basis.settings.latency_goal)?;
     let replayed = observed.replay.run().ok()?;
-    let (measure, _) = Measure::compare(&observed, &replayed);
+    let (measure, _) = Calibration::compare(&observed, &replayed);
 
-    let search = Search { observed: &observed, basis, accepts_price: false, measure };
+    let search = Search { observed: &observed, basis, may_relax_goals: false, measure };
     search.choose_timers(replayed).ok()?
 }

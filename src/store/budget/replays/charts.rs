@@ -8,16 +8,16 @@ use laconic_timers::rough;
 use laconic_util::words::number;
 
 use super::answer::Replays;
-use crate::curve::{Curve, Marks, Series};
+use crate::curve::{Curve, MarkedValues, Series};
 
 fn rate(value: f64) -> String {
     number(value, 1)
 }
 
 /// The present value of a setting, and the advised one if that is another.
-fn marks([present, advised]: [Goals; 2], setting: fn(&Goals) -> Option<Micros>) -> Marks {
+fn marks([present, advised]: [Goals; 2], setting: fn(&Goals) -> Option<Micros>) -> MarkedValues {
     let present = setting(&present);
-    Marks { present, advised: setting(&advised).filter(|it| Some(*it) != present) }
+    MarkedValues { present, advised: setting(&advised).filter(|it| Some(*it) != present) }
 }
 
 /// The syncs and the p99 against the batch wait. `goals` are the present and the advised ones.

@@ -5,15 +5,15 @@ use laconic_history::counts::part;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
-use laconic_store_sim::{Replay, Replayed, Request};
+use laconic_store_sim::{Replay, ReplayResult, Request};
 use laconic_timers::rough;
 use laconic_util::words::{count, number, percent};
 use serde::Serialize;
 
 use super::figures::{Figures, median_range, quantile};
-use super::measure::Measure;
-use super::observed::{Observed, with_goals};
-use crate::findings::{Finding, Verified, WORTHWHILE};
+use super::measure::Calibration;
+use super::observed::{ObservedCluster, with_goals};
+use crate::findings::{Finding, MIN_SAVING_SHARE, ReplayedCosts};
 use crate::price::Settings;
 
 /// The batch waits and the failover goals that are tried, in milliseconds.
@@ -26,7 +26,7 @@ const MIN_FURTHER_SAVING: f64 = 0.05;
 /// Fewer requests say too little about how they arrive.
 const MIN_REQUESTS: usize = 50;
 /// More writes a second than this, one after the other, are from clients that write all they can.
-const FAST_WRITES: f64 = 200.0;
+const SATURATED_WRITE_RATE: f64 = 200.0;
 /// One election takes fewer messages than this.
 const MIN_STORM_MESSAGES: u64 = 30;
 /// A cluster fails its clients if this share of their requests times out.
@@ -73,7 +73,7 @@ pub struct Choice {
 #[derive(Clone)]
 struct Trial {
     replay: Replay,
-    result: Replayed,
+    result: ReplayResult,
 }
 
 impl Trial {
@@ -97,7 +97,7 @@ impl Trial {
         with_goals(&self.replay, goals, self.replay.settings.tuning.election_timeout_min())
     }
 
-    fn rate(&self, count: fn(&Replayed) -> u64) -> f64 {
+    fn rate(&self, count: fn(&ReplayResult) -> u64) -> f64 {
         count(&self.result) as f64 / self.result.length.as_seconds()
     }
 
@@ -114,7 +114,7 @@ impl Trial {
     }
 
     /// By how much the median of `other` is shorter, wherever chance puts the two medians.
-    fn sure_gain(&self, other: &Trial) -> Micros {
+    fn min_median_gain(&self, other: &Trial) -> Micros {
         let [own, other] = [self, other].map(|trial| median_range(&trial.result.latencies));
         own.zip(other).map_or(Micros(0), |(own, other)| own.start().since(*other.end()))
     }
@@ -142,7 +142,7 @@ fn change_words(before: &Trial, after: &Trial) -> String {
 }
 
 /// The figures of a report that its findings refer to.
-pub struct Basis {
+pub struct ReportBaseline {
     pub settings: Settings,
     pub seconds: f64,
     pub messages: u64,
@@ -153,10 +153,10 @@ pub struct Basis {
 
 /// What the choice is based on.
 pub struct Search<'a> {
-    pub observed: &'a Observed,
-    pub basis: &'a Basis,
-    pub accepts_price: bool,
-    pub measure: Measure,
+    pub observed: &'a ObservedCluster,
+    pub basis: &'a ReportBaseline,
+    pub may_relax_goals: bool,
+    pub measure: Calibration,
 }
 
 /// A change, and the cluster after it.
@@ -164,7 +164,7 @@ type Step = Option<(Finding, Trial)>;
 
 impl Search<'_> {
     /// Chooses the settings. `unchanged` is the result with the present ones.
-    pub fn choose(&self, unchanged: Replayed) -> Result<Choice, String> {
+    pub fn choose(&self, unchanged: ReplayResult) -> Result<Choice, String> {
         let mut present = Trial { replay: self.observed.replay.clone(), result: unchanged };
         let mut findings = Vec::new();
         let mut take = |step: Step, present: &mut Trial| {
@@ -198,7 +198,7 @@ impl Search<'_> {
     }
 
     /// Only the first step of [`Search::choose`].
-    pub fn choose_timers(&self, unchanged: Replayed) -> Result<Option<Finding>, String> {
+    pub fn choose_timers(&self, unchanged: ReplayResult) -> Result<Option<Finding>, String> {
         let present = Trial { replay: self.observed.replay.clone(), result: unchanged };
         Ok(self.try_adaptive_timers(&present)?.map(|(finding, _)| finding))
     }
@@ -210,8 +210,8 @@ impl Search<'_> {
         let mean_us = |trial: &Trial| {
             let times = &trial.result.latencies;
             let mean = times.iter().map(|it| it.0).sum::<u64>().checked_div(times.len() as u64);
-            let promised = mean.filter(|_| self.measure.promises_latency);
-            promised.map_or(0, |mean| mean + self.measure.handling.0)
+            let promised = mean.filter(|_| self.measure.predicts_latency);
+            promised.map_or(0, |mean| mean + self.measure.request_overhead.0)
         };
 
         // A replay that overstates the costs must not promise to save more than was spent.
@@ -223,7 +223,7 @@ impl Search<'_> {
             saved_messages: saved(messages, self.basis.messages),
             saved_syncs: saved(syncs, self.basis.syncs),
             goals: (after.goals() != before.goals()).then_some(after.goals()),
-            verified: Some(Verified {
+            verified: Some(ReplayedCosts {
                 messages: messages.map(|count| count.round() as u64),
                 syncs: syncs.map(|count| count.round() as u64),
                 latency_us: [before, after].map(mean_us),
@@ -244,14 +244,15 @@ impl Search<'_> {
     /// Lets the leader choose the timers, for the operator's goal or else for the default one.
     fn try_adaptive_timers(&self, present: &Trial) -> Result<Step, String> {
         let goals = present.goals();
-        let stated = self.observed.stated_failover.unwrap_or(Goals::FAILOVER);
+        let stated = self.observed.configured_failover_goal.unwrap_or(Goals::FAILOVER);
         let with_goal =
             |goal| present.with_goals(Goals { failover: Some(goal), heartbeat: None, ..goals });
-        let saves = |from: &Trial, to: &Trial| to.messages() < from.messages() * (1.0 - WORTHWHILE);
+        let saves =
+            |from: &Trial, to: &Trial| to.messages() < from.messages() * (1.0 - MIN_SAVING_SHARE);
 
         let is_pinned = goals.has_pinned_timers();
         let mut best = if is_pinned { Trial::of(with_goal(stated))? } else { present.clone() };
-        if self.accepts_price {
+        if self.may_relax_goals {
             let looser = Trial::of(with_goal((stated + stated).min(Goals::MAX_FAILOVER)))?;
             best = if saves(&best, &looser) { looser } else { best };
         }
@@ -316,7 +317,7 @@ impl Search<'_> {
         let trials = Trial::all(others.map(|leader| Replay { leader, ..present.replay.clone() }))?;
         let median = present.latency(0.5);
         let is_better = |trial: &Trial| {
-            let gain = present.sure_gain(trial);
+            let gain = present.min_median_gain(trial);
             let is_no_worse =
                 trial.latency(0.99).0 as f64 <= present.latency(0.99).0 as f64 * P99_NOISE;
             gain >= least && part(gain.0, median.0) >= share && is_no_worse
@@ -368,7 +369,8 @@ impl Search<'_> {
         // Independent writes overlap as often as one is in progress. A lone client's never do, and
         // clients that keep the leader busy would only be slowed down.
         let busy = busy_us as f64 / 1e6 / totals.seconds;
-        let is_saturated = busy > 0.5 && spent.commits as f64 > FAST_WRITES * totals.seconds;
+        let is_saturated =
+            busy > 0.5 && spent.commits as f64 > SATURATED_WRITE_RATE * totals.seconds;
         let are_independent =
             spent.overlaps >= 3 && part(spent.overlaps, spent.commits) >= busy.min(1.0) / 5.0;
         (are_independent && !is_saturated).then(|| part(busy_us.max(1), spent.commits))
@@ -383,7 +385,7 @@ impl Search<'_> {
     ) -> Option<&'a Trial> {
         // Whatever the replay does not explain of the observed p99 would remain.
         let observed = self.observed.figures.p99_us.unwrap_or_default();
-        let unexplained = observed.since(present.latency(0.99)).max(self.measure.handling);
+        let unexplained = observed.since(present.latency(0.99)).max(self.measure.request_overhead);
         // The server would raise its goal to make room for a longer wait.
         let meets_goal = |trial: &&Trial| {
             let least_goal = Goals::min_latency_goal(trial.goals().batch_wait);
@@ -410,7 +412,7 @@ impl Search<'_> {
         let within_goal = self.cheapest_batch_wait(present, waits, stated);
         let doubled = self
             .cheapest_batch_wait(present, waits, stated + stated)
-            .filter(|_| self.accepts_price);
+            .filter(|_| self.may_relax_goals);
         let wait_of = |trial: Option<&Trial>| trial.map(|it| it.goals().batch_wait);
         let (best, goal) = if wait_of(doubled) > wait_of(within_goal) {
             (doubled?, stated + stated)
@@ -418,7 +420,7 @@ impl Search<'_> {
             (within_goal?, stated)
         };
         let saved = present.syncs() - best.syncs();
-        if saved < MIN_SAVED_SYNCS.max(WORTHWHILE * present.syncs()) {
+        if saved < MIN_SAVED_SYNCS.max(MIN_SAVING_SHARE * present.syncs()) {
             return None;
         }
 

@@ -2,16 +2,16 @@
 
 use laconic_history::counts::part;
 use laconic_raft::Micros;
-use laconic_store_sim::{Replay, Replayed};
+use laconic_store_sim::{Replay, ReplayResult};
 use serde::Serialize;
 
 use super::figures::{Figures, LinkBytes, median_range, quantile};
-use super::observed::Observed;
+use super::observed::ObservedCluster;
 
 /// A replay is true if its counts are within this share of the observed ones.
 const COUNT_ERROR: f64 = 0.2;
 /// The edges of a period can add or hide this many messages or syncs.
-const EDGE_COUNT: f64 = 12.0;
+const BOUNDARY_COUNT_ERROR: f64 = 12.0;
 /// Its median must be within this factor or this time, and so must its p99.
 const MEDIAN_ERROR: (f64, Micros) = (1.25, Micros::from_millis(1));
 const P99_ERROR: (f64, Micros) = (2.0, Micros::from_millis(5));
@@ -41,10 +41,10 @@ pub struct Accuracy {
 
 /// Turns replays into figures.
 #[derive(Clone, Copy, Debug)]
-pub struct Measure {
+pub struct Calibration {
     /// What each request takes besides its time in the replay.
-    pub handling: Micros,
-    pub promises_latency: bool,
+    pub request_overhead: Micros,
+    pub predicts_latency: bool,
 }
 
 fn relative_error(observed: f64, replayed: f64) -> Option<f64> {
@@ -59,23 +59,26 @@ fn is_near(times: Option<(Micros, Micros)>, (factor, slack): (f64, Micros)) -> b
     })
 }
 
-impl Measure {
+impl Calibration {
     /// Compares a cluster with the replay of it, which decides what other replays may promise.
-    pub fn compare(observed: &Observed, replayed: &Replayed) -> (Measure, Accuracy) {
-        let measure = Measure { handling: observed.handling, promises_latency: true };
+    pub fn compare(observed: &ObservedCluster, replayed: &ReplayResult) -> (Calibration, Accuracy) {
+        let measure =
+            Calibration { request_overhead: observed.request_overhead, predicts_latency: true };
         let (real, ours) = (&observed.figures, measure.figures(&observed.replay, replayed));
 
         let counts = [
             (real.messages_per_second, ours.messages_per_second),
             (real.syncs_per_second, ours.syncs_per_second),
         ];
-        let edge = EDGE_COUNT / observed.totals.seconds;
+        let edge = BOUNDARY_COUNT_ERROR / observed.totals.seconds;
         let has_true_counts =
             counts.iter().all(|(real, ours)| (real - ours).abs() <= edge.max(COUNT_ERROR * real));
 
         let (medians, tails) = (real.p50_us.zip(ours.p50_us), real.p99_us.zip(ours.p99_us));
         let range = median_range(&replayed.latencies);
-        let range = range.map(|it| (*it.start() + measure.handling, *it.end() + measure.handling));
+        let range = range.map(|it| {
+            (*it.start() + measure.request_overhead, *it.end() + measure.request_overhead)
+        });
         let nearest =
             real.p50_us.zip(range).map(|(real, (low, high))| (real, real.clamp(low, high)));
         let has_true_latency =
@@ -94,16 +97,18 @@ impl Measure {
             unsteady_median_us: range.filter(|_| has_true_latency && !is_near(range, MEDIAN_ERROR)),
             has_arrivals: observed.has_arrivals,
         };
-        (Measure { promises_latency: has_true_latency, ..measure }, accuracy)
+        (Calibration { predicts_latency: has_true_latency, ..measure }, accuracy)
     }
 
     /// The time that `share` of the requests with these `sorted` times take, if it is promised.
     pub fn latency(self, sorted: &[Micros], share: f64) -> Option<Micros> {
-        quantile(sorted, share).filter(|_| self.promises_latency).map(|time| time + self.handling)
+        quantile(sorted, share)
+            .filter(|_| self.predicts_latency)
+            .map(|time| time + self.request_overhead)
     }
 
     /// The figures of `replayed`, which is the result of `replay`, without the failover.
-    pub fn figures(self, replay: &Replay, replayed: &Replayed) -> Figures {
+    pub fn figures(self, replay: &Replay, replayed: &ReplayResult) -> Figures {
         let rate = |count: u64| count as f64 / replayed.length.as_seconds();
         let link = |(&(from, to), bytes): (&(usize, usize), &u64)| LinkBytes {
             from: replay.machines[from].name.clone(),
@@ -123,7 +128,7 @@ impl Measure {
     }
 
     /// The same with the failover, which needs replays of its own.
-    pub fn with_failover(self, replay: &Replay, replayed: &Replayed) -> Figures {
+    pub fn with_failover(self, replay: &Replay, replayed: &ReplayResult) -> Figures {
         Figures { failover_us: replay.failover(), ..self.figures(replay, replayed) }
     }
 }

@@ -16,9 +16,9 @@ mod tests;
 mod what_if;
 
 pub(crate) use answer::timers_finding;
-pub use answer::{Question, ReplayError, Replays};
+pub use answer::{ReplayError, ReplayOptions, Replays};
 pub use charts::{batch_wait_chart, failover_chart};
-pub use choice::{Basis, BatchWaitPoint, FailoverPoint};
+pub use choice::{BatchWaitPoint, FailoverPoint, ReportBaseline};
 pub use document::{curves, links, price};
 pub use figures::{Figures, LinkBytes};
 pub use measure::Accuracy;

@@ -11,7 +11,7 @@ use laconic_mvcc::measure::Purpose;
 use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::Reads;
 use laconic_raft::{Member, MemberSet, Micros};
-use laconic_store_sim::{Arrival, Machine, Replay, Request, Times};
+use laconic_store_sim::{Arrival, LatencyDistribution, Machine, Replay, Request};
 
 use super::figures::Figures;
 use crate::totals::{ObservedArrival, Totals, arrivals, is_latest, leader_of};
@@ -32,7 +32,7 @@ const USUAL_SYNC: Micros = Micros::from_millis(1);
 const SHORTEST_ROUND_TRIP: Micros = Micros(200);
 
 /// A cluster as it was observed.
-pub struct Observed {
+pub struct ObservedCluster {
     pub replay: Replay,
     pub figures: Figures,
     /// The sums over the members' latest starts.
@@ -40,9 +40,9 @@ pub struct Observed {
     /// The ID of each machine's member.
     pub ids: Vec<u64>,
     /// The failover goal that the operator has stated, even if a flag overrides it.
-    pub stated_failover: Option<Micros>,
+    pub configured_failover_goal: Option<Micros>,
     /// The usual time that a request spends outside the node, which the simulator lacks.
-    pub handling: Micros,
+    pub request_overhead: Micros,
     /// Whether the times of the requests are known. Otherwise they are drawn at random.
     pub has_arrivals: bool,
     /// Whether the links between followers were measured too.
@@ -51,22 +51,22 @@ pub struct Observed {
 
 /// The voters in the order of their places in a replay.
 struct Voters<'a> {
-    all: &'a [Observation],
+    observations: &'a [Observation],
     leader: &'a Observation,
     ranks: Vec<u8>,
 }
 
 /// The times in `histogram`, without a tail if it has only a few.
-fn times(histogram: &Histogram) -> Option<Times> {
+fn times(histogram: &Histogram) -> Option<LatencyDistribution> {
     if histogram.count() < MIN_SAMPLES {
-        return histogram.quantile(0.5).map(Times::exactly);
+        return histogram.quantile(0.5).map(LatencyDistribution::exactly);
     }
-    Times::of(histogram)
+    LatencyDistribution::of(histogram)
 }
 
 impl Voters<'_> {
     fn observation(&self, rank: u8) -> Option<&Observation> {
-        self.all.iter().find(|one| one.rank == rank)
+        self.observations.iter().find(|one| one.rank == rank)
     }
 
     /// The place of `rank`. A learner's requests count as those of the last voter.
@@ -74,10 +74,10 @@ impl Voters<'_> {
         self.ranks.iter().position(|it| *it == rank).unwrap_or(self.ranks.len() - 1)
     }
 
-    fn syncs(&self, rank: u8) -> Times {
+    fn syncs(&self, rank: u8) -> LatencyDistribution {
         let own = self.observation(rank);
-        let mean = mean_sync(own).or(mean_sync(self.all)).unwrap_or(USUAL_SYNC);
-        own.and_then(|one| times(&one.sync_times)).unwrap_or(Times::exactly(mean))
+        let mean = mean_sync(own).or(mean_sync(self.observations)).unwrap_or(USUAL_SYNC);
+        own.and_then(|one| times(&one.sync_times)).unwrap_or(LatencyDistribution::exactly(mean))
     }
 
     /// The probes between two ranks, from both ends.
@@ -97,12 +97,12 @@ impl Voters<'_> {
         Some(measured.since(mean_sync(self.observation(rank)).unwrap_or_default()))
     }
 
-    fn round_trips(&self, one: u8, other: u8) -> Times {
+    fn round_trips(&self, one: u8, other: u8) -> LatencyDistribution {
         times(&self.probes(one, other)).unwrap_or_else(|| {
             // Two followers are taken to be as far apart as the farther one is from the leader.
             let trips = [one, other].map(|rank| self.round_trip_from_leader(rank));
             let longest = trips.into_iter().flatten().max().unwrap_or_default();
-            Times::exactly(longest.max(SHORTEST_ROUND_TRIP))
+            LatencyDistribution::exactly(longest.max(SHORTEST_ROUND_TRIP))
         })
     }
 
@@ -137,7 +137,7 @@ impl Voters<'_> {
         let mut random = RandomStream::new(0, "requests", 0);
 
         let arrival = |seen: &ObservedArrival| {
-            let observer = &self.all[seen.observer];
+            let observer = &self.observations[seen.observer];
             let drawn = part(random.below(1 << 20), 1 << 20);
             let renewals = observer.operations.get(Operation::KeepAlive.name());
             let renewals = renewals.map(|row| row.tally).unwrap_or_default();
@@ -215,13 +215,14 @@ fn time_outside_node(totals: &Totals) -> Micros {
     Micros(0)
 }
 
-impl Observed {
+impl ObservedCluster {
     /// The latest start of each member in `all`; `None` if none of them knows a voter.
-    pub fn of(all: &[Observation], latency_goal: Micros) -> Option<Observed> {
+    pub fn of(all: &[Observation], latency_goal: Micros) -> Option<ObservedCluster> {
         let all = Vec::from_iter(all.iter().filter(|one| is_latest(one, all)).cloned());
         let leader = leader_of(&all)?;
         let peers = Vec::from_iter(leader.members.iter().filter(|(_, peer)| !peer.is_learner));
-        let voters = Voters { all: &all, leader, ranks: peers.iter().map(|it| *it.0).collect() };
+        let voters =
+            Voters { observations: &all, leader, ranks: peers.iter().map(|it| *it.0).collect() };
         if peers.is_empty() || leader.timeout == Micros(0) {
             return None;
         }
@@ -263,12 +264,12 @@ impl Observed {
         let is_probed = |(one, other): (usize, usize)| {
             voters.probes(ranks[one], ranks[other]).count() >= MIN_PROBES
         };
-        Some(Observed {
+        Some(ObservedCluster {
             replay,
             figures: Figures::observed(&all, &totals),
             ids: peers.iter().map(|(_, peer)| peer.id).collect(),
-            stated_failover: leader.goals.failover.or(leader.profile_failover),
-            handling: time_outside_node(&totals),
+            configured_failover_goal: leader.goals.failover.or(leader.profile_failover),
+            request_overhead: time_outside_node(&totals),
             has_arrivals,
             has_all_links: voters.pairs().all(is_probed),
             totals,

@@ -8,8 +8,8 @@ use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
-use super::observed::Observed;
-use super::{Figures, Question, ReplayError, Replays};
+use super::observed::ObservedCluster;
+use super::{Figures, ReplayError, ReplayOptions, Replays};
 use crate::{Report, advised_profile};
 
 const LENGTH: Micros = Micros::from_seconds(3);
@@ -65,7 +65,7 @@ fn sent(purpose: Purpose, messages: u64) -> Sent {
 
 /// Gives the members the counts and latencies of their own replay, so that a report trusts that.
 fn with_true_counts(mut all: Vec<Observation>) -> Vec<Observation> {
-    let replayed = Observed::of(&all, Goals::LATENCY).unwrap().replay.run().unwrap();
+    let replayed = ObservedCluster::of(&all, Goals::LATENCY).unwrap().replay.run().unwrap();
     let in_period = |count: u64| count * LENGTH.0 / replayed.length.0;
     all[0].sent.push(sent(Purpose::Write, in_period(replayed.messages)));
     all[0].spent.log_syncs = in_period(replayed.syncs);
@@ -78,7 +78,7 @@ fn with_true_counts(mut all: Vec<Observation>) -> Vec<Observation> {
     all
 }
 
-fn asked(all: &[Observation], question: &Question) -> Result<Report, ReplayError> {
+fn asked(all: &[Observation], question: &ReplayOptions) -> Result<Report, ReplayError> {
     let mut evidence = Evidence::default();
     evidence.add_observations(all);
     let mut report = Report::new(all, &evidence, Period::ALWAYS);
@@ -86,7 +86,7 @@ fn asked(all: &[Observation], question: &Question) -> Result<Report, ReplayError
 }
 
 fn report(all: &[Observation]) -> Report {
-    asked(all, &Question::default()).unwrap()
+    asked(all, &ReplayOptions::default()).unwrap()
 }
 
 fn names(report: &Report) -> Vec<&str> {
@@ -95,9 +95,12 @@ fn names(report: &Report) -> Vec<&str> {
 
 fn what_if(all: &[Observation], changes: &str) -> Result<Figures, String> {
     let changes = changes.split(' ').map(str::parse).collect::<Result<Vec<_>, _>>()?;
-    let replay =
-        super::what_if::with_changes(&Observed::of(all, Goals::LATENCY).unwrap().replay, &changes)?;
-    let measure = super::measure::Measure { handling: Micros(0), promises_latency: true };
+    let replay = super::what_if::with_changes(
+        &ObservedCluster::of(all, Goals::LATENCY).unwrap().replay,
+        &changes,
+    )?;
+    let measure =
+        super::measure::Calibration { request_overhead: Micros(0), predicts_latency: true };
     Ok(measure.figures(&replay, &replay.run()?))
 }
 
@@ -115,7 +118,8 @@ fn slow_the_batch_wait_stays_within_the_latency_goal_unless_its_price_is_accepte
     );
     assert!(advised_profile(&strict).contains("latency_goal_ms = 100\n"));
 
-    let loose = asked(&all, &Question { accepts_price: true, ..Question::default() }).unwrap();
+    let loose =
+        asked(&all, &ReplayOptions { may_relax_goals: true, ..ReplayOptions::default() }).unwrap();
     assert_eq!(loose.advised_goals().batch_wait, ms(50));
     assert!(advised_profile(&loose).contains("latency_goal_ms = 200 # was 100 ms"));
 }

@@ -4,12 +4,12 @@ use std::str::FromStr;
 
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
-use laconic_store_sim::{Machine, Replay, Times};
+use laconic_store_sim::{LatencyDistribution, Machine, Replay};
 use serde::Serialize;
 
 use super::figures::Figures;
-use super::measure::Measure;
-use super::observed::{Observed, with_goals};
+use super::measure::Calibration;
+use super::observed::{ObservedCluster, with_goals};
 
 const KEYS: &str = "members, load, leader, sync, round-trip, MEMBER.sync, MEMBER.round-trip, \
                     batch-wait, failover-goal, election-timeout and heartbeat-interval";
@@ -103,7 +103,9 @@ fn remove_member(replay: &mut Replay) {
 }
 
 /// The middle one of `all`, by their medians.
-fn median_distribution<'a>(all: impl Iterator<Item = &'a Times>) -> Option<Times> {
+fn median_distribution<'a>(
+    all: impl Iterator<Item = &'a LatencyDistribution>,
+) -> Option<LatencyDistribution> {
     let mut all = Vec::from_iter(all);
     all.sort_by_key(|times| times.median());
     all.get(all.len() / 2).copied().cloned()
@@ -117,8 +119,8 @@ fn resize(replay: &mut Replay, count: usize) {
 
     let syncs =
         median_distribution(replay.machines.iter().map(|it| &it.syncs)).expect("a voter remains");
-    let trips =
-        median_distribution(replay.round_trips.values()).unwrap_or(Times::exactly(Micros(200)));
+    let trips = median_distribution(replay.round_trips.values())
+        .unwrap_or(LatencyDistribution::exactly(Micros(200)));
     for (number, place) in (1..).zip(replay.machines.len()..count) {
         replay.machines.push(Machine { name: format!("new{number}"), syncs: syncs.clone() });
         replay.round_trips.extend((0..place).map(|other| ((other, place), trips.clone())));
@@ -211,8 +213,8 @@ impl WhatIf {
     pub(super) fn of(
         replay: &Replay,
         changes: &[Change],
-        observed: &Observed,
-        measure: Measure,
+        observed: &ObservedCluster,
+        measure: Calibration,
     ) -> Result<WhatIf, String> {
         let mut blind_spots = vec![
             "A replay has no CPU that could be saturated.",

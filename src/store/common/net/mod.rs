@@ -6,7 +6,7 @@ mod race;
 use std::io;
 use std::time::Duration;
 
-pub use race::{Connected, FailedAttempt, Race};
+pub use race::{FailedAttempt, OpenConnection, Race};
 use tokio::net::TcpStream;
 
 /// Connects to the first address of `host` that accepts. The caller limits the time.

@@ -11,23 +11,23 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 /// The addresses of a name, with the port 0, or the resolver's error.
-type Answer = Result<Vec<SocketAddr>, String>;
+type ResolverResult = Result<Vec<SocketAddr>, String>;
 
 #[derive(Default)]
-struct Name {
-    last_good: Option<Vec<SocketAddr>>,
+struct CachedName {
+    last_good_addresses: Option<Vec<SocketAddr>>,
     /// Receives the answer of the look-up that is running.
-    running: Option<watch::Receiver<Option<Answer>>>,
+    running_lookup: Option<watch::Receiver<Option<ResolverResult>>>,
 }
 
-fn names() -> MutexGuard<'static, BTreeMap<String, Name>> {
-    static NAMES: Mutex<BTreeMap<String, Name>> = Mutex::new(BTreeMap::new());
+fn names() -> MutexGuard<'static, BTreeMap<String, CachedName>> {
+    static NAMES: Mutex<BTreeMap<String, CachedName>> = Mutex::new(BTreeMap::new());
     NAMES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The addresses from the last look-up of `host` that has succeeded.
 pub fn last_good(host: &str) -> Option<Vec<SocketAddr>> {
-    names().get(host)?.last_good.clone()
+    names().get(host)?.last_good_addresses.clone()
 }
 
 /// The current addresses of `host`. This takes as long as the resolver does.
@@ -38,10 +38,10 @@ pub async fn look_up(host: String) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// Starts a look-up of `host`, unless one is running.
-fn start(host: String) -> io::Result<watch::Receiver<Option<Answer>>> {
+fn start(host: String) -> io::Result<watch::Receiver<Option<ResolverResult>>> {
     let mut all = names();
     let name = all.entry(host.clone()).or_default();
-    if let Some(running) = &name.running {
+    if let Some(running) = &name.running_lookup {
         return Ok(running.clone());
     }
 
@@ -52,12 +52,12 @@ fn start(host: String) -> io::Result<watch::Receiver<Option<Answer>>> {
 
         let mut all = names();
         let name = all.entry(host).or_default();
-        name.running = None;
+        name.running_lookup = None;
         if let Ok(addresses) = &answer {
-            name.last_good = Some(addresses.clone());
+            name.last_good_addresses = Some(addresses.clone());
         }
         done.send_replace(Some(answer));
     })?;
-    name.running = Some(running.clone());
+    name.running_lookup = Some(running.clone());
     Ok(running)
 }

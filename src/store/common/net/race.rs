@@ -20,7 +20,7 @@ const RESOLVER_DELAY: Duration = Duration::from_millis(50);
 
 /// An open connection.
 #[derive(Debug)]
-pub struct Connected {
+pub struct OpenConnection {
     /// The index of the connection's host among the hosts of the race.
     pub host: usize,
     /// The address that has accepted.
@@ -74,9 +74,9 @@ pub struct Race {
     lookups: JoinSet<LookupResult>,
     /// The tasks that look up the current addresses of the names whose last good addresses are
     /// known. The race may end without them.
-    updates: JoinSet<LookupResult>,
-    known: BTreeSet<(usize, SocketAddr)>,
-    untried: VecDeque<(usize, SocketAddr)>,
+    background_lookups: JoinSet<LookupResult>,
+    known_addresses: BTreeSet<(usize, SocketAddr)>,
+    untried_addresses: VecDeque<(usize, SocketAddr)>,
     attempts: JoinSet<(usize, SocketAddr, io::Result<TcpStream>)>,
     next_attempt_at: Instant,
     failure: Option<FailedAttempt>,
@@ -98,9 +98,9 @@ impl Race {
             last_used,
             attempt_timeout,
             lookups: JoinSet::new(),
-            updates: JoinSet::new(),
-            known: BTreeSet::new(),
-            untried: VecDeque::new(),
+            background_lookups: JoinSet::new(),
+            known_addresses: BTreeSet::new(),
+            untried_addresses: VecDeque::new(),
             attempts: JoinSet::new(),
             next_attempt_at: Instant::now(),
             failure: None,
@@ -125,7 +125,7 @@ impl Race {
             self.lookups.spawn(async move { (host, current.await) });
             return;
         }
-        self.updates.spawn(async move { (host, current.await) });
+        self.background_lookups.spawn(async move { (host, current.await) });
         self.lookups.spawn(async move {
             sleep(RESOLVER_DELAY).await;
             // A quick answer has replaced the earlier addresses by now.
@@ -136,11 +136,11 @@ impl Race {
     fn add_addresses(&mut self, host: usize, addresses: Vec<SocketAddr>) {
         for mut address in alternate_families(addresses) {
             address.set_port(self.ports[host]);
-            let is_new = self.known.insert((host, address));
+            let is_new = self.known_addresses.insert((host, address));
             if is_new && Some(address) == self.last_used {
-                self.untried.push_front((host, address));
+                self.untried_addresses.push_front((host, address));
             } else if is_new {
-                self.untried.push_back((host, address));
+                self.untried_addresses.push_back((host, address));
             }
         }
     }
@@ -150,7 +150,7 @@ impl Race {
     /// # Errors
     /// If no address is left. The error is a refusal only if the last used address has refused, or
     /// each address that this machine can use.
-    pub async fn next_connection(&mut self) -> Result<Connected, FailedAttempt> {
+    pub async fn next_connection(&mut self) -> Result<OpenConnection, FailedAttempt> {
         loop {
             self.start_attempt_if_due();
             if self.attempts.is_empty() && self.lookups.is_empty() {
@@ -160,7 +160,7 @@ impl Race {
 
             tokio::select! {
                 Some(Ok((host, address, result))) = self.attempts.join_next() => match result {
-                    Ok(stream) => return Ok(Connected { host, address, stream }),
+                    Ok(stream) => return Ok(OpenConnection { host, address, stream }),
                     Err(error) => {
                         let is_refused = FailureKind::of(&error) == FailureKind::Refusal;
                         if is_refused && Some(address) == self.last_used {
@@ -174,10 +174,10 @@ impl Race {
                     Ok(addresses) => self.add_addresses(host, addresses),
                     Err(error) => self.on_failed(host, error),
                 },
-                Some(Ok((host, found))) = self.updates.join_next() => {
+                Some(Ok((host, found))) = self.background_lookups.join_next() => {
                     self.add_addresses(host, found.unwrap_or_default());
                 }
-                () = sleep_until(self.next_attempt_at), if !self.untried.is_empty() => {}
+                () = sleep_until(self.next_attempt_at), if !self.untried_addresses.is_empty() => {}
                 // The runtime is shutting down, and has cancelled the tasks.
                 else => {}
             }
@@ -187,7 +187,7 @@ impl Race {
     fn start_attempt_if_due(&mut self) {
         let now = Instant::now();
         let is_due = self.attempts.is_empty() || now >= self.next_attempt_at;
-        if is_due && let Some((host, address)) = self.untried.pop_front() {
+        if is_due && let Some((host, address)) = self.untried_addresses.pop_front() {
             self.next_attempt_at = now + ATTEMPT_DELAY;
             let attempt = timeout(self.attempt_timeout, TcpStream::connect(address));
             self.attempts.spawn(async move {

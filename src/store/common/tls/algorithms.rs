@@ -27,7 +27,7 @@ struct Ecdsa {
 
 /// The algorithms that are added to ring's. Those with SHA-512 come first, because they make up
 /// [`P521_SCHEME`].
-static ADDED: [Ecdsa; 5] = [
+static EXTRA_ALGORITHMS: [Ecdsa; 5] = [
     Ecdsa { curve: alg_id::ECDSA_P521, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },
     Ecdsa { curve: alg_id::ECDSA_P384, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },
     Ecdsa { curve: alg_id::ECDSA_P256, signature: alg_id::ECDSA_SHA512, hash: &digest::SHA512 },
@@ -123,7 +123,7 @@ pub fn provider() -> CryptoProvider {
         let usual = crypto::ring::default_provider();
         let WebPkiSupportedAlgorithms { all, mapping } = usual.signature_verification_algorithms;
         // rustls wants static lists. They are leaked once for the whole process.
-        let added = Vec::from_iter(ADDED.iter().map(|one| one as _)).leak();
+        let added = Vec::from_iter(EXTRA_ALGORITHMS.iter().map(|one| one as _)).leak();
         // TLS 1.3 uses only the first algorithm of a scheme. TLS 1.2 allows any curve.
         let mapping = [mapping, &[(P521_SCHEME, &added[..3])]].concat().leak();
         let all = [all, added].concat().leak();

@@ -13,11 +13,11 @@ use tokio_rustls::rustls::{CertificateError, Error, InconsistentKeys};
 use super::algorithms::provider;
 use crate::failure::Failure;
 
-const NEW_KEY: &str = "make one with `openssl genpkey -algorithm EC -pkeyopt \
+const NEW_KEY_ADVICE: &str = "make one with `openssl genpkey -algorithm EC -pkeyopt \
     ec_paramgen_curve:P-256 -out new.key`";
-const REISSUE: &str = "issue it again with `openssl req -x509 -sha256 -key NAME.key -subj /CN=NAME \
-    -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:HOST \
-    -days 365 -out NAME.crt`";
+const REISSUE_ADVICE: &str = "issue it again with `openssl req -x509 -sha256 -key NAME.key -subj \
+    /CN=NAME -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext \
+    subjectAltName=DNS:HOST -days 365 -out NAME.crt`";
 
 /// The cause of an error for which rustls has no name of its own.
 pub fn cause_of(error: &Error) -> Option<&webpki::Error> {
@@ -42,7 +42,7 @@ pub fn advice(error: &Error) -> Option<String> {
         ) => "is signed with an unsupported algorithm",
         _ => return None,
     };
-    Some(format!("the certificate {fault}: {REISSUE}"))
+    Some(format!("the certificate {fault}: {REISSUE_ADVICE}"))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
@@ -62,7 +62,7 @@ pub fn signing_key(path: &Path) -> Result<Arc<dyn SigningKey>, Failure> {
         .map_err(|_| Failure::input(&file, "has no private key in PEM format"))?;
     provider().key_provider.load_private_key(key).map_err(|_| {
         let kinds = "RSA with 2,048 to 4,096 bits, P-256, P-384, P-521 or Ed25519";
-        Failure::input(file, format!("the key must be {kinds}: {NEW_KEY}"))
+        Failure::input(file, format!("the key must be {kinds}: {NEW_KEY_ADVICE}"))
     })
 }
 

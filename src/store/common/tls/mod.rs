@@ -21,7 +21,7 @@ use algorithms::provider;
 use verify::{AllowedNames, TrustedAuthorities, Verifier};
 
 /// The paths of a certificate and of its key.
-pub type Pair = (PathBuf, PathBuf);
+pub type CertificateAndKey = (PathBuf, PathBuf);
 
 /// Fails if the certificate in the file `chain` has expired. A member would only close the
 /// connection without a reason.
@@ -39,7 +39,7 @@ pub fn check_not_expired(chain: &Path) -> Result<(), Failure> {
 /// The settings of a client that trusts `authorities`; `None` if there are no files.
 pub fn connector(
     authorities: Option<&Path>,
-    identity: Option<&Pair>,
+    identity: Option<&CertificateAndKey>,
 ) -> Result<Option<TlsConnector>, Failure> {
     let Some(authorities) = authorities else {
         return match identity {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use laconic_history::{ErrorKind, Period, Wait};
 use laconic_raft::Micros;
 
-use crate::model::context::{GAP, SECOND};
+use crate::model::context::{MAX_INCIDENT_GAP, SECOND};
 use crate::model::suspect::{Occurrence, Resource, Suspect};
 use crate::model::symptoms::Symptom;
 
@@ -29,13 +29,13 @@ enum PathPosition {
 fn path_position(resource: &Resource, symptom: &Symptom) -> Vec<PathPosition> {
     let is_here = |rank: &u8| *rank == symptom.member;
     let is_needed = |rank: &u8| is_here(rank) || symptom.leaders.contains(rank);
-    let is_local = matches!(symptom.wait, Wait::Read | Wait::Send | Wait::Other);
+    let is_local = matches!(symptom.main_wait, Wait::Read | Wait::Send | Wait::Other);
     let on_the_path = |holds: bool| Vec::from_iter(holds.then_some(PathPosition::OnThePath));
     match resource {
         Resource::None => Vec::new(),
         Resource::Load => vec![PathPosition::Load],
         Resource::Process(rank) | Resource::Processor(rank) if is_here(rank) => on_the_path(true),
-        Resource::Reads(rank) => on_the_path(is_here(rank) && symptom.wait != Wait::Send),
+        Resource::Reads(rank) => on_the_path(is_here(rank) && symptom.main_wait != Wait::Send),
         _ if is_local => Vec::new(),
         Resource::Applying(rank) => on_the_path(is_needed(rank)),
         Resource::Process(rank) | Resource::Processor(rank) | Resource::Disk(rank) => {
@@ -109,7 +109,7 @@ fn causes_of_delay(suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
         PathPosition::Follower(rank) => {
             let onset = suspects[*index].span().from;
             let is_new = symptom.window().overlaps(Period::new(onset, onset + SECOND + SECOND));
-            lacks_quorum || is_new || symptom.wait == Wait::Follower(*rank)
+            lacks_quorum || is_new || symptom.main_wait == Wait::Follower(*rank)
         }
     });
     let is_hard = |(place, _, index): &(PathPosition, u64, usize)| {
@@ -132,7 +132,7 @@ fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
     named.or_else(|| {
         // A client that could not renew its lease finds that out later.
         let earlier = match kind {
-            ErrorKind::LeaseLost => symptom.period.widened(GAP, Micros(0)),
+            ErrorKind::LeaseLost => symptom.period.widened(MAX_INCIDENT_GAP, Micros(0)),
             ErrorKind::ShortDeadline => symptom.period,
             _ => return None,
         };
@@ -155,7 +155,7 @@ pub fn assign_symptoms_to_causes(suspects: &mut [Suspect], symptoms: Vec<Symptom
         } else {
             Vec::from_iter(cause_of_error(suspects, &symptom))
         };
-        causes.iter().for_each(|index| suspects[*index].is_involved = true);
+        causes.iter().for_each(|index| suspects[*index].fits_a_symptom = true);
         let kind = symptom.failures.as_ref().map(|failures| failures.kind);
         let is_handshake = matches!(kind, Some(ErrorKind::Tls | ErrorKind::Stranger));
         match causes.last() {

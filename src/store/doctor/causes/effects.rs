@@ -19,11 +19,11 @@ enum SharedAttribute {
     Member,
 }
 
-const BAD_NETWORK: &[Kind] =
+const NETWORK_FAULTS: &[Kind] =
     &[Kind::LossyLink, Kind::SaturatedLink, Kind::MtuMismatch, Kind::Partition];
 /// The suspects that imply others. In each row, a suspect of any of the first kinds makes one of
 /// the second kinds redundant, if they share the attribute.
-const IMPLIED: [(&[Kind], &[Kind], SharedAttribute); 15] = [
+const IMPLICATIONS: [(&[Kind], &[Kind], SharedAttribute); 15] = [
     (&[Kind::HugeRange], &[Kind::HugeRange], SharedAttribute::Nothing),
     (&[Kind::HotKey, Kind::HeavyWriter], &[Kind::HugeWrite], SharedAttribute::Nothing),
     (
@@ -42,7 +42,7 @@ const IMPLIED: [(&[Kind], &[Kind], SharedAttribute); 15] = [
     (&[Kind::WatcherLeak, Kind::LockQueue], &[Kind::WatchChurn], SharedAttribute::Client),
     (&[Kind::ConnectionLeak, Kind::LoginStorm], &[Kind::ConnectionChurn], SharedAttribute::Client),
     // A member's bad network affects the links to its clients too.
-    (BAD_NETWORK, &[Kind::LossyClientLink], SharedAttribute::Member),
+    (NETWORK_FAULTS, &[Kind::LossyClientLink], SharedAttribute::Member),
     (&[Kind::DistantMember, Kind::SaturatedLink], &[Kind::DistantClient], SharedAttribute::Member),
 ];
 
@@ -62,7 +62,7 @@ fn is_implied(effect: &Suspect, cause: &Suspect) -> bool {
             && effects.contains(&effect.kind)
             && common.holds_for(cause, effect)
     };
-    cause.severity >= effect.severity && IMPLIED.iter().any(fits)
+    cause.severity >= effect.severity && IMPLICATIONS.iter().any(fits)
 }
 
 /// If `effect` follows from `cause` or only repeats it, returns the text to add to the description
@@ -82,15 +82,19 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
         Kind::SlowWatcher if cause.kind == Kind::WatchFanOut && cause.severity.is_some() => {
             SharedAttribute::Client
                 .holds_for(cause, effect)
-                .then(|| format!("As a result, {}", effect.words))
+                .then(|| format!("As a result, {}", effect.description))
         }
         _ if effect.may_be_load && cause.resource == Resource::Load => {
             // A short strain of the machine is not worth a sentence, and neither is a second
             // effect.
             let is_told = effect.severity.is_some() && cause.effects.is_empty();
-            Some(if is_told { format!("As a result, {}", effect.words) } else { String::new() })
+            Some(if is_told {
+                format!("As a result, {}", effect.description)
+            } else {
+                String::new()
+            })
         }
-        Kind::MassDeletion if cause.kind == Kind::HugeWrite => Some(effect.words.clone()),
+        Kind::MassDeletion if cause.kind == Kind::HugeWrite => Some(effect.description.clone()),
         // The member is running, because otherwise the suspect's resource would be its process.
         Kind::MissingMember if is_on_its_links && effect.resource == Resource::None => {
             Some(format!("{member} does not answer at its client URL either."))
@@ -152,8 +156,10 @@ fn cause_of_change(
     let fitting = suspects.iter().enumerate().filter_map(|(index, suspect)| {
         let near =
             suspect.occurrences.iter().filter(|occurrence| occurrence.period.overlaps(period));
-        let delay =
-            near.map(|occurrence| occurrence.delay).max().filter(|it| *it >= context.goal)?;
+        let delay = near
+            .map(|occurrence| occurrence.delay)
+            .max()
+            .filter(|it| *it >= context.latency_goal_us)?;
         let is_own = match (&suspect.resource, cause) {
             (Resource::Process(rank), _) | (Resource::Disk(rank), Kind::StalledDisk) => {
                 is_leader(rank)
@@ -180,11 +186,11 @@ fn unexplained_leader_change(context: &Context, change: &ExplainedChange) -> Sus
     suspect.members = Vec::from_iter(former);
     suspect.resource = former.map_or(Resource::None, Resource::Process);
     let is_planned = change.cause == ChangeCause::Transfer;
-    suspect.words.clone_from(&change.words);
+    suspect.description.clone_from(&change.words);
     if context.etcd().is_some() {
         // etcd does not measure how long the clients have waited.
         let why = if is_planned { "on request" } else { "for a reason that was not seen" };
-        suspect.words =
+        suspect.description =
             format!("{} took over from {} in term {}, {why}.", change.to, change.from, change.term);
     }
     suspect.severity = Some(if is_planned { Severity::Note } else { Severity::Warning });

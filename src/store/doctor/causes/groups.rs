@@ -11,14 +11,14 @@ use crate::etcd::delays;
 use crate::model::advice::Advice;
 use crate::model::baseline::is_present;
 use crate::model::context::{Context, SECOND};
-use crate::model::expected::{Expected, is_expected_trouble};
+use crate::model::expected::{ExpectedTrouble, is_expected_trouble};
 use crate::model::kind::Kind;
 use crate::model::suspect::{Occurrence, Severity, Suspect, runs, runs_within, span};
 use crate::model::symptoms::{Symptom, are_an_incident};
 
 /// If one member's fault is this many times as large as another member's, the smaller one counts as
 /// chance.
-const CLEARLY_LARGER: u64 = 3;
+const DOMINANCE_FACTOR: u64 = 3;
 
 /// A fault can delay requests for this long before its own figures show it.
 const MAX_DETECTION_DELAY: Micros = Micros::from_seconds(3);
@@ -29,24 +29,24 @@ pub struct Group {
     pub suspects: Vec<Suspect>,
     pub symptoms: Vec<Symptom>,
     /// Whether the symptoms during one of the group's occurrences are bad enough to be an incident.
-    pub has_hurt: bool,
+    pub has_client_impact: bool,
     pub is_expected: bool,
     /// Whether several members or clients had the fault at the same time.
     pub is_simultaneous: bool,
 }
 
 impl Group {
-    fn new(context: &Context, mut suspects: Vec<Suspect>, expected: &[Expected]) -> Group {
+    fn new(context: &Context, mut suspects: Vec<Suspect>, expected: &[ExpectedTrouble]) -> Group {
         let symptoms = suspects.iter_mut().flat_map(|it| std::mem::take(&mut it.symptoms));
         let symptoms = Vec::from_iter(symptoms);
         let longest = suspects.iter().map(Suspect::longest_delay).max().unwrap_or(0);
         suspects
-            .retain(|it| it.severity.is_some() || CLEARLY_LARGER * it.longest_delay() >= longest);
+            .retain(|it| it.severity.is_some() || DOMINANCE_FACTOR * it.longest_delay() >= longest);
         suspects.sort_by_key(|it| {
             Reverse((it.kind == Kind::SlowLeaderDisk, it.base_severity(), it.longest_delay()))
         });
         Group {
-            has_hurt: are_an_incident(context, &symptoms),
+            has_client_impact: are_an_incident(context, &symptoms),
             is_expected: is_expected_trouble(expected, suspects[0].kind, &suspects[0].culprit),
             is_simultaneous: suspects.iter().any(|it| it.culprit != suspects[0].culprit),
             suspects,
@@ -62,7 +62,7 @@ impl Group {
     pub fn severity(&self) -> Severity {
         if self.is_expected {
             Severity::Note
-        } else if self.has_hurt {
+        } else if self.has_client_impact {
             Severity::Hurt
         } else {
             self.base_severity().expect("it is worth a word")
@@ -101,7 +101,7 @@ impl Group {
     fn absorb(&mut self, other: Group) {
         self.suspects.extend(other.suspects);
         self.symptoms.extend(other.symptoms);
-        self.has_hurt |= other.has_hurt;
+        self.has_client_impact |= other.has_client_impact;
         self.is_simultaneous |= other.is_simultaneous;
     }
 }
@@ -111,7 +111,7 @@ fn unexplained_symptoms_suspect(context: &Context, run: &[Symptom]) -> Suspect {
     let worst = run.iter().max_by_key(|it| (it.delay, it.failed())).expect("a run is not empty");
     let occurrences = run.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
     let mut suspect = Suspect::new(Kind::Unexplained, String::new(), occurrences);
-    let stage = match worst.wait {
+    let stage = match worst.main_wait {
         Wait::Queue => "their turn".to_owned(),
         Wait::Leader => "the leader".to_owned(),
         Wait::Disk => "their commit".to_owned(),
@@ -122,7 +122,7 @@ fn unexplained_symptoms_suspect(context: &Context, run: &[Symptom]) -> Suspect {
         Wait::Send => "their client to take the response".to_owned(),
         Wait::Other => "their own upload, a password check or a thread".to_owned(),
     };
-    suspect.words = format!(
+    suspect.description = format!(
         "The cause was not found. Requests waited mostly for {stage}, but no disk, link, CPU or \
          client accounts for that."
     );
@@ -134,12 +134,13 @@ fn unexplained_symptoms_suspect(context: &Context, run: &[Symptom]) -> Suspect {
         ),
     ]);
     if context.etcd().is_some() {
-        suspect.words = "The cause was not found in what the doctor could see of etcd.".into();
+        suspect.description =
+            "The cause was not found in what the doctor could see of etcd.".into();
         suspect.advice = "Give the doctor the sources that the end of this answer names.".into();
     }
-    if worst.wait == Wait::Send {
+    if worst.main_wait == Wait::Send {
         suspect.kind = Kind::SlowReader;
-        suspect.words = "A client is slow to read its large responses.".into();
+        suspect.description = "A client is slow to read its large responses.".into();
         suspect.advice = "Let it read in pages, and check the network to it.".into();
     }
     if let Some(failures) = run.iter().flat_map(|it| &it.failures).max_by_key(|it| it.count) {
@@ -159,11 +160,11 @@ fn unexplained_symptoms_suspect(context: &Context, run: &[Symptom]) -> Suspect {
 fn group_simultaneous_suspects(
     context: &Context,
     suspects: Vec<Suspect>,
-    expected: &[Expected],
+    expected: &[ExpectedTrouble],
 ) -> Vec<Group> {
     let mut families = BTreeMap::<_, Vec<Suspect>>::new();
-    for suspect in suspects.into_iter().filter(|it| it.severity.is_some() || it.is_involved) {
-        let culprit = (!suspect.is_shared).then(|| suspect.culprit.clone());
+    for suspect in suspects.into_iter().filter(|it| it.severity.is_some() || it.fits_a_symptom) {
+        let culprit = (!suspect.merges_with_same_kind).then(|| suspect.culprit.clone());
         let family = (
             suspect.kind.family(),
             culprit,
@@ -191,7 +192,7 @@ fn main_cause(context: &Context, slight: &[Suspect], incident: Vec<Symptom>) -> 
 pub fn merge_recurrences(context: &Context, mut all: Vec<Group>) -> Vec<Group> {
     all.sort_by_cached_key(|group| {
         let failed: u64 = group.symptoms.iter().map(Symptom::failed).sum();
-        let slow: u64 = group.symptoms.iter().map(|symptom| symptom.slow).sum();
+        let slow: u64 = group.symptoms.iter().map(|symptom| symptom.slow_requests).sum();
         (group.severity(), is_present(context, &[group.span()]), failed, slow)
     });
     let mut merged = Vec::new();
@@ -210,17 +211,21 @@ pub fn groups(
     context: &Context,
     suspects: Vec<Suspect>,
     mut left: Vec<Symptom>,
-    expected: &[Expected],
+    expected: &[ExpectedTrouble],
 ) -> Vec<Group> {
     let mut groups = group_simultaneous_suspects(context, suspects, expected);
     let mut slight = Vec::new();
-    for group in groups.extract_if(.., |group| !group.has_hurt && group.base_severity().is_none()) {
+    for group in
+        groups.extract_if(.., |group| !group.has_client_impact && group.base_severity().is_none())
+    {
         left.extend(group.symptoms);
         slight.extend(group.suspects);
     }
     // An incident has further symptoms that fit no request path, such as the requests behind its
     // backlog.
-    for Group { suspects, symptoms, .. } in groups.iter_mut().filter(|group| group.has_hurt) {
+    for Group { suspects, symptoms, .. } in
+        groups.iter_mut().filter(|group| group.has_client_impact)
+    {
         let is_near = |symptom: &mut Symptom| {
             suspects
                 .iter()

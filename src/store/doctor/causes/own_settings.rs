@@ -7,7 +7,7 @@ use laconic_history::{ErrorCause, MemberHistory, Operation, ResourceKind};
 use laconic_raft::Micros;
 
 use super::groups::Group;
-use crate::model::advice::{Advice, DISARM};
+use crate::model::advice::{Advice, DISARM_COMMAND};
 use crate::model::context::{Context, MINUTE};
 use crate::model::kind::Kind;
 use crate::model::phrases::{list, time};
@@ -15,14 +15,14 @@ use crate::model::suspect::{Resource, Severity, Suspect};
 use crate::model::symptoms::Symptom;
 use crate::model::thresholds::{FULL_QUOTA, LONG_BATCH_WAIT};
 
-const QUOTA: &str = "--quota-backend-bytes";
-const REQUEST_BYTES: &str = "--max-request-bytes";
-const OPERATIONS: &str = "--max-txn-ops";
+const QUOTA_FLAG: &str = "--quota-backend-bytes";
+const REQUEST_BYTES_FLAG: &str = "--max-request-bytes";
+const TXN_OPS_FLAG: &str = "--max-txn-ops";
 /// Each flag that limits clients, and the kinds of trouble that a low value causes.
 const LIMITS: [(&str, &[Kind]); 7] = [
-    (QUOTA, &[Kind::QuotaFull, Kind::QuotaFilling]),
-    (REQUEST_BYTES, &[Kind::RequestTooLarge]),
-    (OPERATIONS, &[Kind::RequestTooLarge]),
+    (QUOTA_FLAG, &[Kind::QuotaFull, Kind::QuotaFilling]),
+    (REQUEST_BYTES_FLAG, &[Kind::RequestTooLarge]),
+    (TXN_OPS_FLAG, &[Kind::RequestTooLarge]),
     ("--max-concurrent-streams", &[Kind::StreamsUsedUp]),
     ("--max-connections", &[Kind::ConnectionLeak, Kind::ManyConnections]),
     ("--max-watchers", &[Kind::WatcherLeak, Kind::ManyWatchers]),
@@ -30,13 +30,13 @@ const LIMITS: [(&str, &[Kind]); 7] = [
 ];
 /// For how many batch waits a write can be delayed. It waits for its own batch, perhaps for the one
 /// before it, and for its commit.
-const WAITS_OF_A_WRITE: u64 = 3;
+const BATCH_WAITS_PER_WRITE: u64 = 3;
 
 /// A limit that is lower at some members than at others.
 struct LimitDifference {
     flag: &'static str,
     /// The ranks of the members with a lower limit.
-    low: Vec<u8>,
+    ranks_with_lower_limit: Vec<u8>,
     lowest: u64,
     highest: u64,
 }
@@ -45,7 +45,7 @@ struct LimitDifference {
 fn limit_flag_value(context: &Context, member: &MemberHistory, flag: &str) -> Option<u64> {
     let quota =
         || Some(context.history_until_end(member).last()?.levels.get(&ResourceKind::Quota)?.limit);
-    let value = if flag == QUOTA { quota() } else { member.flags.get(flag).copied() };
+    let value = if flag == QUOTA_FLAG { quota() } else { member.flags.get(flag).copied() };
     value.filter(|value| *value > 0)
 }
 
@@ -59,8 +59,8 @@ impl LimitDifference {
 
         values.retain(|(_, value)| *value < highest);
         let lowest = values.iter().map(|(_, value)| *value).min()?;
-        let low = values.into_iter().map(|(rank, _)| rank).collect();
-        Some(LimitDifference { flag, low, lowest, highest })
+        let ranks_with_lower_limit = values.into_iter().map(|(rank, _)| rank).collect();
+        Some(LimitDifference { flag, ranks_with_lower_limit, lowest, highest })
     }
 
     /// The highest value, in the form that the flag takes. An unlimited quota is written as a
@@ -70,7 +70,7 @@ impl LimitDifference {
     }
 
     fn names(&self, context: &Context) -> Vec<String> {
-        self.low.iter().map(|rank| context.name(*rank)).collect()
+        self.ranks_with_lower_limit.iter().map(|rank| context.name(*rank)).collect()
     }
 
     fn describe(&self, context: &Context) -> String {
@@ -86,22 +86,23 @@ impl LimitDifference {
 
     /// Whether the low value has caused the trouble of `group`.
     fn explains(&self, context: &Context, group: &Group) -> bool {
-        if self.flag == QUOTA {
+        if self.flag == QUOTA_FLAG {
             // Any member can raise the alarm, and all then refuse puts.
             return true;
         }
         let errors = group.symptoms.iter().flat_map(|symptom| &symptom.failures);
         let mut signs = errors.map(|failures| ErrorCause::of(&failures.text));
         let is_own_error = match self.flag {
-            OPERATIONS => signs.any(|sign| sign == Some(ErrorCause::TooManyOperations)),
-            REQUEST_BYTES => signs.any(|sign| sign != Some(ErrorCause::TooManyOperations)),
+            TXN_OPS_FLAG => signs.any(|sign| sign == Some(ErrorCause::TooManyOperations)),
+            REQUEST_BYTES_FLAG => signs.any(|sign| sign != Some(ErrorCause::TooManyOperations)),
             _ => true,
         };
 
         let refusing = group.symptoms.iter().map(|symptom| symptom.member);
         let limited = group.suspects.iter().flat_map(|suspect| suspect.limited_member);
         let ranks = BTreeSet::from_iter(refusing.chain(limited));
-        let is_only_there = !ranks.is_empty() && ranks.iter().all(|rank| self.low.contains(rank));
+        let is_only_there = !ranks.is_empty()
+            && ranks.iter().all(|rank| self.ranks_with_lower_limit.contains(rank));
         is_own_error && is_only_there && context.is_now()
     }
 
@@ -115,17 +116,17 @@ impl LimitDifference {
 
     /// Puts this difference first in the description and the advice of `suspect`.
     fn blame(&self, context: &Context, suspect: &mut Suspect) {
-        suspect.words = format!("{} {}", self.describe(context), suspect.words);
-        if self.flag == QUOTA && !self.fits_highest_quota(context) {
+        suspect.description = format!("{} {}", self.describe(context), suspect.description);
+        if self.flag == QUOTA_FLAG && !self.fits_highest_quota(context) {
             return suspect.advice.prepend_step(self.step(context));
         }
 
         suspect.culprit = self.names(context).into();
-        suspect.members.clone_from(&self.low);
+        suspect.members.clone_from(&self.ranks_with_lower_limit);
         suspect.suggested_limit = None;
         suspect.advice = self.step(context).into();
         if suspect.kind == Kind::QuotaFull {
-            suspect.advice.push_step(format!("Allow puts again with {DISARM}."));
+            suspect.advice.push_step(format!("Allow puts again with {DISARM_COMMAND}."));
         }
     }
 
@@ -135,10 +136,10 @@ impl LimitDifference {
         // This is only a note, because the flags also differ during a rolling restart that changes
         // them.
         suspect.severity = Some(Severity::Note);
-        suspect.is_shared = true;
+        suspect.merges_with_same_kind = true;
         suspect.subject = self.flag.to_owned();
-        suspect.members.clone_from(&self.low);
-        suspect.words = self.describe(context);
+        suspect.members.clone_from(&self.ranks_with_lower_limit);
+        suspect.description = self.describe(context);
         suspect.advice = self.step(context).into();
         suspect
     }
@@ -153,7 +154,7 @@ fn blame_batch_wait(context: &Context, suspect: &mut Suspect, symptoms: &[Sympto
 
     let fits = |symptom: &&Symptom| {
         let is_read = symptom.failures.as_ref().is_some_and(|it| it.operation == Operation::Range);
-        !is_read && symptom.delay <= WAITS_OF_A_WRITE * wait.0
+        !is_read && symptom.delay <= BATCH_WAITS_PER_WRITE * wait.0
     };
     if wait < LONG_BATCH_WAIT || 2 * symptoms.iter().filter(fits).count() <= symptoms.len() {
         return;
@@ -164,12 +165,12 @@ fn blame_batch_wait(context: &Context, suspect: &mut Suspect, symptoms: &[Sympto
     let step = "Lower --batch-wait on all members, to well below the time that clients may wait.";
     if suspect.kind == Kind::ShortDeadline {
         // The first sentence blames the client, and the rest has its errors.
-        let errors = suspect.words.strip_prefix(&format!("{}: ", suspect.subject));
-        suspect.words = format!("{words} {}", errors.unwrap_or(&suspect.words));
+        let errors = suspect.description.strip_prefix(&format!("{}: ", suspect.subject));
+        suspect.description = format!("{words} {}", errors.unwrap_or(&suspect.description));
         suspect.advice =
             Advice::from([step, "If that wait is intended, give the clients a longer timeout."]);
     } else {
-        suspect.words = words;
+        suspect.description = words;
         suspect.advice = step.into();
     }
     suspect.kind = Kind::LongBatchWait;

@@ -8,11 +8,11 @@ use laconic_util::words::counted;
 
 use super::trouble::Trouble;
 use crate::model::baseline::{is_loop, is_ongoing};
-use crate::model::context::{Context, GAP, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, client_name_or_default, list};
 use crate::model::suspect::{Severity, span};
-use crate::model::thresholds::MANY_MOVES;
+use crate::model::thresholds::MANY_LEADER_TRANSFERS;
 
 /// How long before a trouble an action may lie. A client with a token or a cache notices an action
 /// only after a while.
@@ -56,7 +56,7 @@ pub fn add_to(context: &Context, trouble: &mut Trouble) {
     let period = span(trouble.periods.iter().copied());
     let lead = match action {
         AdminAction::LeaderMove => SECOND,
-        AdminAction::Backup => GAP,
+        AdminAction::Backup => MAX_INCIDENT_GAP,
         _ => MAX_TRIGGER_DELAY,
     };
     let acts = admin_actions(context, action, period.widened(lead, Micros(0)));
@@ -77,7 +77,7 @@ pub fn add_to(context: &Context, trouble: &mut Trouble) {
             about(times.seconds()),
         ),
     };
-    let is_repeated = is_loop(acts.iter().map(|(at, _)| *at), MANY_MOVES);
+    let is_repeated = is_loop(acts.iter().map(|(at, _)| *at), MANY_LEADER_TRANSFERS);
     if trouble.kind == Kind::Transfer && is_repeated && !trouble.is_expected {
         trouble.severity = trouble.severity.max(Severity::Warning);
         trouble.is_ongoing =

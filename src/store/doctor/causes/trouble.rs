@@ -84,7 +84,8 @@ fn join_distinct_sentences<'a>(sentences: impl Iterator<Item = &'a String>) -> S
 /// Describes what was observed, and which other members or clients have the same trouble.
 fn describe_group(group: &Group, culprits: &Culprits) -> String {
     let main = &group.suspects[0];
-    let mut words = join_distinct_sentences(reported_suspects(group).map(|suspect| &suspect.words));
+    let mut words =
+        join_distinct_sentences(reported_suspects(group).map(|suspect| &suspect.description));
     let mut others = culprits.names().to_vec();
     others.retain(|name| {
         !reported_suspects(group).any(|suspect| suspect.culprit.names().contains(name))
@@ -166,7 +167,7 @@ impl Trouble {
         let advice = advice(group, is_over);
         let containment =
             reported_suspects(group).find_map(|suspect| suspect.suggested_limit.as_ref());
-        let containment = containment.map(|limit| limit.words.clone());
+        let containment = containment.map(|limit| limit.arguments.clone());
         Trouble {
             kind,
             headline: match culprit.names() {
@@ -187,7 +188,7 @@ impl Trouble {
             is_ongoing,
             is_hurting: severity == Severity::Hurt && is_suffered,
             failed: symptoms.iter().map(Symptom::failed).sum(),
-            slow: symptoms.iter().map(|symptom| symptom.slow).sum(),
+            slow: symptoms.iter().map(|symptom| symptom.slow_requests).sum(),
             is_bypassed,
             resources: suspects.iter().map(|suspect| suspect.resource.clone()).collect(),
         }

@@ -137,18 +137,18 @@ fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
     let refused = refused_connections(sum.errors.iter());
     let failed = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
     // Logins and large requests may take longer before they count as slow.
-    let longer = sum.requests_longer_than(Micros(context.goal)).max(sum.total.slow);
+    let longer = sum.requests_longer_than(Micros(context.latency_goal_us)).max(sum.total.slow);
     let mut words = format!(
         " In {}, the members got {}: {} failed, and {} took longer than {}.",
         about(context.period.seconds()),
         counted(sum.total.requests.max(failed), "request", "requests"),
         count(failed.max(sum.total.failed)),
         count(longer),
-        time(context.goal),
+        time(context.latency_goal_us),
     );
     let patient = sum.operations.iter().filter(|row| {
         row.tally.slow + row.tally.failed == 0
-            && row.tally.busy_us > row.tally.requests * context.goal
+            && row.tally.busy_us > row.tally.requests * context.latency_goal_us
     });
     let main = patient.max_by_key(|row| row.tally.requests);
     if let Some(row) = main.filter(|row| longer > 0 && 2 * row.tally.requests >= longer) {
@@ -198,7 +198,7 @@ impl Verdict {
             words,
             period: context.period,
             is_ongoing,
-            latency_goal_us: context.goal,
+            latency_goal_us: context.latency_goal_us,
             requests: sum.total.requests,
             failed,
             slow: sum.total.slow,

@@ -24,7 +24,7 @@ const MAX_PER_GROUP: usize = 3;
 /// names a client or a prefix says more.
 const BONUS_PER_NAME: f64 = 0.05;
 /// A slice with this many sources may have left some out.
-const FULL_TABLE: usize = 12;
+const FULL_TABLE_ROWS: usize = 12;
 
 /// A figure that differs much from before.
 #[derive(Clone, Debug, Serialize)]
@@ -103,14 +103,14 @@ impl Candidate<'_> {
 
     /// Whether a load may only seem to change, because the evidence lacks a part of it.
     fn is_doubtful(&self, context: &Context, axis: &TimeAxis, all: &AllSeries) -> bool {
-        let Shift { past, steps, before, after, .. } = &self.shift;
+        let Shift { baseline_steps, steps, before, after, .. } = &self.shift;
         let is_summed = self.group() == FigureGroup::Load
             || matches!(self.figure, Figure::Watchers | Figure::Connections);
         // The clients of a member that does not answer have come to the others.
         if is_summed && self.shift.is_rise() && !context.evidence.absent.is_empty() {
             return true;
         }
-        let lower = axis.period(if self.shift.is_rise() { past } else { steps });
+        let lower = axis.period(if self.shift.is_rise() { baseline_steps } else { steps });
         if is_summed && context.members().any(|member| has_lost_history(member, lower)) {
             return true;
         }
@@ -120,9 +120,10 @@ impl Candidate<'_> {
         // A source can drop out of a full table, but that does not change its operation's sum.
         let whole = Subject { operation: self.subject.operation, ..Subject::default() };
         let sum = all.get(&(self.figure, whole));
-        let moved = sum.and_then(|sum| Some(sum.mean(steps)? - sum.mean(past)?)).unwrap_or(0.0);
+        let moved =
+            sum.and_then(|sum| Some(sum.mean(steps)? - sum.mean(baseline_steps)?)).unwrap_or(0.0);
         let mut slices = context.members().flat_map(|member| member.during(lower));
-        moved / (after - before) < 0.5 && slices.any(|slice| slice.sources.len() >= FULL_TABLE)
+        moved / (after - before) < 0.5 && slices.any(|slice| slice.sources.len() >= FULL_TABLE_ROWS)
     }
 
     fn subject_words(&self, members: &[String]) -> String {

@@ -22,7 +22,7 @@ const SIMILAR_RATIO: f64 = 1.5;
 pub struct Shift {
     pub steps: Range<usize>,
     /// The earlier steps that the shift is compared with.
-    pub past: Range<usize>,
+    pub baseline_steps: Range<usize>,
     pub before: f64,
     pub after: f64,
     /// The score grows with the ratio of the means, and with the steps on both sides.
@@ -47,8 +47,8 @@ impl ShiftSearch<'_> {
         (value + self.properties.noise_floor) / (base + self.properties.noise_floor)
     }
 
-    fn shift(&self, past: Range<usize>, steps: Range<usize>) -> Option<Shift> {
-        let before = self.series.mean(&past)?;
+    fn shift(&self, baseline_steps: Range<usize>, steps: Range<usize>) -> Option<Shift> {
+        let before = self.series.mean(&baseline_steps)?;
         let after = self.series.mean(&steps)?;
         let ratio = self.ratio(after, before);
         // Fewer errors or a faster disk explain no trouble.
@@ -56,8 +56,15 @@ impl ShiftSearch<'_> {
         if ratio < MIN_RATIO && !(may_fall && ratio * MIN_RATIO <= 1.0) {
             return None;
         }
-        let support = (past.len() * steps.len()) as f64 / (past.len() + steps.len()) as f64;
-        Some(Shift { steps, past, before, after, score: ratio.ln().abs() * support.sqrt() })
+        let support = (baseline_steps.len() * steps.len()) as f64
+            / (baseline_steps.len() + steps.len()) as f64;
+        Some(Shift {
+            steps,
+            baseline_steps,
+            before,
+            after,
+            score: ratio.ln().abs() * support.sqrt(),
+        })
     }
 
     /// The steps before `start` that serve as the baseline.
@@ -132,11 +139,11 @@ impl ShiftSearch<'_> {
         let starts = steps.start.max(MIN_STEPS_BEFORE)..=count - MIN_STEPS;
         let shifts = starts.filter_map(|start| self.shift_from(start, &values));
         let largest = shifts.max_by(|one, other| one.score.total_cmp(&other.score))?;
-        let is_swing = self.has_occurred(&largest, self.axis.period(&largest.past));
+        let is_swing = self.has_occurred(&largest, self.axis.period(&largest.baseline_steps));
         // The return to normal after a burst must not be reported as a fall.
-        let lows = values[largest.past.clone()].iter().flatten();
+        let lows = values[largest.baseline_steps.clone()].iter().flatten();
         let lows = lows.filter(|value| self.ratio(**value, largest.after) <= SIMILAR_RATIO).count();
-        let is_return = !largest.is_rise() && 2 * lows > largest.past.len();
+        let is_return = !largest.is_rise() && 2 * lows > largest.baseline_steps.len();
         (!is_swing && !is_return).then_some(largest)
     }
 }

@@ -12,7 +12,7 @@ use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{byte_rate, list, time};
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
-use crate::model::thresholds::{CLIENT_LINK_LOSS, CLIENT_LINK_SECONDS, IDLE_CUTS};
+use crate::model::thresholds::{CLIENT_LINK_LOSS, CLIENT_LINK_SECONDS, IDLE_DISCONNECTS};
 
 /// The fewest retransmissions that count as loss. A busy machine repeats a segment now and then,
 /// even on loopback.
@@ -46,7 +46,7 @@ fn client_link_suspect(
     let (kind, seen) = if is_lossy {
         let repeats = counted(all.tcp_retransmissions, "segment", "segments");
         (Kind::LossyClientLink, format!("loses packets: TCP had to repeat {repeats}"))
-    } else if is_sustained(run, |link| link.is_far_for_a_client(Micros(context.goal))) {
+    } else if is_sustained(run, |link| link.is_far_for_a_client(Micros(context.latency_goal_us))) {
         (
             Kind::DistantClient,
             format!("is slow: a round trip takes up to {}", time(all.tcp_round_trip_us)),
@@ -55,7 +55,7 @@ fn client_link_suspect(
         return None;
     };
     let mut suspect = Suspect::warning(kind, client.to_owned(), period);
-    suspect.words = format!(
+    suspect.description = format!(
         "The network between the client {client} and {members} {seen}. That delays its requests, \
          although the members do not see it in their times."
     );
@@ -101,7 +101,7 @@ pub fn blame_download(context: &Context, suspect: &mut Suspect) {
     suspect.kind = Kind::SaturatedLink;
     suspect.culprit = client.to_owned().into();
     suspect.members = vec![rank];
-    suspect.words = format!(
+    suspect.description = format!(
         "The network of {} is full: {client} takes {} from it, and the messages to the other \
          members wait behind that.",
         context.name(rank),
@@ -120,11 +120,11 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
     cuts.retain(|(_, silent_us)| silent_us.abs_diff(usual) <= usual / 10);
     let periods = Vec::from_iter(cuts.iter().map(|(at, _)| Period::new(*at, *at + SECOND)));
     // A process that ends closes all its connections at once.
-    let is_repeated =
-        cuts.len() >= IDLE_CUTS && span(periods.iter().copied()).length().0 >= usual + SECOND.0;
+    let is_repeated = cuts.len() >= IDLE_DISCONNECTS
+        && span(periods.iter().copied()).length().0 >= usual + SECOND.0;
     let occurrences = periods.into_iter().map(Occurrence::of).collect();
     is_repeated.then(|| Suspect {
-        words: format!(
+        description: format!(
             "Connections from {client} with open watches or other streams keep being closed from \
              the other end, each after {} of silence. That is the idle timeout of a proxy, a load \
              balancer or a firewall, unless the client is a job that always takes this long.",

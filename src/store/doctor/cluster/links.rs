@@ -22,7 +22,7 @@ use crate::model::thresholds::{
 /// TCP waits at least this long before it sends again.
 const RETRANSMISSION_US: u64 = 200_000;
 /// A closed connection costs the requests that were on it about this long.
-const CLOSE_US: u64 = 1_000_000;
+const DELAY_PER_CLOSE_US: u64 = 1_000_000;
 /// A connection to a member that was down is open again after this time.
 const RECONNECT_TIME: Micros = Micros::from_seconds(4);
 /// A link that is silent for this long counts as cut, if TCP has seen a loss too.
@@ -68,7 +68,7 @@ fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option
     let delay = [
         link.longest_probe_us,
         if link.tcp_retransmissions > 0 { RETRANSMISSION_US } else { 0 },
-        if is_broken { CLOSE_US } else { 0 },
+        if is_broken { DELAY_PER_CLOSE_US } else { 0 },
         if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES {
             context.us(DISTANT_ROUND_TRIP)
         } else {
@@ -161,9 +161,9 @@ fn outage_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     // A connection attempt that is still in progress proves nothing while bytes arrive from the
     // peer.
     let is_undecided = all.timeouts + all.tcp_retransmissions == 0 && all.received_bytes > 0;
-    if all.down_us >= CLOSE_US && is_rejected {
+    if all.down_us >= DELAY_PER_CLOSE_US && is_rejected {
         Some(Fault::Rejected)
-    } else if (all.down_us >= CLOSE_US / 2 && !is_undecided) || is_long {
+    } else if (all.down_us >= DELAY_PER_CLOSE_US / 2 && !is_undecided) || is_long {
         Some(Fault::Cut)
     } else {
         (all.closes >= MANY_CLOSES).then_some(Fault::Flapping)
@@ -360,9 +360,9 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
         None => list(pairs.iter().map(|(a, b)| format!("between {} and {}", name(a), name(b)))),
     };
     let odd = common.filter(|_| pairs.len() > 1);
-    let (kind, mut words, advice) = explain(context, worst, &links, odd);
+    let (kind, mut description, advice) = explain(context, worst, &links, odd);
     if let Some(one) = common.filter(|_| worst.fault == Fault::Distant) {
-        words = format!("{} is distant. {words}", name(&one));
+        description = format!("{} is distant. {description}", name(&one));
     }
     if let Some(one) = odd {
         members = vec![one];
@@ -377,7 +377,7 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
     let mut suspect = Suspect {
         members,
         resource: Resource::Links(pairs.into_iter().collect()),
-        words,
+        description,
         advice: advice.into(),
         severity: warning_if(!is_short && !is_false_loss),
         errors: if worst.fault == Fault::Rejected {

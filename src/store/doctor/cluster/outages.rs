@@ -9,7 +9,7 @@ use crate::etcd::procedures::Procedure;
 use crate::members::downtime::{rejection_of, was_running};
 use crate::members::restarts::{failed_start, stalemate};
 use crate::model::advice::Advice;
-use crate::model::context::{Context, GAP, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{list, time};
 use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
@@ -69,7 +69,7 @@ fn current_outage(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect
         let since = causes.iter().map(|cause| cause.from).max().unwrap_or(context.end().from);
         let period = Period::new(since, context.period.until);
         let mut suspect = Suspect::warning(Kind::LostMajority, names(&missing), period);
-        suspect.words = format!(
+        suspect.description = format!(
             "The majority is lost: {} of {} are missing, so nothing can be committed.",
             missing.len(),
             counted((missing.len() + present.len()) as u64, "voting member", "voting members"),
@@ -82,7 +82,7 @@ fn current_outage(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect
         suspect
     } else if causes.is_empty() {
         let mut suspect = Suspect::warning(Kind::NoLeader, names(&present), context.end());
-        suspect.words = "No member leads, although a majority is running.".into();
+        suspect.description = "No member leads, although a majority is running.".into();
         suspect.advice = "If this lasts, check the network between their peer URLs.".into();
         suspect
     } else {
@@ -110,7 +110,7 @@ fn is_proven(context: &Context, suspects: &[Suspect], period: Period, down: &BTr
         suspects.iter().any(|it| it.kind == Kind::Crash && own(it))
     };
     // A reporting member that stops too, or whose log ends soon, may have seen a planned shutdown.
-    let is_cut_short = period.overlaps(context.end()) && period.length() < GAP;
+    let is_cut_short = period.overlaps(context.end()) && period.length() < MAX_INCIDENT_GAP;
     let had_no_leader = |rank: &u8| {
         let sum = Slice::sum(context.during(*rank, period));
         sum.standing.leaderless_us > 0 && was_running(context, *rank, period) && !is_cut_short
@@ -162,7 +162,7 @@ fn past_outages(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     } else {
         time(period.length().0)
     };
-    suspect.words = format!(
+    suspect.description = format!(
         "The majority was lost for {length}: {} were down, so nothing was committed.",
         list(names),
     );

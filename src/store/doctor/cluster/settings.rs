@@ -32,7 +32,7 @@ fn impossible_goal(context: &Context, suspects: &mut [Suspect]) -> Option<Suspec
         pause => format!("pauses of {}, ", time(pause.0)),
     };
     let mut suspect = Suspect::warning(Kind::ImpossibleGoal, leader.name(), context.end());
-    suspect.words = format!(
+    suspect.description = format!(
         "The failover goal of {goal} cannot be met: with {pauses}round trips of {} and syncs of \
          {}, a failover needs {needed}.",
         time(delays.round_trip.0),
@@ -57,7 +57,7 @@ fn skewed_clock(context: &Context) -> Option<Suspect> {
     let side = if odd.clock_ahead_us > median { "ahead of" } else { "behind" };
     let mut suspect = Suspect::warning(Kind::ClockSkew, odd.state.name(), context.end());
     suspect.members = vec![odd.state.rank];
-    suspect.words = format!(
+    suspect.description = format!(
         "The clock of {} is {} {side} the others. Leases and elections do not depend on it, but \
          certificates and tokens do.",
         suspect.culprit,
@@ -70,7 +70,7 @@ fn skewed_clock(context: &Context) -> Option<Suspect> {
 fn only_local(context: &Context, member: &MemberHistory) -> Suspect {
     let mut suspect = Suspect::warning(Kind::OnlyLocal, member.state.name(), context.period);
     suspect.members = vec![member.state.rank];
-    suspect.words = format!(
+    suspect.description = format!(
         "{} listens for clients only on loopback, but advertises another address. Clients on other \
          machines cannot reach it without a proxy.",
         suspect.culprit
@@ -91,7 +91,7 @@ fn shared_url(context: &Context, suspects: &mut Vec<Suspect>) -> Option<Suspect>
     suspects.retain(|it| (it.kind, &it.resource) != (Kind::MissingMember, &Resource::None));
     let names = Vec::from_iter(members.iter().map(|rank| context.name(*rank)));
     let mut suspect = Suspect::warning(Kind::OnlyLocal, names.clone(), context.period);
-    suspect.words = format!(
+    suspect.description = format!(
         "{} all advertise {url} to their clients. A client on another machine fails once it takes \
          its endpoints from the list of members.",
         list(names)
@@ -129,7 +129,7 @@ fn snapshot_loop(context: &Context, rank: u8, suspects: &mut [Suspect]) -> Optio
     }
     let mut suspect = Suspect::warning(Kind::LaggingMember, name, period);
     suspect.members = vec![rank];
-    suspect.words = words;
+    suspect.description = words;
     suspect.advice = "Write less until it has caught up.".into();
     Some(suspect)
 }

@@ -16,7 +16,7 @@ struct Refusal<'a> {
     /// The member that has recorded the refusal.
     seen_by: u8,
     /// The member that `seen_by` has called, or `None` if `seen_by` was called.
-    called: Option<u8>,
+    dialled_member: Option<u8>,
     error: &'a str,
 }
 
@@ -26,15 +26,15 @@ fn refusals<'a>(context: &Context<'a>) -> Vec<Refusal<'a>> {
         let seen_by = member.state.rank;
         for slice in member.during(context.period) {
             let calls = slice.links.iter().map(|(to, link)| (Some(*to), &link.error));
-            let called = slice.errors.iter().map(|failures| (None, &failures.text));
+            let dialled_member = slice.errors.iter().map(|failures| (None, &failures.text));
             let refusals = calls
-                .chain(called)
-                .filter(|(_, error)| ErrorCause::of(error) == Some(ErrorCause::Split));
+                .chain(dialled_member)
+                .filter(|(_, error)| ErrorCause::of(error) == Some(ErrorCause::ClusterMismatch));
             let period = slice.period;
-            found.extend(refusals.map(|(called, error)| Refusal {
+            found.extend(refusals.map(|(dialled_member, error)| Refusal {
                 period,
                 seen_by,
-                called,
+                dialled_member,
                 error,
             }));
         }
@@ -44,7 +44,7 @@ fn refusals<'a>(context: &Context<'a>) -> Vec<Refusal<'a>> {
 
 fn from_refusals(context: &Context, refusals: &[Refusal]) -> Option<Suspect> {
     let error = refusals.last()?.error;
-    let strays = BTreeSet::from_iter(refusals.iter().filter_map(|refusal| refusal.called));
+    let strays = BTreeSet::from_iter(refusals.iter().filter_map(|refusal| refusal.dialled_member));
     let witnesses = BTreeSet::from_iter(refusals.iter().map(|refusal| refusal.seen_by));
     let members = if strays.is_empty() { &witnesses } else { &strays };
     let names = Vec::from_iter(members.iter().map(|rank| context.name(*rank)));
@@ -52,7 +52,7 @@ fn from_refusals(context: &Context, refusals: &[Refusal]) -> Option<Suspect> {
     let mut suspect = Suspect::warning(Kind::SplitCluster, names.clone(), period);
     suspect.members = members.iter().copied().collect();
     let names = list(names);
-    suspect.words = if strays.is_empty() {
+    suspect.description = if strays.is_empty() {
         format!("Members of another cluster call {names}, and take it for one of theirs.")
     } else {
         format!("What runs at the peer URL of {names} belongs to another cluster.")

@@ -85,7 +85,7 @@ pub fn suspect_for_unexplained_delays(
     let rank = worst.member;
     let period = span(run.iter().map(|symptom| symptom.period));
     let occurrences = run.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
-    let has_slow = run.iter().any(|symptom| symptom.slow > 0);
+    let has_slow = run.iter().any(|symptom| symptom.slow_requests > 0);
     let kind = if has_slow { Kind::SlowRequests } else { Kind::FailingRequests };
     let mut suspect = Suspect::new(kind, context.name(rank), occurrences);
     suspect.members = vec![rank];
@@ -94,7 +94,7 @@ pub fn suspect_for_unexplained_delays(
     let step = main_step(etcd, rank, period.widened(SECOND, SECOND));
     let (place, causes) =
         step_explanation(step.map_or(Step::Commit, |(step, _)| step), etcd.is_single);
-    suspect.words = match step {
+    suspect.description = match step {
         Some((_, share)) => {
             format!("Of the traced time, {} went into {place}. {causes}", percent(share))
         }
@@ -155,7 +155,7 @@ fn slow_disk_in_totals(context: &Context, rank: u8, totals: &MetricTotals) -> Op
         Suspect::warning(Kind::SlowDisk, name.clone(), Period::new(*at, *at + Micros(1)));
     suspect.members = vec![rank];
     suspect.has_unknown_start = true;
-    suspect.words =
+    suspect.description =
         format!("These are totals since the start of {name}, so they do not show when.");
     for (work, job) in [(syncs, "sync"), (commits, "commit of the database")] {
         if work.count > 0 {

@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 use laconic_util::words::count;
 
 use crate::model::advice::Advice;
-use crate::model::context::{Context, GAP};
+use crate::model::context::{Context, MAX_INCIDENT_GAP};
 use crate::model::kind::Kind;
 use crate::model::phrases::{list, time};
 use crate::model::suspect::{Occurrence, Severity, Suspect, span};
@@ -52,7 +52,7 @@ fn divergence(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     suspect.severity = Some(Severity::Hurt);
     suspect.subject = "divergence".to_owned();
     suspect.impact = "What a client reads depends on the member that it asks.".into();
-    suspect.words = format!(
+    suspect.description = format!(
         "The members have diverged. In {samples} samples, {} had applied all entries that {} had, \
          and still had a lower revision: last {} against {}.",
         context.name(rank),
@@ -87,7 +87,7 @@ fn backlog(context: &Context, member: &MemberHistory, suspects: &mut [Suspect]) 
     }
     let mut suspect = Suspect::warning(Kind::LaggingMember, name.clone(), period);
     suspect.members = vec![rank];
-    suspect.words = words;
+    suspect.description = words;
     suspect.advice = Advice::from([
         format!(
             "Take {name} out of the clients' endpoints, and write less until it has caught up."
@@ -106,8 +106,9 @@ fn clock_drift(context: &Context, etcd: &Etcd) -> Option<Suspect> {
             if let Event::ClockDrift { other, drift_us } = *event {
                 pairs.insert((rank.min(other), rank.max(other)), drift_us);
                 // etcd repeats this warning every 30 seconds.
-                occurrences
-                    .push(Occurrence::of(Period::new(*at, *at + GAP).widened(Micros(0), GAP)));
+                occurrences.push(Occurrence::of(
+                    Period::new(*at, *at + MAX_INCIDENT_GAP).widened(Micros(0), MAX_INCIDENT_GAP),
+                ));
             }
         }
     }
@@ -123,7 +124,7 @@ fn clock_drift(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     let is_certain =
         suspect.occurrences.len() > 2 || drift_us > LONGEST_PROBE_US || etcd.is_inconclusive;
     suspect.severity = Some(if is_certain { Severity::Warning } else { Severity::Note });
-    suspect.words = format!(
+    suspect.description = format!(
         "The clocks of {} differ by {}. Certificates and tokens depend on them.",
         list([one, other].map(|rank| context.name(rank))),
         time(drift_us),

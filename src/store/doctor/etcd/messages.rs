@@ -81,9 +81,9 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
 /// Searches a line for all patterns at once.
 struct PatternMatcher {
     /// The part of each pattern before its `*`.
-    starts: AhoCorasick,
+    pattern_prefixes: AhoCorasick,
     /// The row and the rest of each pattern.
-    rests: Vec<(&'static Row, &'static str)>,
+    pattern_suffixes: Vec<(&'static Row, &'static str)>,
 }
 
 static MATCHER: LazyLock<PatternMatcher> = LazyLock::new(|| {
@@ -97,7 +97,10 @@ static MATCHER: LazyLock<PatternMatcher> = LazyLock::new(|| {
     }
 
     let starts = AhoCorasick::builder().ascii_case_insensitive(true).build(starts);
-    PatternMatcher { starts: starts.expect("the patterns are few"), rests }
+    PatternMatcher {
+        pattern_prefixes: starts.expect("the patterns are few"),
+        pattern_suffixes: rests,
+    }
 });
 
 impl Row {
@@ -141,11 +144,14 @@ impl Row {
 
     /// The first row that fits a line with this `text` and `level`.
     pub fn find(text: &str, level: LogLevel) -> Option<&'static Row> {
-        let fitting = MATCHER.starts.find_overlapping_iter(text).filter(|found| {
-            let (row, rest) = MATCHER.rests[found.pattern().as_usize()];
+        let fitting = MATCHER.pattern_prefixes.find_overlapping_iter(text).filter(|found| {
+            let (row, rest) = MATCHER.pattern_suffixes[found.pattern().as_usize()];
             row.applies_at(level) && text[found.end()..].contains(rest)
         });
-        fitting.map(|found| found.pattern().as_usize()).min().map(|first| MATCHER.rests[first].0)
+        fitting
+            .map(|found| found.pattern().as_usize())
+            .min()
+            .map(|first| MATCHER.pattern_suffixes[first].0)
     }
 
     fn applies_at(&self, level: LogLevel) -> bool {

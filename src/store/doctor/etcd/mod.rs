@@ -79,8 +79,8 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
             counted(sum.total.requests, "request", "requests"),
             count(sum.total.failed),
             counted(sum.latencies.values().sum(), "read", "reads"),
-            count(sum.requests_longer_than(Micros(context.goal))),
-            time(context.goal),
+            count(sum.requests_longer_than(Micros(context.latency_goal_us))),
+            time(context.latency_goal_us),
         );
     }
     let logs = context.members().filter(|member| etcd.logged.contains(&member.state.rank));

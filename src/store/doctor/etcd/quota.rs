@@ -7,26 +7,28 @@ use laconic_history::{Etcd, MemberHistory, ResourceKind, SnapshotContents, Stora
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted, percent, size};
 
-use crate::model::advice::{Advice, DISARM, REVISION, shell_argument, shell_quote};
+use crate::model::advice::{
+    Advice, CURRENT_REVISION_EXPRESSION, DISARM_COMMAND, shell_argument, shell_quote,
+};
 use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::phrases::about;
 use crate::model::suspect::{Culprits, Suspect};
 use crate::model::thresholds::Percent;
-use crate::model::trend::USUAL_COMPACTION;
+use crate::model::trend::USUAL_COMPACTION_INTERVAL;
 
 /// A smaller share of the database file is not worth a sentence.
-const NOTABLE: Percent = Percent(10);
+const NOTABLE_SHARE: Percent = Percent(10);
 /// Something that takes this share of the database file counts as the cause.
-const MAIN_PART: Percent = Percent(50);
-const MAIN_WRITER: Percent = Percent(30);
+const DOMINANT_SHARE: Percent = Percent(50);
+const MAIN_WRITER_SHARE: Percent = Percent(30);
 /// If the revisions are fewer than this percentage of the keys, a compaction frees little.
-const LONG_HISTORY: Percent = Percent(120);
+const MIN_REVISIONS_PER_KEY: Percent = Percent(120);
 
 /// Whether something has compacted the history lately, as Kubernetes does.
 pub fn is_compacted_regularly(context: &Context, etcd: &Etcd) -> bool {
     let age = |at: Micros| context.period.until.since(at);
-    etcd.last_compaction.is_some_and(|at| age(at).0 <= 2 * USUAL_COMPACTION.0)
+    etcd.last_compaction.is_some_and(|at| age(at).0 <= 2 * USUAL_COMPACTION_INTERVAL.0)
 }
 
 /// The key and the controller that have written most since the last compaction, if they stand out.
@@ -34,10 +36,10 @@ pub fn is_compacted_regularly(context: &Context, etcd: &Etcd) -> bool {
 /// writer.
 fn main_writer(contents: &SnapshotContents) -> Option<&StorageUsage> {
     let is_main = |row: &&StorageUsage| {
-        MAIN_WRITER.is_reached(row.written_bytes, contents.total.written_bytes)
+        MAIN_WRITER_SHARE.is_reached(row.written_bytes, contents.total.written_bytes)
     };
     let renewed = contents.prefixes.iter().filter(|row| is_lease_of_kubernetes(&row.what));
-    if MAIN_PART
+    if DOMINANT_SHARE
         .is_reached(renewed.map(|row| row.written_bytes).sum(), contents.total.written_bytes)
     {
         return None;
@@ -192,10 +194,10 @@ pub fn add_quota_breakdown(
     let value = |resource_kind| level(resource_kind).map(|level| level.value);
     let file = value(ResourceKind::Quota).unwrap_or(0);
     let free = value(ResourceKind::FreePages).unwrap_or(0);
-    if NOTABLE.is_reached(free, file) {
+    if NOTABLE_SHARE.is_reached(free, file) {
         suspect.add_sentence(&format!("{} of the file is free pages.", percent(part(free, file))));
     }
-    let is_mostly_free = MAIN_PART.is_reached(free, file);
+    let is_mostly_free = DOMINANT_SHARE.is_reached(free, file);
     if !is_mostly_free {
         if let Some((revisions, keys)) = value(ResourceKind::History).zip(value(ResourceKind::Keys))
         {
@@ -210,7 +212,7 @@ pub fn add_quota_breakdown(
     let is_live_data =
         match (&etcd.contents, value(ResourceKind::History).zip(value(ResourceKind::Keys))) {
             (Some(contents), _) => contents.total.live_bytes > contents.total.old_bytes,
-            (None, Some((revisions, keys))) => !LONG_HISTORY.is_reached(revisions, keys),
+            (None, Some((revisions, keys))) => !MIN_REVISIONS_PER_KEY.is_reached(revisions, keys),
             (None, None) => false,
         };
     let is_full = suspect.kind == Kind::QuotaFull;
@@ -220,12 +222,14 @@ pub fn add_quota_breakdown(
     }
     // A second compaction of the same revision fails.
     if value(ResourceKind::History) != Some(0) && (is_full || !is_mostly_free) {
-        let compact = format!("etcdctl compact --physical --command-timeout=10m {REVISION}");
+        let compact = format!(
+            "etcdctl compact --physical --command-timeout=10m {CURRENT_REVISION_EXPRESSION}"
+        );
         suspect.advice.push_step(format!("Drop the old versions with `{compact}`."));
     }
     suspect.advice.push_step(defragmentation_step(context));
     if is_full {
-        suspect.advice.push_step(format!("Allow puts again with {DISARM}."));
+        suspect.advice.push_step(format!("Allow puts again with {DISARM_COMMAND}."));
     }
 
     if let [culprit] = suspect.culprit.names() {

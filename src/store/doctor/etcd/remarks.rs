@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::messages::{MessageEffect, Row};
 use super::procedures::fill_for;
 use crate::model::advice::Advice;
-use crate::model::context::{Context, GAP, MINUTE, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
 use crate::model::thresholds::UNKNOWN_WARNINGS;
@@ -42,7 +42,8 @@ pub fn period_of(context: &Context, remark: &LoggedMessage) -> Period {
 
 /// Whether another member had a leader after the last line of `remark`.
 pub fn have_others_a_leader(context: &Context, remark: &LoggedMessage) -> bool {
-    let moment = Period::new(remark.period.until.since(SECOND), remark.period.until + GAP);
+    let moment =
+        Period::new(remark.period.until.since(SECOND), remark.period.until + MAX_INCIDENT_GAP);
     let others = context.members().filter(|member| member.state.rank != remark.rank);
     let mut leaders = others.filter_map(|member| member.during(moment).last()?.standing.leader);
     leaders.any(|leader| leader != remark.rank)
@@ -73,8 +74,8 @@ fn suspect_for_known_message(
     let filled = |text: &String| fill_for(context, remark.rank, remark.peer, text);
     let mut suspect = base_suspect(context, row.trouble?, remark);
     suspect.subject.clone_from(&row.name);
-    suspect.is_shared = remark.level < LogLevel::Fatal;
-    suspect.words = filled(&row.cause);
+    suspect.merges_with_same_kind = remark.level < LogLevel::Fatal;
+    suspect.description = filled(&row.cause);
     suspect.add_sentence(&quote_logged_message(context, remark));
 
     suspect.advice = row.steps.iter().map(filled).collect();
@@ -98,7 +99,7 @@ fn unknown_ending(context: &Context, remark: &LoggedMessage) -> Suspect {
     let name = context.name(remark.rank);
     let mut suspect = base_suspect(context, Kind::Crash, remark);
     suspect.subject.clone_from(&remark.quote);
-    suspect.words = format!("{name} has ended with an error that the doctor does not know.");
+    suspect.description = format!("{name} has ended with an error that the doctor does not know.");
     suspect.add_sentence(&quote_logged_message(context, remark));
     suspect.advice = Advice::from([
         format!("Copy the data directory of {name}, and delete nothing in it."),
@@ -167,7 +168,7 @@ pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
         let Some(cause) = cause(context, remark) else { continue };
         let says_more = |other: &Suspect| {
             let is_same = other.subject == cause.subject || other.kind == Kind::CertificateExpired;
-            is_same && other.was_seen_in(cause.span().widened(GAP, GAP))
+            is_same && other.was_seen_in(cause.span().widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP))
         };
         let is_of_link = matches!(cause.kind, Kind::PeerUnreachable | Kind::SplitCluster);
         if !(is_of_link && remark.peer.is_none() && causes.iter().any(says_more)) {
@@ -193,7 +194,7 @@ pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
 fn suspect_for_unknown_message(context: &Context, remark: &LoggedMessage) -> Suspect {
     let mut suspect = base_suspect(context, Kind::UnknownMessages, remark);
     suspect.subject.clone_from(&remark.quote);
-    suspect.words = quote_logged_message(context, remark);
+    suspect.description = quote_logged_message(context, remark);
     suspect.advice = "Read the log around these lines, and search etcd's issues for them.".into();
     if remark.level < LogLevel::Error && remark.count < UNKNOWN_WARNINGS {
         suspect.severity = Some(Severity::Note);
@@ -208,7 +209,7 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
         let mut causes = reported.iter().filter(|suspect| suspect.was_seen_in(near));
         let is_serious = |it: &&Suspect| it.base_severity() != Some(Severity::Note);
         let log_end = context.evidence.member(remark.rank).map_or(Micros(0), |member| member.now);
-        let has_ended = !remark.is_open || remark.period.until + GAP < log_end;
+        let has_ended = !remark.is_open || remark.period.until + MAX_INCIDENT_GAP < log_end;
         let is_brief = has_ended && remark.period.length() < MINUTE;
         match Row::of(remark) {
             // Each restart of the peer has these lines.

@@ -17,7 +17,7 @@ const LAST_BOUND_US: u64 = 8_192_000;
 const MIN_STALL_US: u64 = 16_000;
 /// etcd smooths its round trips, and the first one includes a handshake. That hardly shows in the
 /// mean of this many samples, which take a quarter of an hour.
-const SETTLED_SAMPLES: u64 = 60;
+const MIN_ROUND_TRIP_SAMPLES: u64 = 60;
 /// The troubles that a longer timeout may relieve.
 const TIMER_RELATED_KINDS: [Kind; 8] = [
     Kind::Unknown,
@@ -90,7 +90,7 @@ fn round_trip_of_reads(evidence: &Evidence, sampled: Period) -> Option<u64> {
 
 fn round_trip(evidence: &Evidence, etcd: &Etcd) -> Option<Micros> {
     let of_reads = etcd.sampled.and_then(|sampled| round_trip_of_reads(evidence, sampled));
-    let min_samples = if of_reads.is_some() { SETTLED_SAMPLES } else { 1 };
+    let min_samples = if of_reads.is_some() { MIN_ROUND_TRIP_SAMPLES } else { 1 };
 
     let links = etcd.lifetimes.values().flat_map(|life| life.round_trips.values());
     let of_metrics = links.filter(|it| it.count >= min_samples).map(Work::mean_us).max();

@@ -7,8 +7,8 @@ use crate::model::advice::shell_quote;
 use crate::model::context::Context;
 use crate::model::phrases::{about, list};
 
-const SAVE_LOG: &str = "Save each member's log, as with `journalctl -u etcd > etcd-1.log` or \
-                        kubectl logs, and run `laconic doctor etcd-*.log`.";
+const SAVE_LOG_ADVICE: &str = "Save each member's log, as with `journalctl -u etcd > etcd-1.log` \
+                        or kubectl logs, and run `laconic doctor etcd-*.log`.";
 
 fn of_sampling(context: &Context, etcd: &Etcd) -> Vec<String> {
     let names = |is_meant: &dyn Fn(u8) -> bool| {
@@ -47,7 +47,7 @@ fn of_sampling(context: &Context, etcd: &Etcd) -> Vec<String> {
         });
         lines.push(format!(
             "Only the logs show the past, the clients of slow requests, and rejected \
-             certificates.{} {SAVE_LOG}",
+             certificates.{} {SAVE_LOG_ADVICE}",
             elections.unwrap_or_default()
         ));
     }
@@ -70,7 +70,7 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
     if etcd.logged.is_empty() && etcd.contents.is_none() {
         return vec![format!(
             "One page of metrics shows no alarm, and not when something happened. Run {sample} on \
-             the running cluster. {SAVE_LOG}"
+             the running cluster. {SAVE_LOG_ADVICE}"
         )];
     }
     if etcd.logged.is_empty() {
@@ -79,7 +79,7 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
                 "A snapshot does not show the size of the quota, the members, their disks, or any \
                  read. Run {sample} on the running cluster."
             ),
-            format!("Only the logs show what happened. {SAVE_LOG}"),
+            format!("Only the logs show what happened. {SAVE_LOG_ADVICE}"),
         ];
     }
     let mut lines = vec![format!(

@@ -13,7 +13,7 @@ use crate::model::thresholds::{Delay, LONG_PAUSE, THROTTLED_SHARE};
 /// A shorter delay makes no request slow.
 const SHORTEST_DELAY: Delay = Delay(50);
 /// A share of the time counts only if it lasts for this many seconds.
-const LASTING_SECONDS: f64 = 3.0;
+const MIN_DURATION_SECONDS: f64 = 3.0;
 /// A member that uses this part of a CPU may be keeping the machine busy itself.
 const BUSY_SHARE: f64 = 0.15;
 /// Reading this many pages of memory from the disk in a second is swapping.
@@ -117,7 +117,7 @@ fn cpu_suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Sus
         context.by_product::<fn(&Processor, f64) -> _>(explain, explain_etcd)(&figures, seconds);
     let whole = span(run.iter().map(|(slice, _)| slice.period));
     let held_back = figures.paused_us.max(figures.throttled_us);
-    let is_lasting = whole.seconds() >= LASTING_SECONDS
+    let is_lasting = whole.seconds() >= MIN_DURATION_SECONDS
         && THROTTLED_SHARE.is_reached(held_back, whole.length().0);
     let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
     // Nothing shows whether etcd waits for a CPU, or is paused.
@@ -127,7 +127,7 @@ fn cpu_suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Sus
     Suspect {
         members: vec![rank],
         resource: Resource::Processor(rank),
-        words: format!("{name} {words}"),
+        description: format!("{name} {words}"),
         advice: advice.into(),
         severity: warning_if(is_lasting || longest >= context.us(LONG_PAUSE)),
         may_be_load: kind == Kind::BusyMember || (may_be_starved && is_busy),

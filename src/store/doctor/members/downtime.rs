@@ -7,7 +7,7 @@ use laconic_util::words::counted;
 use super::restarts;
 use super::restarts::{advice_after, failed_start, reported_exit, stalemate};
 use crate::model::advice::Advice;
-use crate::model::context::{Context, GAP, MINUTE, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{rejection, time};
 use crate::model::suspect::{Resource, Suspect, runs_within, span};
@@ -19,10 +19,10 @@ const CONNECTION_TIMEOUT: Micros = Micros::from_seconds(5);
 /// TCP retransmits this many segments only if the other machine does not answer.
 const MANY_RETRANSMISSIONS: u64 = 3;
 
-/// A member that is down more often than this, within `LOOP_TIME` before and after one of those
-/// times, is in a crash loop. No operator restarts a member that often.
+/// A member that is down more often than this, within `CRASH_LOOP_WINDOW` before and after one of
+/// those times, is in a crash loop. No operator restarts a member that often.
 const MAX_RESTARTS: usize = 4;
-const LOOP_TIME: Micros = Micros::from_seconds(300);
+const CRASH_LOOP_WINDOW: Micros = Micros::from_seconds(300);
 
 /// A time in which a member did not answer the others.
 struct Silence {
@@ -129,13 +129,13 @@ fn add_cause(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
             Some(both) => both,
             None => (failure, advice_after(failure)),
         };
-        suspect.words = format!("{name} does not answer, because it cannot start: {cause}.");
+        suspect.description = format!("{name} does not answer, because it cannot start: {cause}.");
         suspect.advice = advice.into();
         return;
     }
     if latest.rejections > latest.refusals + latest.timeouts + latest.unanswered {
         let (why, advice) = rejection(&latest.error, &name, Some(&name));
-        suspect.words = format!(
+        suspect.description = format!(
             "{name} does not answer, and the other members cannot connect to it: {why}. Their \
              calls end with: {}.",
             latest.error
@@ -182,11 +182,11 @@ fn add_join_failure_cause(context: &Context, suspect: &mut Suspect, id: u64, lin
     let rank = suspect.members[0];
     let name = context.name(rank);
     if let Some((why, advice)) = rejection_of(context, rank) {
-        suspect.words = format!("The member {name} was added, but cannot join: {why}.");
+        suspect.description = format!("The member {name} was added, but cannot join: {why}.");
         suspect.advice = advice.into();
         suspect.errors = &[ErrorKind::Tls, ErrorKind::Stranger];
     } else {
-        suspect.words = format!("The member {name} was added, but has never joined.");
+        suspect.description = format!("The member {name} was added, but has never joined.");
         suspect.advice = format!("Start {name} with --initial-cluster-state=existing.").into();
     }
 
@@ -206,7 +206,7 @@ fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
     // The others need some seconds to notice that a member is gone, so their history cannot prove
     // that it runs.
     suspect.resource = Resource::None;
-    suspect.words = format!(
+    suspect.description = format!(
         "The other members still reached {name}, so {name} is running unless it has just stopped. \
          But calls to its client URL fail: {reason}."
     );
@@ -245,7 +245,8 @@ fn missing_member_suspect(
         add_join_failure_cause(context, &mut suspect, peer.id, link);
         return suspect;
     }
-    suspect.words = format!("{name} does not answer: it is down, or cannot be reached from here.");
+    suspect.description =
+        format!("{name} does not answer: it is down, or cannot be reached from here.");
     suspect.advice = Advice::from([
         format!("Start {name}."),
         format!(
@@ -262,7 +263,7 @@ fn missing_member_suspect(
     if link.is_none() && ErrorCause::of(reason) == Some(ErrorCause::ExpiredCertificate) {
         suspect.kind = Kind::CertificateExpired;
         suspect.resource = Resource::None;
-        suspect.words =
+        suspect.description =
             format!("The certificate of {name} has expired, so no client can connect to it.");
         suspect.advice = "Renew the files of its --cert-file and --key-file.".into();
     } else if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
@@ -270,7 +271,7 @@ fn missing_member_suspect(
     } else if period.length() > CONNECTION_TIMEOUT && is_outbound_only(&latest) {
         let (why, advice) = rejection(&latest.error, &name, Some(&name));
         suspect.kind = Kind::PeerUnreachable;
-        suspect.words = format!(
+        suspect.description = format!(
             "{name} is running, because it calls the other members. But they cannot call it: \
              {why}. Their calls end with: {}.",
             latest.error
@@ -292,7 +293,7 @@ fn silent_member_suspect(
 ) -> Suspect {
     let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [silence.period]);
     let length = time(silence.period.length().0);
-    suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
+    suspect.description = format!("{} did not answer for {length}.", suspect.culprit);
     if context.is_learner(rank) {
         suspect.add_sentence("It is a learner, so the majority does not need it.");
     }
@@ -312,7 +313,7 @@ fn silent_member_suspect(
         .into();
         // In the log of another member, an orderly restart of etcd looks like this.
         let is_back = silence.period.length() < MINUTE && !silence.period.overlaps(context.end());
-        let near = silence.period.widened(LOOP_TIME, LOOP_TIME);
+        let near = silence.period.widened(CRASH_LOOP_WINDOW, CRASH_LOOP_WINDOW);
         let is_loop = all.iter().filter(|it| it.period.overlaps(near)).count() > MAX_RESTARTS;
         suspect.is_normal =
             context.etcd().is_some() && is_back && !is_loop && silence.link.timeouts == 0;
@@ -331,7 +332,7 @@ fn failed_member_suspect(context: &Context, rank: u8) -> Option<Suspect> {
     let (at, ExitKind::Failure(failure)) = reported_exit(context, rank)? else { return None };
     let period = Period::new(at.since(SECOND), at + Micros(1));
     let mut suspect = Suspect::of_process(Kind::Crash, context, rank, [period]);
-    suspect.words = format!("{} has ended with: {failure}.", suspect.culprit);
+    suspect.description = format!("{} has ended with: {failure}.", suspect.culprit);
     suspect.advice = advice_after(&failure).into();
     Some(suspect)
 }
@@ -352,7 +353,7 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
     if let Some(absent) = absent {
         let mut missing = missing_member_suspect(context, rank, &absent.reason, last_silence);
         // A member that keeps crashing is one trouble, whether it is up or down at this moment.
-        let recently = missing.span().widened(GAP, Micros(0));
+        let recently = missing.span().widened(MAX_INCIDENT_GAP, Micros(0));
         if let Some(crashes) = found.pop_if(|it| it.kind == Kind::Crash && it.was_seen_in(recently))
         {
             let has_quoted =
@@ -363,7 +364,7 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
                     counted(crashes.occurrences.len() as u64, "time", "times")
                 ));
             } else {
-                missing.add_sentence(&crashes.words);
+                missing.add_sentence(&crashes.description);
             }
             if failed_start(context, rank, missing.span()).is_none() {
                 missing.advice = crashes.advice;

@@ -17,13 +17,13 @@ use crate::model::thresholds::MANY_RESTARTS;
 const MAX_DETECTION_TIME: Micros = Micros::from_seconds(5);
 /// A member that ends while it uses this share of its memory limit was probably killed for a lack
 /// of memory.
-const FULL_MEMORY: f64 = 0.7;
+const OOM_SUSPICION_SHARE: f64 = 0.7;
 
 /// What is known of the time at which a process has ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ExitTime {
     /// The member or one of its peers has recorded the time of the exit.
-    Seen,
+    Recorded,
     /// The exit was some time after the process's last sign of life.
     Bounded,
     /// The process has left no sign of life.
@@ -35,8 +35,8 @@ pub struct Restart {
     /// The time from the end of the previous process until the member served again.
     pub period: Period,
     started_at: Micros,
-    end: ExitTime,
-    ending: ExitKind,
+    exit_time: ExitTime,
+    exit_kind: ExitKind,
     memory_kills: Option<MemoryKills>,
     /// The last memory use in the member's history, and the limit.
     memory: Option<(u64, u64)>,
@@ -111,7 +111,7 @@ fn abrupt_end(
         last.map(|slice| slice.period.until)
     });
     match connected.chain(until).max() {
-        Some(alive) if missed.since(alive) <= SECOND + SECOND => (alive, ExitTime::Seen),
+        Some(alive) if missed.since(alive) <= SECOND + SECOND => (alive, ExitTime::Recorded),
         Some(alive) => (alive, ExitTime::Bounded),
         None => (missed.since(MAX_DETECTION_TIME), ExitTime::Unknown),
     }
@@ -138,9 +138,9 @@ pub fn restarts(
         let earlier = context.during(rank, Period::new(Micros(0), *at));
         let last = earlier.iter().rfind(|slice| slice.period.until <= *at);
         let known_until = last.map(|slice| slice.period.until).max(before.map(|(at, _)| *at));
-        let ((ended_at, end), ending) = match before {
+        let ((ended_at, exit_time), exit_kind) = match before {
             Some((at, Event::Stopped { failure })) => {
-                ((*at, ExitTime::Seen), ExitKind::of_stop(failure))
+                ((*at, ExitTime::Recorded), ExitKind::of_stop(failure))
             }
             _ => (
                 abrupt_end(context, rank, known_until, noticed_at.unwrap_or(*at).min(*at)),
@@ -151,8 +151,8 @@ pub fn restarts(
         found.push(Restart {
             period: Period::new(ended_at.min(*at), until),
             started_at: *at,
-            end,
-            ending,
+            exit_time,
+            exit_kind,
             memory_kills: *memory_kills,
             memory: memory.map(|level| (level.peak, level.limit)),
         });
@@ -166,7 +166,8 @@ pub fn restarts(
 /// advice.
 pub fn stalemate(failure: &str) -> Option<(&str, String)> {
     let (cause, advice) = failure.split_once(". ")?;
-    (ErrorCause::of(failure) == Some(ErrorCause::Stalemate)).then(|| (cause, format!("{advice}.")))
+    (ErrorCause::of(failure) == Some(ErrorCause::TermRecoveryDeadlock))
+        .then(|| (cause, format!("{advice}.")))
 }
 
 fn advice_for_failure(failure: &str) -> &'static str {
@@ -186,7 +187,7 @@ pub fn advice_after(failure: &str) -> String {
 }
 
 fn add_memory(suspect: &mut Suspect, last: &Restart) {
-    let full = last.memory.filter(|(used, limit)| part(*used, *limit) >= FULL_MEMORY);
+    let full = last.memory.filter(|(used, limit)| part(*used, *limit) >= OOM_SUSPICION_SHARE);
     if let Some(MemoryKills { count, limit, is_of_machine: true }) = last.memory_kills {
         suspect.add_sentence(&format!(
             "It probably ran out of its {} of memory: the kernel has killed {} on its machine for \
@@ -228,10 +229,10 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
     let name = context.name(rank);
     let away = restarts.iter().map(|it| it.started_at.since(it.period.from).0).max();
     let away = time(away.unwrap_or(0));
-    let end = restarts.iter().map(|restart| restart.end).max()?;
+    let end = restarts.iter().map(|restart| restart.exit_time).max()?;
     let away = match end {
-        ExitTime::Seen if restarts.len() == 1 => away,
-        ExitTime::Seen => format!("up to {away}"),
+        ExitTime::Recorded if restarts.len() == 1 => away,
+        ExitTime::Recorded => format!("up to {away}"),
         ExitTime::Bounded => format!("at most {away}, counted from its last sign of life"),
         ExitTime::Unknown => "an unknown time".to_owned(),
     };
@@ -241,11 +242,11 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
     };
     let periods = restarts.iter().map(|restart| restart.period);
     let mut suspect = Suspect::of_process(Kind::Crash, context, rank, periods);
-    suspect.has_unknown_start = end != ExitTime::Seen;
-    match &last.ending {
+    suspect.has_unknown_start = end != ExitTime::Recorded;
+    match &last.exit_kind {
         ExitKind::Stop => {
             suspect.kind = Kind::Restart;
-            suspect.words = format!("{name} was stopped and restarted{how_often}.");
+            suspect.description = format!("{name} was stopped and restarted{how_often}.");
             if !is_loop(restarts.iter().map(|restart| restart.started_at), MANY_RESTARTS) {
                 suspect.severity = Some(Severity::Note);
             } else {
@@ -257,7 +258,7 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
             if restarts.len() == 1 && last.memory_kills.is_none() =>
         {
             suspect.kind = Kind::Restart;
-            suspect.words = format!(
+            suspect.description = format!(
                 "{name} restarted{how_often}. {}",
                 context
                     .by_product("It has no history from before.", "How it had ended is unknown.")
@@ -265,17 +266,17 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
             suspect.severity = Some(Severity::Note);
         }
         ExitKind::Failure(failure) => {
-            suspect.words = format!("{name} failed{how_often}. It ended with: {failure}.");
+            suspect.description = format!("{name} failed{how_often}. It ended with: {failure}.");
             suspect.advice = format!("{}.", advice_for_failure(failure)).into();
         }
         ExitKind::Crash | ExitKind::Never | ExitKind::Unknown => {
-            suspect.words = format!("{name} crashed or was killed{how_often}.");
+            suspect.description = format!("{name} crashed or was killed{how_often}.");
             suspect.advice = "Look into its log, and into `journalctl -k` for a lack of memory or \
                               a reboot."
                 .into();
             // Members that end at the same time have mostly lost their power or their host.
-            suspect.is_shared =
-                restarts.len() == 1 && end != ExitTime::Seen && last.memory_kills.is_none();
+            suspect.merges_with_same_kind =
+                restarts.len() == 1 && end != ExitTime::Recorded && last.memory_kills.is_none();
             add_memory(&mut suspect, last);
         }
     }
@@ -297,6 +298,6 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
 /// One suspect for the orderly `restarts` of `rank`, and one for the others.
 pub fn suspects(context: &Context, rank: u8, restarts: &[Restart]) -> Vec<Suspect> {
     let (orderly, others): (Vec<_>, _) =
-        restarts.iter().partition(|it| it.ending == ExitKind::Stop);
+        restarts.iter().partition(|it| it.exit_kind == ExitKind::Stop);
     [orderly, others].iter().filter_map(|same| restart_suspect(context, rank, same)).collect()
 }

@@ -5,9 +5,9 @@ use std::fmt;
 use laconic_history::counts::bytes_of;
 
 /// A shell expression that yields the current revision.
-pub const REVISION: &str =
+pub const CURRENT_REVISION_EXPRESSION: &str =
     "$(etcdctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}')";
-pub const DISARM: &str = "`etcdctl alarm disarm`";
+pub const DISARM_COMMAND: &str = "`etcdctl alarm disarm`";
 
 /// The steps that the operator should take, in whole sentences. The step that ends an outage comes
 /// first.

@@ -5,10 +5,10 @@ use laconic_raft::Micros;
 
 use super::context::{Context, HOUR, LONGEST_BACKOFF, MINUTE, SECOND};
 use super::suspect::{runs, runs_within, span};
-use super::thresholds::LOOP_MINUTES;
+use super::thresholds::LOOP_WINDOW_MINUTES;
 
 /// A trouble that was seen within this time before the end of the period may still go on.
-const RECENT: Micros = Micros::from_seconds(3);
+const ONGOING_WINDOW: Micros = Micros::from_seconds(3);
 /// A condition that the cluster has had for this long is part of its baseline.
 pub const BASELINE_AGE: Micros = HOUR;
 /// A shorter time with clients says nothing about what is normal.
@@ -17,7 +17,7 @@ pub const MIN_BASELINE_TIME: Micros = MINUTE;
 /// each gap.
 const PAUSE_FACTOR: u64 = 3;
 /// Only this many of the latest gaps count, because a trouble can change its rhythm.
-const LAST_GAPS: usize = 32;
+const MAX_RECENT_GAPS: usize = 32;
 
 /// The requests in `slice` that are real work of clients. The others come from monitoring and from
 /// this doctor.
@@ -41,19 +41,19 @@ pub fn is_new(context: &Context, seen: Period, shows: impl Fn(&Slice) -> bool) -
         client_request_count(slice) > 0 && slice.period.from + MIN_BASELINE_TIME <= began
     };
     let end = context.period.until;
-    seen.until + RECENT >= end && began + BASELINE_AGE > end && context.past().any(is_calm)
+    seen.until + ONGOING_WINDOW >= end && began + BASELINE_AGE > end && context.past().any(is_calm)
 }
 
 /// Whether `count` of these `times` follow each other as quickly as in a loop.
 pub fn is_loop(times: impl IntoIterator<Item = Micros>, count: usize) -> bool {
     let mut times = Vec::from_iter(times);
     times.sort();
-    times.windows(count).any(|all| all[count - 1].since(all[0]).0 <= LOOP_MINUTES * MINUTE.0)
+    times.windows(count).any(|all| all[count - 1].since(all[0]).0 <= LOOP_WINDOW_MINUTES * MINUTE.0)
 }
 
 /// Whether any of these `times` reaches to the end of the period.
 pub fn is_present(context: &Context, times: &[Period]) -> bool {
-    times.iter().any(|time| time.until + RECENT >= context.period.until)
+    times.iter().any(|time| time.until + ONGOING_WINDOW >= context.period.until)
 }
 
 /// Whether a trouble that was seen at these `times` is present now, or only in one of its usual
@@ -62,12 +62,12 @@ pub fn is_ongoing(context: &Context, times: &[Period]) -> bool {
     let times = runs_within(SECOND, times.iter().copied(), |time| *time);
     let times = Vec::from_iter(times.into_iter().map(span));
     let gaps = times.windows(2).rev().map(|pair| pair[1].from.since(pair[0].until));
-    let mut gaps = Vec::from_iter(gaps.take(LAST_GAPS));
+    let mut gaps = Vec::from_iter(gaps.take(MAX_RECENT_GAPS));
     gaps.sort();
     let longest = gaps.pop().unwrap_or_default();
     let second = gaps.pop().unwrap_or_default();
     // A single long gap is no recurring pattern. The gap lies between two incidents.
     let is_usual = longest <= LONGEST_BACKOFF || longest.0 <= PAUSE_FACTOR * second.0;
     let pause = Micros(PAUSE_FACTOR * if is_usual { longest.0 } else { second.0 });
-    times.last().is_some_and(|last| last.until + RECENT + pause >= context.period.until)
+    times.last().is_some_and(|last| last.until + ONGOING_WINDOW + pause >= context.period.until)
 }

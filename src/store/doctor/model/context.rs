@@ -14,7 +14,7 @@ use super::thresholds::{Delay, LONG_PAUSE};
 
 pub const SECOND: Micros = Micros::from_seconds(1);
 /// Something that is seen again within this time belongs to the same incident.
-pub const GAP: Micros = Micros::from_seconds(15);
+pub const MAX_INCIDENT_GAP: Micros = Micros::from_seconds(15);
 /// kubelet waits at most five minutes before it starts a container again, and gRPC less.
 pub const LONGEST_BACKOFF: Micros = Micros::from_seconds(330);
 pub const MINUTE: Micros = Micros::from_seconds(60);
@@ -40,7 +40,7 @@ pub struct Context<'a> {
     /// The part of the asked period for which there is evidence.
     pub period: Period,
     /// The latency goal in microseconds. A request that takes longer is slow.
-    pub goal: u64,
+    pub latency_goal_us: u64,
     /// Until when each new member was still joining.
     joined_at: BTreeMap<u8, Micros>,
 }
@@ -60,7 +60,7 @@ impl<'a> Context<'a> {
         let joins = evidence.members.iter().filter_map(|it| Some((it.state.rank, joined_at(it)?)));
         let period = Period::new(asked.from.max(known.from), asked.until.min(known.until));
         let period = if asked.overlaps(known) { period } else { Period::default() };
-        Context { evidence, period, goal: goal.0, joined_at: joins.collect() }
+        Context { evidence, period, latency_goal_us: goal.0, joined_at: joins.collect() }
     }
 
     /// Whether the period reaches to the moment at which the members were asked.
@@ -86,7 +86,7 @@ impl<'a> Context<'a> {
 
     /// Converts `delay`, which is relative to the latency goal, to microseconds for this cluster.
     pub const fn us(&self, delay: Delay) -> u64 {
-        delay.under(self.goal)
+        delay.under(self.latency_goal_us)
     }
 
     /// The time from [`LOOKBACK`] before the period up to `until`.
@@ -132,7 +132,7 @@ impl<'a> Context<'a> {
     /// The slices of `member` for the period, and a few around it. An incident at the period's edge
     /// is then judged as it would be in the middle.
     pub fn around(&self, member: &'a MemberHistory) -> &'a [Slice] {
-        member.during(self.period.widened(GAP, GAP))
+        member.during(self.period.widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP))
     }
 
     /// The slices of the member with this rank that overlap `period`.
@@ -156,7 +156,8 @@ impl<'a> Context<'a> {
     pub fn was_removed(&self, rank: u8, time: Micros) -> bool {
         let is_own =
             |event: &Event| matches!(event, Event::Removed { rank: it, .. } if *it == rank);
-        let slices = self.during(rank, Period::new(time.since(GAP), time + GAP));
+        let slices =
+            self.during(rank, Period::new(time.since(MAX_INCIDENT_GAP), time + MAX_INCIDENT_GAP));
         slices.iter().flat_map(|slice| &slice.events).any(|(_, event)| is_own(event))
     }
 
@@ -205,7 +206,8 @@ impl<'a> Context<'a> {
     pub fn leaders(&self, period: Period) -> Vec<u8> {
         let mut leaders = Vec::new();
         for member in self.members() {
-            let earlier = member.during(Period::new(period.from.since(GAP), period.from));
+            let earlier =
+                member.during(Period::new(period.from.since(MAX_INCIDENT_GAP), period.from));
             leaders.extend(earlier.iter().rev().find_map(|slice| slice.standing.leader));
             leaders.extend(member.during(period).iter().filter_map(|it| it.standing.leader));
         }
@@ -235,7 +237,9 @@ impl<'a> Context<'a> {
     /// Whether a new member joined at about `time`. While it replays the log, it sees the cluster's
     /// former members.
     pub fn is_near_a_join(&self, time: Micros) -> bool {
-        self.joined_at.values().any(|joined| time + TIME_TO_JOIN > *joined && time < *joined + GAP)
+        self.joined_at
+            .values()
+            .any(|joined| time + TIME_TO_JOIN > *joined && time < *joined + MAX_INCIDENT_GAP)
     }
 
     /// The largest quota that a member had at the end of the period; 0 if none is known.

@@ -8,17 +8,17 @@ use super::suspect::Culprits;
 /// A kind of trouble that is expected, and so only reported as a note. Its text form is `NAME` or
 /// `NAME=CULPRIT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Expected {
+pub struct ExpectedTrouble {
     /// The expected kind of trouble.
     pub kind: Kind,
     /// The only culprit for which the trouble is expected, or `None` for all.
     pub culprit: Option<String>,
 }
 
-impl FromStr for Expected {
+impl FromStr for ExpectedTrouble {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Expected, String> {
+    fn from_str(text: &str) -> Result<ExpectedTrouble, String> {
         let (name, culprit) = match text.split_once('=') {
             Some((name, culprit)) => (name, Some(culprit.trim().to_owned())),
             None => (text, None),
@@ -32,12 +32,12 @@ impl FromStr for Expected {
                 "{name:?} is not in docs/reference/troubles.md; give NAME=CULPRIT for each culprit"
             )
         })?;
-        Ok(Expected { kind, culprit })
+        Ok(ExpectedTrouble { kind, culprit })
     }
 }
 
 /// Whether `expected` covers this `kind` for all these `culprits`.
-pub fn is_expected_trouble(expected: &[Expected], kind: Kind, culprits: &Culprits) -> bool {
+pub fn is_expected_trouble(expected: &[ExpectedTrouble], kind: Kind, culprits: &Culprits) -> bool {
     let has = |culprit: Option<&String>| {
         expected.iter().any(|it| it.kind == kind && it.culprit.as_ref() == culprit)
     };

@@ -9,7 +9,7 @@ use laconic_raft::Micros;
 use serde::{Serialize, Serializer};
 
 use super::advice::Advice;
-use super::context::{Context, GAP};
+use super::context::{Context, MAX_INCIDENT_GAP};
 use super::kind::Kind;
 use super::symptoms::Symptom;
 
@@ -81,7 +81,7 @@ impl Occurrence {
 #[derive(Clone, Debug)]
 pub struct SuggestedLimit {
     /// The arguments of the command.
-    pub words: Vec<String>,
+    pub arguments: Vec<String>,
     /// The part of the written bytes that the limit covers.
     pub share: f64,
 }
@@ -102,7 +102,7 @@ pub struct Suspect {
     /// The times at which the suspect was seen, in order. The list is never empty.
     pub occurrences: Vec<Occurrence>,
     /// A description of what was observed. No decision depends on this text.
-    pub words: String,
+    pub description: String,
     /// A description of the impact on clients, if no symptom shows that.
     pub impact: String,
     /// What to do.
@@ -116,7 +116,7 @@ pub struct Suspect {
     /// clients.
     pub is_normal: bool,
     /// Whether the suspect is one trouble with others of its kind that are seen at the same time.
-    pub is_shared: bool,
+    pub merges_with_same_kind: bool,
     /// Whether the suspect may have begun at any time after the start of its occurrences.
     pub has_unknown_start: bool,
     /// The kinds of the effects that have been merged into the suspect, and that its description
@@ -129,7 +129,7 @@ pub struct Suspect {
     /// The symptoms that are blamed on the suspect.
     pub symptoms: Vec<Symptom>,
     /// Whether the suspect fits a symptom, even if another suspect fits better.
-    pub is_involved: bool,
+    pub fits_a_symptom: bool,
 }
 
 impl Suspect {
@@ -149,19 +149,19 @@ impl Suspect {
             limited_member: None,
             resource: Resource::None,
             occurrences,
-            words: String::new(),
+            description: String::new(),
             impact: String::new(),
             advice: Advice::default(),
             suggested_limit: None,
             severity: None,
             is_normal: false,
-            is_shared: kind.is_shared(),
+            merges_with_same_kind: kind.is_shared(),
             has_unknown_start: false,
             effects: Vec::new(),
             may_be_load: false,
             errors: &[],
             symptoms: Vec::new(),
-            is_involved: false,
+            fits_a_symptom: false,
         }
     }
 
@@ -207,8 +207,8 @@ impl Suspect {
 
     /// Adds a sentence to the suspect's description.
     pub fn add_sentence(&mut self, sentence: &str) {
-        if !sentence.is_empty() && !self.words.contains(sentence) {
-            self.words = format!("{} {sentence}", self.words).trim_start().to_owned();
+        if !sentence.is_empty() && !self.description.contains(sentence) {
+            self.description = format!("{} {sentence}", self.description).trim_start().to_owned();
         }
     }
 }
@@ -258,9 +258,9 @@ pub fn runs_by_size<T>(items: Vec<T>, occurrence: impl Fn(&T) -> Occurrence + Co
     found
 }
 
-/// Groups `items` into incidents: runs in which no gap is longer than [`GAP`].
+/// Groups `items` into incidents: runs in which no gap is longer than [`MAX_INCIDENT_GAP`].
 pub fn runs<T>(items: impl IntoIterator<Item = T>, period: impl Fn(&T) -> Period) -> Vec<Vec<T>> {
-    runs_within(GAP, items, period)
+    runs_within(MAX_INCIDENT_GAP, items, period)
 }
 
 /// The distinct names of the members, clients or controllers that cause a trouble. They are shown

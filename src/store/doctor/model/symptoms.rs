@@ -24,13 +24,13 @@ pub struct Symptom {
     /// When the requests ended.
     pub period: Period,
     /// What the requests waited for longest.
-    pub wait: Wait,
+    pub main_wait: Wait,
     /// The time of the slowest request, in microseconds.
     pub delay: u64,
     /// How many requests were answered slowly.
-    pub slow: u64,
+    pub slow_requests: u64,
     /// How many requests were still waiting at the end of a second.
-    pub waiting: u64,
+    pub waiting_requests: u64,
     /// The requests that failed.
     pub failures: Option<Failures>,
     /// The leaders at the time.
@@ -67,35 +67,37 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
     let plain = Symptom {
         member,
         period: slice.period,
-        wait: Wait::Leader,
+        main_wait: Wait::Leader,
         delay: 0,
-        slow: 0,
-        waiting: 0,
+        slow_requests: 0,
+        waiting_requests: 0,
         failures: None,
         leaders: context.leaders(slice.period.widened(Micros(longest), Micros(0))),
         spare_voters: context.spare_voters(),
     };
     let mut found = Vec::new();
     for row in slice.slow.iter().filter(|row| row.count > 0) {
-        let (wait, delay, slow) = (row.wait, row.longest_us, row.count);
-        found.push(Symptom { wait, delay, slow, ..plain.clone() });
+        let (main_wait, delay, slow_requests) = (row.wait, row.longest_us, row.count);
+        found.push(Symptom { main_wait, delay, slow_requests, ..plain.clone() });
     }
     // A request that was not slow yet may belong to the member itself, such as its announcement.
-    if slice.standing.longest_wait_us >= 2 * context.goal {
+    if slice.standing.longest_wait_us >= 2 * context.latency_goal_us {
         let delay = slice.standing.longest_wait_us;
-        found.push(Symptom { delay, waiting: slice.standing.waiting, ..plain.clone() });
+        found.push(Symptom { delay, waiting_requests: slice.standing.waiting, ..plain.clone() });
     }
     // Requests that arrive during a pause wait in the kernel, where no member sees them.
-    if slice.processor.longest_pause_us >= VERY_SLOW_FACTOR * context.goal
+    if slice.processor.longest_pause_us >= VERY_SLOW_FACTOR * context.latency_goal_us
         && slice.total.requests > 0
     {
         let delay = slice.processor.longest_pause_us;
-        found.push(Symptom { wait: Wait::Other, delay, ..plain.clone() });
+        found.push(Symptom { main_wait: Wait::Other, delay, ..plain.clone() });
     }
     let was_joining = context.is_joining(member, slice.period.from);
     // Refused calls from the members of another cluster are not symptoms of clients.
-    for failures in
-        slice.errors.iter().filter(|it| ErrorCause::of(&it.text) != Some(ErrorCause::Split))
+    for failures in slice
+        .errors
+        .iter()
+        .filter(|it| ErrorCause::of(&it.text) != Some(ErrorCause::ClusterMismatch))
     {
         let mut symptom = Symptom { failures: Some(failures.clone()), ..plain.clone() };
         match (failures.kind, slowest) {
@@ -104,7 +106,7 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
             (ErrorKind::Unavailable, _) if was_joining => continue,
             (ErrorKind::Stranger, _) if calls_former_member(context, slice, failures) => continue,
             (ErrorKind::TimedOut, Some(row)) => {
-                symptom.wait = row.wait;
+                symptom.main_wait = row.wait;
                 symptom.delay = row.longest_us;
             }
             _ => {}
@@ -130,16 +132,16 @@ pub fn all(context: &Context) -> Vec<Symptom> {
 /// Whether `symptoms` are more than the odd slow request that any machine has.
 pub fn are_an_incident(context: &Context, symptoms: &[Symptom]) -> bool {
     let is_bad = |symptom: &Symptom| {
-        symptom.failed() > 0 || symptom.delay >= VERY_SLOW_FACTOR * context.goal
+        symptom.failed() > 0 || symptom.delay >= VERY_SLOW_FACTOR * context.latency_goal_us
     };
     if symptoms.iter().any(is_bad) {
         return true;
     }
     let members = BTreeSet::from_iter(symptoms.iter().map(|symptom| symptom.member));
     members.into_iter().any(|member| {
-        let own = || symptoms.iter().filter(|it| it.member == member && it.slow > 0);
+        let own = || symptoms.iter().filter(|it| it.member == member && it.slow_requests > 0);
         let periods = BTreeSet::from_iter(own().map(|symptom| symptom.period));
-        let slow: u64 = own().map(|symptom| symptom.slow).sum();
+        let slow: u64 = own().map(|symptom| symptom.slow_requests).sum();
         // A long slice may have had its few slow requests in one second.
         let seconds = periods.iter().map(|period| period.seconds()).sum::<f64>().min(slow as f64);
         let span = periods.into_iter().reduce(Period::joined).unwrap_or_default();
@@ -160,9 +162,11 @@ pub fn refused_connections<'a>(errors: impl Iterator<Item = &'a Failures>) -> u6
 pub fn words(context: &Context, symptoms: &[Symptom]) -> String {
     let refused = refused_connections(symptoms.iter().flat_map(|symptom| &symptom.failures));
     let failed = symptoms.iter().map(Symptom::failed).sum::<u64>() - refused;
-    let slow: u64 = symptoms.iter().map(|symptom| symptom.slow).sum();
-    let current = symptoms.iter().filter(|it| it.waiting > 0 && it.period.overlaps(context.end()));
-    let latest = BTreeMap::from_iter(current.map(|symptom| (symptom.member, symptom.waiting)));
+    let slow: u64 = symptoms.iter().map(|symptom| symptom.slow_requests).sum();
+    let current =
+        symptoms.iter().filter(|it| it.waiting_requests > 0 && it.period.overlaps(context.end()));
+    let latest =
+        BTreeMap::from_iter(current.map(|symptom| (symptom.member, symptom.waiting_requests)));
     let waiting = latest.values().sum();
     let mut parts = Vec::new();
     if refused > 0 {
@@ -180,7 +184,8 @@ pub fn words(context: &Context, symptoms: &[Symptom]) -> String {
     if parts.is_empty() {
         parts.push("requests waited".to_owned());
     }
-    let told = symptoms.iter().filter(|it| it.failed() + it.slow > 0 || failed + slow == 0);
+    let told =
+        symptoms.iter().filter(|it| it.failed() + it.slow_requests > 0 || failed + slow == 0);
     let members = BTreeSet::from_iter(told.map(|it| it.member).chain(latest.into_keys()));
     let members = list(members.into_iter().map(|rank| context.name(rank)));
     match symptoms.iter().map(|symptom| symptom.delay).max().unwrap_or(0) {

@@ -48,14 +48,14 @@ impl fmt::Display for Percent {
 #[derive(Clone, Copy)]
 pub struct LeakThreshold {
     /// The threshold for a count that grows steadily.
-    pub growing: u64,
+    pub if_growing: u64,
     /// The threshold for any count.
-    pub many: u64,
+    pub absolute: u64,
 }
 
 impl fmt::Display for LeakThreshold {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        write!(out, "{} and growing, or {}", self.growing, self.many)
+        write!(out, "{} and growing, or {}", self.if_growing, self.absolute)
     }
 }
 
@@ -63,9 +63,9 @@ impl fmt::Display for LeakThreshold {
 
 /// Restarts within this many minutes count as a loop. Maintenance does not repeat a step this
 /// quickly, but a loop does, even with kubelet's backoff.
-pub const LOOP_MINUTES: u64 = 15;
+pub const LOOP_WINDOW_MINUTES: u64 = 15;
 pub const MANY_RESTARTS: usize = 3;
-pub const MANY_MOVES: usize = 4;
+pub const MANY_LEADER_TRANSFERS: usize = 4;
 pub const MANY_SNAPSHOTS: usize = 3;
 /// A member of etcd can be this many entries behind for a moment under load, but not for this many
 /// seconds.
@@ -99,7 +99,7 @@ pub const MANY_CLOSES: u64 = 3;
 pub const STUCK_CONNECTIONS: u64 = 2;
 pub const CLIENT_LINK_LOSS: Percent = Percent(2);
 pub const CLIENT_LINK_SECONDS: f64 = 3.5;
-pub const IDLE_CUTS: usize = 3;
+pub const IDLE_DISCONNECTS: usize = 3;
 
 // Settings
 
@@ -114,18 +114,18 @@ pub const FULL_DISK: Percent = Percent(90);
 pub const NEARLY_FULL: Percent = Percent(85);
 /// How far ahead a full resource is reported. Anything later can wait until the morning.
 pub const FORECAST_HOURS: f64 = 6.0;
-pub const WATCHERS: LeakThreshold = LeakThreshold { growing: 500, many: 10_000 };
-pub const CONNECTIONS: LeakThreshold = LeakThreshold { growing: 200, many: 2_000 };
-pub const LEASES: LeakThreshold = LeakThreshold { growing: 300, many: 10_000 };
-pub const WAITERS: LeakThreshold = LeakThreshold { growing: 5, many: 10 };
+pub const WATCHERS: LeakThreshold = LeakThreshold { if_growing: 500, absolute: 10_000 };
+pub const CONNECTIONS: LeakThreshold = LeakThreshold { if_growing: 200, absolute: 2_000 };
+pub const LEASES: LeakThreshold = LeakThreshold { if_growing: 300, absolute: 10_000 };
+pub const WAITERS: LeakThreshold = LeakThreshold { if_growing: 5, absolute: 10 };
 /// A client with a smaller share of a leak is not to blame for it.
 pub const LARGE_SHARE: Percent = Percent(15);
 /// The fewest waiters for a lock that are reported. One or two may be standby processes that wait
 /// for the holder to fail.
 pub const MANY_WAITERS: u64 = 3;
 /// A certificate is reported in this last share of its validity. Automatic renewals come earlier.
-pub const RENEWAL_SHARE: Percent = Percent(20);
-pub const RENEWAL_DAYS: u64 = 30;
+pub const CERTIFICATE_RENEWAL_SHARE: Percent = Percent(20);
+pub const CERTIFICATE_RENEWAL_DAYS: u64 = 30;
 
 // Loads, each per second
 
@@ -141,16 +141,16 @@ pub const HOT_KEY_REWRITES: f64 = 1.8;
 pub const HOT_KEY_KILOBYTES: f64 = 48.0;
 /// The writes of objects by one controller. This is just above the default rate limit of
 /// Kubernetes' Go client.
-pub const OBJECTS: f64 = 6.0;
+pub const OBJECT_WRITE_RATE: f64 = 6.0;
 /// Kubernetes' own programs write many objects in a rollout, and all kubelets have one name.
-pub const OBJECTS_OF_KUBERNETES: f64 = 90.0;
-pub const CONFLICTS: f64 = 4.5;
+pub const KUBERNETES_OBJECT_WRITE_RATE: f64 = 90.0;
+pub const CONFLICT_RATE: f64 = 4.5;
 pub const CONFLICT_SHARE: Percent = Percent(25);
-pub const EVENTS: f64 = 6_000.0;
+pub const WATCH_EVENT_RATE: f64 = 6_000.0;
 /// The logins of one client. A token lasts for minutes, so a client needs far fewer.
-pub const LOGINS: f64 = 1.0;
-pub const CONNECTS: f64 = 15.0;
-pub const NEW_WATCHERS: f64 = 30.0;
+pub const LOGIN_RATE: f64 = 1.0;
+pub const CONNECT_RATE: f64 = 15.0;
+pub const NEW_WATCHER_RATE: f64 = 30.0;
 
 // Losses
 
@@ -170,7 +170,7 @@ pub const SILENCE_FACTOR: u64 = 5;
 // Stalls
 
 /// Work counts as regular after this many steps.
-pub const RHYTHM_STEPS: usize = 5;
+pub const MIN_REGULAR_STEPS: usize = 5;
 pub const OVERDUE_LEASES: u64 = 5;
 /// The fewest repetitions of a huge read that are reported. A client that starts reads everything
 /// once, and again after a reconnection.
@@ -180,7 +180,7 @@ pub const REPEATED_READS: usize = 3;
 
 pub const REPEATED_ERRORS: u64 = 2;
 pub const FEW_ERRORS: u64 = 3;
-pub const MISTAKES: u64 = 5;
+pub const CLIENT_ERRORS: u64 = 5;
 /// The threshold for token errors is higher, because all requests in progress fail when their token
 /// expires.
 pub const TOKEN_ERRORS: u64 = 10;

@@ -13,9 +13,9 @@ const FORECAST_FACTOR: f64 = 1_000.0;
 const DISK_FORECAST_FACTOR: f64 = 20.0;
 /// Compactions count as stopped after this many of their usual intervals.
 const OVERDUE_INTERVALS: u64 = 3;
-const LAST_INTERVALS: usize = 7;
+const MAX_RECENT_INTERVALS: usize = 7;
 /// Kubernetes compacts this often.
-pub const USUAL_COMPACTION: Micros = Micros::from_seconds(300);
+pub const USUAL_COMPACTION_INTERVAL: Micros = Micros::from_seconds(300);
 
 /// The fill level of a resource at one time.
 type Point = (Micros, u64);
@@ -91,7 +91,7 @@ pub fn compactions(slices: &[Slice]) -> Vec<usize> {
 fn usual_interval(slices: &[Slice], compactions: &[usize]) -> Option<Micros> {
     let length = |pair: &[usize]| slices[pair[1]].period.until.since(slices[pair[0]].period.until);
     let mut intervals =
-        Vec::from_iter(compactions.windows(2).rev().take(LAST_INTERVALS).map(length));
+        Vec::from_iter(compactions.windows(2).rev().take(MAX_RECENT_INTERVALS).map(length));
     intervals.sort();
     intervals.get(intervals.len() / 2).copied()
 }
@@ -118,7 +118,7 @@ pub fn lasting_growth(slices: &[Slice], resource_kind: ResourceKind, limit: u64)
     let compactions = compactions(slices);
     let Some(&last) = compactions.last() else { return growth(slices, resource_kind) };
     let time_of = |place: usize| slices[place].period.until;
-    let interval = usual_interval(slices, &compactions).unwrap_or(USUAL_COMPACTION);
+    let interval = usual_interval(slices, &compactions).unwrap_or(USUAL_COMPACTION_INTERVAL);
     let has_stopped =
         time_of(slices.len() - 1).since(time_of(last)) > Micros(OVERDUE_INTERVALS * interval.0);
     let is_too_fast =

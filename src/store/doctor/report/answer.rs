@@ -10,7 +10,7 @@ use crate::causes::verdict::{Status, Verdict};
 use crate::diagnosis::Diagnosis;
 use crate::etcd::contents;
 use crate::etcd::remarks::MessageCount;
-use crate::model::context::GAP;
+use crate::model::context::MAX_INCIDENT_GAP;
 use crate::model::phrases::about;
 use crate::model::suspect::Severity;
 use crate::timeline::TimelineEvent;
@@ -20,7 +20,7 @@ pub const SCREEN_LINES: usize = 24;
 /// At most this many headlines stand for the troubles that the first screen has no room for.
 const MAX_HEADLINES: usize = 5;
 /// The number of latest events in a short timeline.
-const MAX_MOMENTS: usize = 30;
+const MAX_TIMELINE_EVENTS: usize = 30;
 /// The length of a short list of other messages.
 const MAX_MESSAGES: usize = 5;
 
@@ -41,7 +41,9 @@ fn describe_time_span(trouble: &Trouble, verdict: &Verdict) -> String {
         (1, true) if verdict.sampled_from.is_some_and(|from| first.from <= from) => {
             "Since the start of the samples, or earlier.".to_owned()
         }
-        (1, true) if pause > GAP.as_seconds() => format!("Since {began}, last {ago} ago."),
+        (1, true) if pause > MAX_INCIDENT_GAP.as_seconds() => {
+            format!("Since {began}, last {ago} ago.")
+        }
         (1, true) => format!("Since {began}."),
         (1, false) => format!("From {began} for {}; it ended {ago} ago.", about(first.seconds())),
         (times, true) => format!("{times} times since {began}, last {ago} ago. It goes on."),
@@ -163,7 +165,7 @@ fn other_messages(all: &[MessageCount], is_full: bool) -> Vec<Block> {
 pub fn background(diagnosis: &Diagnosis, is_full: bool) -> Vec<Block> {
     let mut blocks = other_messages(&diagnosis.other_messages, is_full);
     let all = &diagnosis.timeline;
-    let left_out = if is_full { 0 } else { all.len().saturating_sub(MAX_MOMENTS) };
+    let left_out = if is_full { 0 } else { all.len().saturating_sub(MAX_TIMELINE_EVENTS) };
     if !all.is_empty() {
         let earlier =
             (left_out > 0).then(|| format!("--full also shows the {left_out} earlier ones."));

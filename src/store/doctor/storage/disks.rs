@@ -4,7 +4,7 @@ use laconic_history::{MemberHistory, Operation, Period, Processor, Slice, Work};
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
-use crate::model::context::{Context, GAP, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{byte_rate, client_name_or_default, maintenance, time};
 use crate::model::suspect::{
@@ -13,7 +13,7 @@ use crate::model::suspect::{
 use crate::model::thresholds::{Delay, LONG_APPLY, LONG_SYNC, SLOW_SYNC};
 
 /// A member that writes this many bytes a second may be keeping its disk busy itself.
-const HEAVY_BYTES: f64 = 5e6;
+const HEAVY_WRITE_BYTES_PER_SECOND: f64 = 5e6;
 const ADVICE: &str = "Find what else uses that disk with `iostat -x 1` and `iotop`, and check its \
                       limits on IOPS and throughput. Give the member a disk of its own.";
 /// A shorter read or job makes no request slow.
@@ -96,14 +96,16 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     let mut suspect = Suspect {
         members: vec![rank],
         resource: Resource::Disk(rank),
-        words: format!("{name}{role} has {seen}."),
+        description: format!("{name}{role} has {seen}."),
         advice: ADVICE.into(),
         severity: warning_if(is_lasting || longest >= context.us(LONG_SYNC)),
-        may_be_load: sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds && !is_stall,
+        may_be_load: sum.spent.bytes_written as f64 >= HEAVY_WRITE_BYTES_PER_SECOND * seconds
+            && !is_stall,
         ..Suspect::new(kind, name, run)
     };
     if is_stall {
-        let around = Slice::sum(context.during(rank, period.widened(GAP, GAP)));
+        let around =
+            Slice::sum(context.during(rank, period.widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP)));
         let usual = usual_sync(&around);
         if usual >= context.us(SLOW_SYNC) {
             suspect.add_sentence(&format!(
@@ -112,7 +114,7 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
             ));
         }
     }
-    if sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds {
+    if sum.spent.bytes_written as f64 >= HEAVY_WRITE_BYTES_PER_SECOND * seconds {
         suspect.add_sentence(&format!("It wrote {}.", byte_rate(sum.spent.bytes_written, seconds)));
     }
     suspect.add_sentence(&maintenance(&Slice::sum(
@@ -131,7 +133,7 @@ fn read_delay(slice: &Slice) -> u64 {
 fn slow_reads(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     let disk = Slice::sum(context.during(rank, span(run.iter().map(|it| it.period)))).disk;
     let name = context.name(rank);
-    let words = format!(
+    let description = format!(
         "{name} reads values slowly from its disk: {} took {} each, and up to {}.",
         counted(disk.reads, "read", "reads"),
         time(disk.read_us / disk.reads.max(1)),
@@ -140,7 +142,7 @@ fn slow_reads(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     Suspect {
         members: vec![rank],
         resource: Resource::Reads(rank),
-        words,
+        description,
         advice: format!("Leave that machine more memory for its page cache. {ADVICE}").into(),
         ..Suspect::new(Kind::SlowDiskReads, name, run)
     }
@@ -164,7 +166,8 @@ fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     };
     let longest = suspect.longest_delay();
     suspect.severity = warning_if(longest >= context.us(LONG_APPLY));
-    suspect.words = format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
+    suspect.description =
+        format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
     let sum = context.sum(suspect.span().widened(SECOND, SECOND));
     let own = Slice::sum(context.during(rank, suspect.span().widened(SECOND, SECOND)));
     if context.etcd().is_some()

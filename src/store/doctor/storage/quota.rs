@@ -6,7 +6,7 @@ use laconic_history::{Level, MemberHistory, Period, ResourceKind, Slice, UsageRo
 use laconic_util::words::{percent, size};
 
 use crate::etcd;
-use crate::model::advice::{Advice, DISARM, REVISION};
+use crate::model::advice::{Advice, CURRENT_REVISION_EXPRESSION, DISARM_COMMAND};
 use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count};
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
@@ -119,8 +119,8 @@ fn free_space_advice(
     writer: Option<&UsageRow>,
     is_full: bool,
 ) -> Advice {
-    let disarm = if is_full { format!(" Then run {DISARM}.") } else { String::new() };
-    let compact = format!("`etcdctl compact {REVISION}`");
+    let disarm = if is_full { format!(" Then run {DISARM_COMMAND}.") } else { String::new() };
+    let compact = format!("`etcdctl compact {CURRENT_REVISION_EXPRESSION}`");
     let quota = context.largest_quota();
     let Some(storage) = storage else {
         return format!("Delete what is not needed, and run {compact}.{disarm}").into();

@@ -9,24 +9,24 @@ use laconic_util::words::{counted, percent, size};
 
 use super::quota::add_quota_breakdown;
 use crate::etcd;
-use crate::model::advice::DISARM;
+use crate::model::advice::DISARM_COMMAND;
 use crate::model::baseline::is_ongoing;
 use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, byte_rate};
 use crate::model::suspect::{Occurrence, Resource, Severity, Suspect, span};
 use crate::model::thresholds::{FORECAST_HOURS, FULL_DISK, FULL_QUOTA, Percent};
-use crate::model::trend::{Growth, USUAL_COMPACTION, lasting_growth, time_above};
+use crate::model::trend::{Growth, USUAL_COMPACTION_INTERVAL, lasting_growth, time_above};
 use crate::workload::suggested_limits;
 
 /// A store below this part of its quota has room again.
 const RECOVERED_QUOTA_SHARE: Percent = Percent(60);
 /// A quota that is full this soon is worth a warning at once.
-const URGENT_SECONDS: f64 = 3_600.0;
+const URGENT_SECONDS_UNTIL_FULL: f64 = 3_600.0;
 /// With less than this free, and less than an eighth, a member raises the alarm.
 const RESERVED_BYTES: u64 = 128 << 20;
 /// A disk with this much free is no reason to worry, however large it is.
-const PLENTY_BYTES: u64 = 4 << 30;
+const AMPLE_FREE_BYTES: u64 = 4 << 30;
 
 /// The part of the period in which the slices of any member satisfy `shows`.
 fn period_where(context: &Context, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
@@ -100,33 +100,34 @@ fn no_space(context: &Context) -> Option<Suspect> {
     {
         suspect.kind = Kind::AlarmNotDisarmed;
         suspect.culprit = member.state.name().into();
-        suspect.words = format!(
+        suspect.description = format!(
             "The disk of {} was full, and has room again. But the alarm NOSPACE is still active, \
              and refuses all puts.",
             suspect.culprit
         );
-        suspect.advice = format!("Run {DISARM}.").into();
+        suspect.advice = format!("Run {DISARM_COMMAND}.").into();
     } else if let Some((member, level)) = was_full {
         suspect.kind = Kind::DiskFull;
         suspect.culprit = member.state.name().into();
         suspect.members = vec![member.state.rank];
         let words = disk_words(context, member, level);
-        suspect.words = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
-        suspect.advice =
-            format!("Free space on that disk, outside the data directory. Then run {DISARM}.")
-                .into();
+        suspect.description = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
+        suspect.advice = format!(
+            "Free space on that disk, outside the data directory. Then run {DISARM_COMMAND}."
+        )
+        .into();
     } else if lasts
         && quota.limit > 0
         && !RECOVERED_QUOTA_SHARE.is_reached(quota.value, quota.limit)
     {
         suspect.kind = Kind::AlarmNotDisarmed;
-        suspect.words = format!(
+        suspect.description = format!(
             "The alarm NOSPACE is still active and refuses all puts, although the store has only \
              {} of its quota of {}.",
             size(quota.value),
             size(quota.limit),
         );
-        suspect.advice = format!("Run {DISARM}.").into();
+        suspect.advice = format!("Run {DISARM_COMMAND}.").into();
         if member.compacts_within.is_some()
             && RECOVERED_QUOTA_SHARE.is_reached(quota.peak, quota.limit)
         {
@@ -137,7 +138,7 @@ fn no_space(context: &Context) -> Option<Suspect> {
         }
     } else {
         let state = if lasts { format!("is full, {alarm}") } else { "was full".to_owned() };
-        suspect.words = match quota.limit {
+        suspect.description = match quota.limit {
             0 => format!("The quota {state}."),
             limit => format!("The quota of {} {state}.", size(limit)),
         };
@@ -181,7 +182,7 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
     let period = forecast
         .map_or(high.joined(context.end()), |(growth, _)| growth.period.joined(context.end()));
     let mut suspect = Suspect::warning(Kind::QuotaFilling, member.state.name(), period);
-    suspect.words =
+    suspect.description =
         format!("The store has {} of its quota of {}.", percent(share), size(level.limit));
     if let Some((growth, seconds)) = forecast {
         let rate = byte_rate(growth.per_second as u64, 1.0);
@@ -194,10 +195,12 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
     // A compaction may be on its way, and nothing shows yet how much that frees.
     let is_compacted =
         context.etcd().is_some_and(|it| etcd::quota::is_compacted_regularly(context, it));
-    let compacts_within = member.compacts_within.or(is_compacted.then_some(USUAL_COMPACTION));
-    let next_compaction = compacts_within.unwrap_or(USUAL_COMPACTION).as_seconds();
+    let compacts_within =
+        member.compacts_within.or(is_compacted.then_some(USUAL_COMPACTION_INTERVAL));
+    let next_compaction = compacts_within.unwrap_or(USUAL_COMPACTION_INTERVAL).as_seconds();
     let is_premature = forecast.is_some_and(|(growth, seconds)| {
-        let can_wait = if compacts_within.is_some() { next_compaction } else { URGENT_SECONDS };
+        let can_wait =
+            if compacts_within.is_some() { next_compaction } else { URGENT_SECONDS_UNTIL_FULL };
         growth.period.seconds() < 2.0 * next_compaction && seconds > can_wait
     });
     let is_due = is_nearly_full || !is_premature;
@@ -225,7 +228,7 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let slices = context.history_until_end(member);
     let (level, forecast) = forecast(context, slices, ResourceKind::Disk)?;
     let free = level.limit.saturating_sub(level.value);
-    let is_nearly_full = FULL_DISK.is_reached(level.value, level.limit) && free < PLENTY_BYTES;
+    let is_nearly_full = FULL_DISK.is_reached(level.value, level.limit) && free < AMPLE_FREE_BYTES;
     let forecast = forecast.filter(|(it, _)| it.seconds_until_disk_is_full(level.limit).is_some());
     let lacks_room = slices.last()?.disk.lacks_room > 0;
     if !is_nearly_full && !lacks_room && forecast.is_none() {
@@ -238,7 +241,7 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let mut suspect = Suspect::warning(Kind::DiskFilling, member.state.name(), period);
     suspect.members = vec![member.state.rank];
     let words = disk_words(context, member, level);
-    suspect.words = format!("The disk of {} runs out of space: {words}", suspect.culprit);
+    suspect.description = format!("The disk of {} runs out of space: {words}", suspect.culprit);
     if let Some((_, seconds)) = forecast {
         suspect.add_sentence(&format!("It is full in about {}.", about(seconds)));
     }
@@ -263,7 +266,7 @@ fn corruption_suspect(context: &Context) -> Option<Suspect> {
     suspect.severity = Some(Severity::Hurt);
     suspect.errors = &[ErrorKind::Corrupt];
     if closed.is_none() || corrupt.is_some() {
-        suspect.words = "The alarm CORRUPT was raised, which refuses requests for keys: the \
+        suspect.description = "The alarm CORRUPT was raised, which refuses requests for keys: the \
                          members' states differ, or someone has raised it by hand."
             .into();
         let odd = context.etcd().and_then(|etcd| etcd.corrupt_member);
@@ -293,10 +296,11 @@ fn closed_for_move(context: &Context, mut suspect: Suspect) -> Suspect {
         context.members().filter_map(|member| context.history_until_end(member).last());
     let newest = last_slices.max_by_key(|slice| slice.period.until);
     if newest.is_some_and(|slice| slice.standing.closed_us > 0) {
-        suspect.words = "A move has closed the store, so requests for keys are refused.".into();
+        suspect.description =
+            "A move has closed the store, so requests for keys are refused.".into();
         suspect.advice = "If `laconic-move` no longer runs, run it again, or undo the move.".into();
     } else {
-        suspect.words = "The store was closed for a move, and is open again.".into();
+        suspect.description = "The store was closed for a move, and is open again.".into();
         suspect.severity = Some(Severity::Note);
     }
     suspect
@@ -324,12 +328,12 @@ fn damage_suspect(context: &Context, member: &MemberHistory) -> Option<Suspect> 
     suspect.members = vec![member.state.rank];
     suspect.errors = &[ErrorKind::Damaged];
     if member.state.rank == Etcd::SNAPSHOT_RANK {
-        suspect.words = format!("The database file is damaged: {}.", lines.first()?);
+        suspect.description = format!("The database file is damaged: {}.", lines.first()?);
         suspect.advice =
             "Restore nothing from this file. Take a snapshot of a healthy member.".into();
         return Some(suspect);
     }
-    suspect.words = format!("{} has found damage on its disk.", suspect.culprit);
+    suspect.description = format!("{} has found damage on its disk.", suspect.culprit);
     for line in lines.into_iter().take(2) {
         suspect.add_sentence(&format!("It logged: {line}."));
     }
@@ -401,7 +405,7 @@ pub fn lost_directory(context: &Context, member: &MemberHistory) -> Option<Suspe
     suspect.members = vec![rank];
     suspect.resource = Resource::Disk(rank);
     suspect.severity = Some(Severity::Warning);
-    suspect.words = format!(
+    suspect.description = format!(
         "The data directory of {} was deleted or moved, so the member takes no writes, and loses \
          its data when it stops.",
         suspect.culprit

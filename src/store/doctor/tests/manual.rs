@@ -13,7 +13,9 @@ const HEAD: &str = "| `name` | headline | reported at |\n| --- | --- | --- |\n";
 
 fn threshold(kind: Kind) -> String {
     match kind {
-        Restart => format!("a note; a warning for {MANY_RESTARTS} within {LOOP_MINUTES} minutes"),
+        Restart => {
+            format!("a note; a warning for {MANY_RESTARTS} within {LOOP_WINDOW_MINUTES} minutes")
+        }
         SilentClients => format!(
             "{LAPSED_LEASES} renewed leases expire with keys, or those of Kubernetes after \
              {KUBERNETES_LEASE_SECONDS} s; without leases, {SILENCE_SECONDS} s and \
@@ -42,12 +44,14 @@ fn threshold(kind: Kind) -> String {
         DistantMember => format!("{DISTANT_ROUND_TRIP} for {LINK_SECONDS} s"),
         DistantClient => format!("{CLIENT_LINK_SECONDS} s; while new"),
         LossyClientLink => format!("{CLIENT_LINK_LOSS} for {CLIENT_LINK_SECONDS} s"),
-        IdleTimeout => format!("{IDLE_CUTS} times; a note"),
+        IdleTimeout => format!("{IDLE_DISCONNECTS} times; a note"),
         LaggingMember => format!(
-            "{MANY_SNAPSHOTS} snapshots within {LOOP_MINUTES} minutes; in etcd also \
+            "{MANY_SNAPSHOTS} snapshots within {LOOP_WINDOW_MINUTES} minutes; in etcd also \
              {BACKLOG_ENTRIES} entries for {BACKLOG_SECONDS} s"
         ),
-        Transfer => format!("a note; a warning for {MANY_MOVES} within {LOOP_MINUTES} minutes"),
+        Transfer => format!(
+            "a note; a warning for {MANY_LEADER_TRANSFERS} within {LOOP_WINDOW_MINUTES} minutes"
+        ),
         QuotaFilling => format!("{FULL_QUOTA}, or full within {FORECAST_HOURS} hours"),
         DiskFilling => format!("{FULL_DISK}, or full within {FORECAST_HOURS} hours"),
         MemoryFull => format!("{NEARLY_FULL}"),
@@ -69,16 +73,16 @@ fn threshold(kind: Kind) -> String {
              kB; while new"
         ),
         HeavyWriter => format!(
-            "{WRITTEN_MEGABYTES} MB or {OBJECTS} objects a second, or \
-             {OBJECTS_OF_KUBERNETES} from Kubernetes itself; a note"
+            "{WRITTEN_MEGABYTES} MB or {OBJECT_WRITE_RATE} objects a second, or \
+             {KUBERNETES_OBJECT_WRITE_RATE} from Kubernetes itself; a note"
         ),
         WriteConflicts => {
-            format!("{CONFLICTS} a second, and {CONFLICT_SHARE} of the writes; a note")
+            format!("{CONFLICT_RATE} a second, and {CONFLICT_SHARE} of the writes; a note")
         }
-        WatchFanOut => format!("{EVENTS} events a second; a note"),
-        LoginStorm => format!("{LOGINS} a second; while new"),
-        ConnectionChurn => format!("{CONNECTS} a second; while new"),
-        WatchChurn => format!("{NEW_WATCHERS} a second; while new"),
+        WatchFanOut => format!("{WATCH_EVENT_RATE} events a second; a note"),
+        LoginStorm => format!("{LOGIN_RATE} a second; while new"),
+        ConnectionChurn => format!("{CONNECT_RATE} a second; while new"),
+        WatchChurn => format!("{NEW_WATCHER_RATE} a second; while new"),
         WatcherLeak => format!("{WATCHERS}, or {NEARLY_FULL} of the limit"),
         ConnectionLeak => format!("{CONNECTIONS}, or {NEARLY_FULL} of the limit"),
         ManyWatchers | ManyConnections => {
@@ -96,7 +100,10 @@ fn threshold(kind: Kind) -> String {
             format!("a note; a warning for {MANY_LAPSED_LEASES} that are {LAPSED_SHARE} of all")
         }
         CertificateExpiring => {
-            format!("the last {RENEWAL_SHARE} of its life, at most {RENEWAL_DAYS} days")
+            format!(
+                "the last {CERTIFICATE_RENEWAL_SHARE} of its life, at most \
+                 {CERTIFICATE_RENEWAL_DAYS} days"
+            )
         }
         UnequalSettings => "a note, unless a limit causes another trouble".to_owned(),
         LongBatchWait => format!("{} ms, only if clients are hurt", LONG_BATCH_WAIT.0 / 1_000),
@@ -106,7 +113,7 @@ fn threshold(kind: Kind) -> String {
         }
         InvalidToken | NoCredentials => format!("{TOKEN_ERRORS} in a row"),
         TlsRejected => format!("{REPEATED_ERRORS} in a row"),
-        UnservedApi | BadRequests => format!("{MISTAKES} in a row"),
+        UnservedApi | BadRequests => format!("{CLIENT_ERRORS} in a row"),
         BusyMember | SlowDiskReads | SlowWatcher | LateWatchEvents | SlowReader
         | FutureRevision | Unexplained => "only if clients are hurt".to_owned(),
         _ => "always".to_owned(),

@@ -89,7 +89,7 @@ fn an_expected_culprit_hides_no_other() {
     let found = Vec::from_iter(troubles.iter().map(|it| (it.severity, it.failed)));
     assert_eq!(found, [(Hurt, 20), (Note, 100)]);
     assert_eq!(expecting("TLS-rejected").verdict.status, Status::Healthy);
-    assert!("tls".parse::<Expected>().is_err());
+    assert!("tls".parse::<ExpectedTrouble>().is_err());
 }
 
 #[test]

@@ -19,7 +19,7 @@ const SLOWED_FLOOD_WAITING: f64 = 16.0;
 /// A burst must reach its threshold within this many seconds.
 const BURST_SECONDS: f64 = 5.0;
 /// A client whose work has stopped may still send this part of its requests, while it starts.
-const LEFTOVER: f64 = 0.1;
+const RESIDUAL_REQUEST_SHARE: f64 = 0.1;
 
 /// Whether `client` floods its member in `slice`.
 fn is_flooding(client: &UsageRow, slice: &Slice) -> bool {
@@ -54,7 +54,7 @@ fn floods(context: &Context) -> Vec<Suspect> {
             let mut suspect = Suspect::new(Kind::FloodingClient, client.to_owned(), occurrences);
             suspect.resource = Resource::Load;
             suspect.severity = warning_if(true);
-            suspect.words = format!(
+            suspect.description = format!(
                 "{client} sends {} requests a second, {} of all.",
                 rate(requests, period.seconds()),
                 percent(part(requests, cluster.total.requests)),
@@ -101,7 +101,8 @@ fn escalate_repeated_reads(context: &Context, slices: &[&Slice], suspect: &mut S
         others.map(|row| row.tally.requests).sum::<u64>() as f64 / period.seconds()
     };
     let before = other_work(Period::new(period.from.since(MINUTE), period.from));
-    let has_stopped = other_work(Period::new(times[0].until, period.until)) < LEFTOVER * before;
+    let has_stopped =
+        other_work(Period::new(times[0].until, period.until)) < RESIDUAL_REQUEST_SHARE * before;
     suspect.culprit = who.clone().into();
     suspect.add_sentence(&format!(
         "The same read came {} times in {}.",
@@ -144,7 +145,7 @@ fn huge_requests(context: &Context) -> Vec<Suspect> {
             let mut suspect = Suspect {
                 is_normal: true,
                 resource: Resource::Load,
-                words: format!("{} was served by {name}.", capital(request)),
+                description: format!("{} was served by {name}.", capital(request)),
                 advice: advice.into(),
                 severity: warning_if(true),
                 ..Suspect::new(kind, name.clone(), occurrences)
@@ -187,7 +188,7 @@ fn mass_expiries(context: &Context) -> Vec<Suspect> {
         let mut suspect = Suspect::new(Kind::MassExpiry, culprit, occurrences);
         suspect.resource = Resource::Load;
         suspect.severity = warning_if(keys >= EXPIRED_KEYS || leases >= EXPIRED_LEASES);
-        suspect.words = format!(
+        suspect.description = format!(
             "{} ended within {}, and {} keys were deleted with them.",
             counted(leases, "lease", "leases"),
             time(suspect.span().length().0),

@@ -19,7 +19,7 @@ fn deletion_suspect(context: &Context, at: Micros, event: &Event) -> Option<Susp
     let Event::Deleted { who, what, keys, left, revision } = event else { return None };
     let mut suspect =
         Suspect::warning(Kind::MassDeletion, who.clone(), Period::new(at, at + Micros(1)));
-    suspect.words = format!(
+    suspect.description = format!(
         "{who} deleted {} keys{} with one request, and left {} in the store.",
         count(*keys),
         under(what),
@@ -68,15 +68,15 @@ fn member_removal_suspect(context: &Context, at: Micros, rank: u8, name: &str) -
     let mut suspect = Suspect::warning(Kind::MemberRemoved, name.to_owned(), period);
     let before = context.sum(Period::new(at.since(SECOND + SECOND), at.since(SECOND) + Micros(1)));
     let was_running = before.links.get(&rank).is_none_or(|link| link.down_us == 0);
-    suspect.words = format!("{name} was removed from the cluster");
-    suspect.words +=
+    suspect.description = format!("{name} was removed from the cluster");
+    suspect.description +=
         if was_running { " while it was running, so its clients lose it." } else { "." };
     // A new member can have the name of the one that it replaces.
     let voters =
         context.peers().filter(|(it, peer)| !peer.is_learner && (*it != rank || context.is_now()));
     let voters = voters.count();
     if context.peers().any(|(it, peer)| peer.name == name && (it != rank || context.is_now())) {
-        suspect.words = format!("{name} was replaced.");
+        suspect.description = format!("{name} was replaced.");
     } else {
         suspect.advice =
             "If that was a mistake, add it with etcdctl member add, and start it with an \
@@ -98,7 +98,7 @@ fn dead_endpoints(context: &Context) -> Option<Suspect> {
     let failures =
         Some(&context.evidence.dead_endpoints).filter(|all| !all.is_empty() && context.is_now())?;
     let mut suspect = Suspect::warning(Kind::DeadEndpoint, String::new(), context.end());
-    suspect.words = format!(
+    suspect.description = format!(
         "All members answer, but not all the given endpoints ({}). Clients that use those fail.",
         failures.join("; ")
     );

@@ -10,7 +10,7 @@ use laconic_util::words::{count, number, percent, size};
 
 use super::locks::holder_step;
 use crate::model::baseline::{BASELINE_AGE, is_new};
-use crate::model::context::{Context, GAP, MINUTE, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, under};
 use crate::model::suspect::{Suspect, span};
@@ -24,10 +24,10 @@ const USUAL_SHARE: Percent = Percent(67);
 /// gRPC's clients wait at most this long before they try again.
 const MAX_GRPC_BACKOFF: Micros = Micros::from_seconds(120);
 /// A member needs fewer files than this for itself, besides a sixteenth of its limit.
-const OWN_FILES: u64 = 512;
+const INTERNAL_FILE_DESCRIPTORS: u64 = 512;
 const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it.";
 /// A count grows if it gains this part of its value, or keeps gaining for a minute.
-const CLEAR_GROWTH: Percent = Percent(5);
+const MIN_GROWTH: Percent = Percent(5);
 
 /// One kind of thing that clients can leak.
 struct LeakKind {
@@ -39,12 +39,12 @@ struct LeakKind {
     /// The flag that sets their limit.
     flag: Option<&'static str>,
     /// The operation by which a client adds one, if the history counts it.
-    action: Option<Operation>,
+    creating_operation: Option<Operation>,
     /// The errors that clients get at the limit.
     errors: &'static [ErrorKind],
     advice: &'static str,
     /// The kind of trouble and the advice if no single client holds many of these things.
-    spread: (Kind, &'static str),
+    without_main_holder: (Kind, &'static str),
 }
 
 const LEAK_KINDS: [LeakKind; 4] = [
@@ -54,11 +54,11 @@ const LEAK_KINDS: [LeakKind; 4] = [
         plural_name: "watchers",
         threshold: WATCHERS,
         flag: Some("--max-watchers"),
-        action: None,
+        creating_operation: None,
         errors: &[ErrorKind::TooManyWatchers],
         advice: "Let that client cancel the watchers that it no longer reads. Its restart frees \
                  them for now.",
-        spread: (Kind::ManyWatchers, "Spread the clients over more members."),
+        without_main_holder: (Kind::ManyWatchers, "Spread the clients over more members."),
     },
     LeakKind {
         resource_kind: ResourceKind::Leases,
@@ -66,11 +66,11 @@ const LEAK_KINDS: [LeakKind; 4] = [
         plural_name: "leases",
         threshold: LEASES,
         flag: None,
-        action: None,
+        creating_operation: None,
         errors: &[],
         advice: "Let that client reuse or revoke its leases, or give them a shorter time. \
                  `etcdctl lease list` shows them.",
-        spread: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
+        without_main_holder: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
     },
     LeakKind {
         resource_kind: ResourceKind::Waiters,
@@ -78,10 +78,10 @@ const LEAK_KINDS: [LeakKind; 4] = [
         plural_name: "clients that wait for a lock or an election",
         threshold: WAITERS,
         flag: None,
-        action: None,
+        creating_operation: None,
         errors: &[],
         advice: LOCK_ADVICE,
-        spread: (Kind::LockQueue, LOCK_ADVICE),
+        without_main_holder: (Kind::LockQueue, LOCK_ADVICE),
     },
     LeakKind {
         resource_kind: ResourceKind::Connections,
@@ -89,11 +89,11 @@ const LEAK_KINDS: [LeakKind; 4] = [
         plural_name: "client connections",
         threshold: CONNECTIONS,
         flag: Some("--max-connections"),
-        action: Some(Operation::Connect),
+        creating_operation: Some(Operation::Connect),
         errors: &[ErrorKind::TooManyConnections],
         advice: "Let that client close its connections, or share one. A restart of it frees them \
                  for now.",
-        spread: (
+        without_main_holder: (
             Kind::ManyConnections,
             "Spread the clients over more members. If their number has not grown, each \
              may leak connections.",
@@ -128,17 +128,19 @@ struct Peak<'a> {
     growth: Option<Growth>,
     holder: Option<Holder>,
     /// Whether many clients hold these things, and none a large part.
-    is_spread: bool,
+    has_no_main_holder: bool,
     is_nearly_full: bool,
     /// The number of things that the holder adds in a second, if the count stays level only because
     /// older things end.
-    inflow: Option<f64>,
+    creation_rate: Option<f64>,
 }
 
 /// The median time to live of the leases at the end of `period`, if the evidence has it.
 pub fn lease_ttl(context: &Context, period: Period) -> Option<Micros> {
-    let ttl_us =
-        context.sum(Period::new(period.until.since(GAP), period.until)).standing.lease_ttl_us;
+    let ttl_us = context
+        .sum(Period::new(period.until.since(MAX_INCIDENT_GAP), period.until))
+        .standing
+        .lease_ttl_us;
     (ttl_us > 0).then_some(Micros(ttl_us))
 }
 
@@ -154,9 +156,14 @@ fn leak_age(member: &MemberHistory, peak: &Peak) -> Micros {
 impl LeakKind {
     /// How many new things the largest holder of `level` opens in a second, if it has lately opened
     /// as many as it holds. The member closes idle connections, so their leak levels off.
-    fn inflow(&self, context: &Context, member: &MemberHistory, level: &Level) -> Option<f64> {
-        let action = self.action?;
-        let holder = level.holders.first().filter(|it| it.amount >= self.threshold.growing)?;
+    fn creation_rate(
+        &self,
+        context: &Context,
+        member: &MemberHistory,
+        level: &Level,
+    ) -> Option<f64> {
+        let action = self.creating_operation?;
+        let holder = level.holders.first().filter(|it| it.amount >= self.threshold.if_growing)?;
         let taken = |slice: &Slice| -> u64 {
             let own = slice.sources.iter().filter(|row| row.who == holder.who);
             own.filter(|row| row.operation == action).map(|row| row.tally.requests).sum()
@@ -168,7 +175,7 @@ impl LeakKind {
             slice
                 .levels
                 .get(&self.resource_kind)
-                .is_some_and(|it| it.peak >= self.threshold.growing)
+                .is_some_and(|it| it.peak >= self.threshold.if_growing)
         };
         let is_fed = count >= holder.amount && last_minute.last().is_some_and(is_high);
         (is_fed && is_new(context, period, is_high)).then(|| count as f64 / period.seconds())
@@ -183,10 +190,14 @@ impl LeakKind {
         let top = places.clone().rev().max_by_key(peak_of)?;
         let level = level_of(top)?;
         let growth = growth(&member.slices[..=top], self.resource_kind);
-        let is_growing = growth.is_some() && level.peak >= self.threshold.growing;
+        let is_growing = growth.is_some() && level.peak >= self.threshold.if_growing;
         let is_nearly_full = NEARLY_FULL.is_reached(level.peak, level.limit);
-        let inflow = self.inflow(context, member, level);
-        if !is_growing && !is_nearly_full && inflow.is_none() && level.peak < self.threshold.many {
+        let creation_rate = self.creation_rate(context, member, level);
+        if !is_growing
+            && !is_nearly_full
+            && creation_rate.is_none()
+            && level.peak < self.threshold.absolute
+        {
             return None;
         }
 
@@ -200,29 +211,37 @@ impl LeakKind {
             ResourceKind::Leases => lease_holder(context, context.with_lookback(period.until)),
             _ => level.holders.first().cloned(),
         };
-        let is_spread =
+        let has_no_main_holder =
             holder.as_ref().is_some_and(|it| !LARGE_SHARE.is_reached(it.amount, level.peak));
         let growth = growth.filter(|it| it.period.until + SECOND + SECOND >= period.until);
-        let holder = holder.filter(|_| !is_spread);
-        Some(Peak { level, period, growth, holder, is_spread, is_nearly_full, inflow })
+        let holder = holder.filter(|_| !has_no_main_holder);
+        Some(Peak {
+            level,
+            period,
+            growth,
+            holder,
+            has_no_main_holder,
+            is_nearly_full,
+            creation_rate,
+        })
     }
 
     /// Whether `peak` needs no action: it is below its limit, and does not grow beyond the earlier
     /// levels in the member's history.
     fn is_normal(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> bool {
-        if peak.is_nearly_full || peak.inflow.is_some() {
+        if peak.is_nearly_full || peak.creation_rate.is_some() {
             return false;
         }
         let Some(growth) = peak.growth.filter(|_| peak.period.overlaps(context.end())) else {
             return true;
         };
         let gained = (growth.per_second * growth.period.seconds()) as u64;
-        if growth.period.length() < MINUTE && !CLEAR_GROWTH.is_reached(gained, peak.level.peak) {
+        if growth.period.length() < MINUTE && !MIN_GROWTH.is_reached(gained, peak.level.peak) {
             return true;
         }
-        if self.resource_kind == ResourceKind::Leases && peak.level.peak < self.threshold.many {
+        if self.resource_kind == ResourceKind::Leases && peak.level.peak < self.threshold.absolute {
             // Nothing has leaked before the first of these leases could have expired.
-            let is_young = |ttl: Micros| leak_age(member, peak) <= ttl + GAP;
+            let is_young = |ttl: Micros| leak_age(member, peak) <= ttl + MAX_INCIDENT_GAP;
             if lease_ttl(context, peak.period).is_some_and(is_young) {
                 return true;
             }
@@ -236,7 +255,7 @@ impl LeakKind {
         let left = growth.seconds_until(peak.level.limit);
         let is_far_off = growth.period.length() >= BASELINE_AGE
             && left.is_none_or(|it| it > FORECAST_HOURS * 3_600.0);
-        has_fallen || is_far_off || peak.is_spread
+        has_fallen || is_far_off || peak.has_no_main_holder
     }
 
     fn describe_leak(&self, name: &str, peak: &Peak, lasts: bool) -> String {
@@ -252,10 +271,10 @@ impl LeakKind {
         if let Some(Holder { who, what, amount }) = &peak.holder {
             let own = count(height.min(*amount));
             words += &format!(" {own} of them {are} from {who}{}.", under(what));
-        } else if peak.is_spread {
+        } else if peak.has_no_main_holder {
             words += &format!(" They {are} from many clients, and none has a large part.");
         }
-        if let Some(rate) = peak.inflow.filter(|_| peak.growth.is_none()) {
+        if let Some(rate) = peak.creation_rate.filter(|_| peak.growth.is_none()) {
             words += &format!(" That client keeps opening {} a second.", number(rate, 1));
         }
         let left = peak.growth.and_then(|growth| growth.seconds_until(limit));
@@ -285,11 +304,15 @@ impl LeakKind {
 
     fn suspect(&self, context: &Context, member: &MemberHistory) -> Option<Suspect> {
         let peak = self.peak(context, member)?;
-        let (kind, advice) = if peak.is_spread { self.spread } else { (self.kind, self.advice) };
+        let (kind, advice) = if peak.has_no_main_holder {
+            self.without_main_holder
+        } else {
+            (self.kind, self.advice)
+        };
         let name = member.state.name();
         let culprit = peak.holder.as_ref().map_or_else(|| name.clone(), |it| it.who.clone());
         let mut suspect = Suspect {
-            words: self.describe_leak(&name, &peak, peak.period.overlaps(context.end())),
+            description: self.describe_leak(&name, &peak, peak.period.overlaps(context.end())),
             advice: advice.into(),
             errors: self.errors,
             is_normal: self.is_normal(context, member, &peak),
@@ -319,7 +342,7 @@ impl LeakKind {
                 "That is because the process may open only {} files.",
                 count(files)
             ));
-            let files = (enough + OWN_FILES).max(2 * files).next_power_of_two();
+            let files = (enough + INTERNAL_FILE_DESCRIPTORS).max(2 * files).next_power_of_two();
             suspect.advice.push_step(format!(
                 "Raise the limit with LimitNOFILE={files} or `ulimit -n {files}`."
             ));
@@ -352,7 +375,7 @@ fn full_memory(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let period = time_above(context.history_until_end(member), ResourceKind::Memory, NEARLY_FULL)?;
     let mut suspect = Suspect::warning(Kind::MemoryFull, member.state.name(), period);
     suspect.members = vec![member.state.rank];
-    suspect.words = format!(
+    suspect.description = format!(
         "{} uses {} of its {} of memory.",
         suspect.culprit,
         percent(share),
@@ -377,7 +400,7 @@ fn full_connection(context: &Context, member: &MemberHistory) -> Option<Suspect>
     let period = span(full.iter().map(|(period, _)| *period));
     let mut suspect = Suspect::warning(Kind::StreamsUsedUp, who.clone(), period);
     suspect.limited_member = Some(member.state.rank);
-    suspect.words = format!(
+    suspect.description = format!(
         "The watches and other open calls of {who} take all {} streams of its connection to {}. \
          Its further requests wait in the client, where no member sees them.",
         count(*limit),
@@ -396,7 +419,7 @@ fn expiring_certificate(context: &Context, member: &MemberHistory) -> Option<Sus
     let level = last_level(context, member, ResourceKind::Certificate)?;
     let Holder { who, what, .. } = level.holders.first()?;
     let left = level.limit.saturating_sub(level.value);
-    if left > RENEWAL_SHARE.of(level.limit).min(RENEWAL_DAYS * 86_400) {
+    if left > CERTIFICATE_RENEWAL_SHARE.of(level.limit).min(CERTIFICATE_RENEWAL_DAYS * 86_400) {
         return None;
     }
     let name = member.state.name();
@@ -405,13 +428,13 @@ fn expiring_certificate(context: &Context, member: &MemberHistory) -> Option<Sus
         client => (client.to_owned(), format!("The certificate of the client {client}")),
     };
     let mut suspect = Suspect::warning(Kind::CertificateExpiring, owner, context.end());
-    suspect.words = format!("{which} expires in {}.", about(left as f64));
+    suspect.description = format!("{which} expires in {}.", about(left as f64));
     if left == 0 {
         let ago = level.value - level.limit;
         let since = context.period.until.since(Micros::from_seconds(ago + 1));
         let period = Period::new(since.max(context.period.from), context.period.until);
         suspect = Suspect::warning(Kind::CertificateExpired, suspect.culprit, period);
-        suspect.words = format!("{which} expired {} ago.", about(ago as f64));
+        suspect.description = format!("{which} expired {} ago.", about(ago as f64));
         suspect.errors = &[ErrorKind::Tls];
     }
     let then = if who.is_empty() {

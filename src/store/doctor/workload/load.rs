@@ -23,12 +23,12 @@ const SUSPICIOUS_LOAD_SHARE: f64 = 1.0 / 3.0;
 /// The requests that make up a load.
 struct LoadRequests {
     /// The sum of the requests. Its names are those of the heaviest row.
-    all: UsageRow,
+    total: UsageRow,
     /// The names of all clients that have sent the requests.
     senders: String,
     seconds: f64,
     /// The measurements of the whole cluster at the time.
-    cluster: Slice,
+    cluster_slice: Slice,
 }
 
 /// One pattern of excessive load, such as a hot key or a storm of logins.
@@ -45,8 +45,8 @@ struct LoadPattern {
     /// The load is reported after this many seconds.
     min_seconds: f64,
     /// Whether the load is heavy enough to delay other clients.
-    delays: fn(&LoadRequests) -> bool,
-    words: fn(&LoadRequests) -> String,
+    delays_others: fn(&LoadRequests) -> bool,
+    describe: fn(&LoadRequests) -> String,
     advice: &'static str,
 }
 
@@ -55,12 +55,13 @@ fn requests_of(row: &UsageRow, operation: Operation) -> f64 {
 }
 
 fn share_of_bytes(seen: &LoadRequests) -> String {
-    percent(part(seen.all.tally.bytes_written, seen.cluster.total.bytes_written).min(1.0))
+    percent(part(seen.total.tally.bytes_written, seen.cluster_slice.total.bytes_written).min(1.0))
 }
 
 /// The weight of the objects that a controller writes.
 fn objects_weight(row: &UsageRow) -> f64 {
-    let usual_rate = if is_of_kubernetes(&row.who) { OBJECTS_OF_KUBERNETES } else { OBJECTS };
+    let usual_rate =
+        if is_of_kubernetes(&row.who) { KUBERNETES_OBJECT_WRITE_RATE } else { OBJECT_WRITE_RATE };
     // The leases of nodes and of leaders are renewed all the time, on purpose.
     let counts = row.is_controller && !is_lease_of_kubernetes(&row.what);
     if counts { row.tally.commits as f64 / usual_rate } else { 0.0 }
@@ -77,8 +78,8 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
             (returned as f64 / 1e6 / READ_MEGABYTES).max(tally.read_us as f64 / 1e6 / READ_SECONDS)
         },
         min_seconds: 3.0,
-        delays: |_| true,
-        words: |LoadRequests { all, senders, seconds, .. }| {
+        delays_others: |_| true,
+        describe: |LoadRequests { total: all, senders, seconds, .. }| {
             let Tally { requests, read_us, keys, bytes_returned, .. } = all.tally;
             let each = |sum: u64| sum / requests.max(1);
             // Each source of etcd lacks either the read time or the number of keys.
@@ -108,9 +109,9 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
             if row.is_controller { rewrites } else { rewrites.min(bytes) }
         },
         min_seconds: 5.0,
-        delays: |_| false,
-        words: |seen| {
-            let verb = if seen.senders == client_name_or_default(&seen.all.who) {
+        delays_others: |_| false,
+        describe: |seen| {
+            let verb = if seen.senders == client_name_or_default(&seen.total.who) {
                 "rewrites"
             } else {
                 "rewrite"
@@ -118,8 +119,8 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
             format!(
                 "{} {verb} {} {} times a second. That is {} of the bytes.",
                 seen.senders,
-                seen.all.what,
-                rate(seen.all.tally.commits, seen.seconds),
+                seen.total.what,
+                rate(seen.total.tally.commits, seen.seconds),
                 share_of_bytes(seen),
             )
         },
@@ -134,12 +135,12 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
             objects_weight(row).max(row.tally.bytes_written as f64 / 1e6 / WRITTEN_MEGABYTES)
         },
         min_seconds: 8.0,
-        delays: |seen| {
-            seen.all.tally.bytes_written as f64 / 1e6
+        delays_others: |seen| {
+            seen.total.tally.bytes_written as f64 / 1e6
                 >= SUSPICIOUS_LOAD_SHARE * WRITTEN_MEGABYTES * seen.seconds
         },
-        words: |seen| {
-            let LoadRequests { all, senders, seconds, .. } = seen;
+        describe: |seen| {
+            let LoadRequests { total: all, senders, seconds, .. } = seen;
             format!(
                 "{senders} writes {} times a second{}, {}. That is {} of the bytes.",
                 rate(all.tally.commits, *seconds),
@@ -157,14 +158,14 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         group: |row| &row.what,
         weight: |UsageRow { tally, .. }| {
             if CONFLICT_SHARE.is_reached(tally.conflicts, tally.commits) {
-                tally.conflicts as f64 / CONFLICTS
+                tally.conflicts as f64 / CONFLICT_RATE
             } else {
                 0.0
             }
         },
         min_seconds: 4.0,
-        delays: |_| false,
-        words: |LoadRequests { all, senders, seconds, cluster }| {
+        delays_others: |_| false,
+        describe: |LoadRequests { total: all, senders, seconds, cluster_slice: cluster }| {
             let key = largest(&cluster.keys, |tally| tally.conflicts);
             let key = key.filter(|key| 2 * key.tally.conflicts > all.tally.conflicts);
             format!(
@@ -184,13 +185,12 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         group: |row| &row.who,
         weight: |UsageRow { tally, .. }| match tally.events {
             0 => 0.0,
-            events => {
-                (events as f64 / EVENTS).max(tally.bytes_returned as f64 / 1e6 / READ_MEGABYTES)
-            }
+            events => (events as f64 / WATCH_EVENT_RATE)
+                .max(tally.bytes_returned as f64 / 1e6 / READ_MEGABYTES),
         },
         min_seconds: 3.0,
-        delays: |_| true,
-        words: |LoadRequests { all, senders, seconds, cluster }| {
+        delays_others: |_| true,
+        describe: |LoadRequests { total: all, senders, seconds, cluster_slice: cluster }| {
             let written = cluster.sources.iter().filter(|source| source.what == all.what);
             let writes = written.map(|source| source.tally.commits).sum::<u64>();
             let writes = if writes > 0 { writes } else { cluster.total.commits.max(1) };
@@ -210,11 +210,11 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         rows: |slice| &slice.sources,
         group: |row| &row.who,
         weight: |row| {
-            (requests_of(row, Operation::Login) - row.tally.failed as f64).max(0.0) / LOGINS
+            (requests_of(row, Operation::Login) - row.tally.failed as f64).max(0.0) / LOGIN_RATE
         },
         min_seconds: 4.0,
-        delays: |_| true,
-        words: |LoadRequests { all, senders, seconds, .. }| {
+        delays_others: |_| true,
+        describe: |LoadRequests { total: all, senders, seconds, .. }| {
             format!(
                 "{senders} logs in {} times a second. Each login checks a password, and takes {}.",
                 rate(all.tally.requests, *seconds),
@@ -228,11 +228,11 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| requests_of(row, Operation::Connect) / CONNECTS,
+        weight: |row| requests_of(row, Operation::Connect) / CONNECT_RATE,
         // An API server opens hundreds of connections while it starts, so the load must last.
         min_seconds: 8.0,
-        delays: |_| false,
-        words: |LoadRequests { all, senders, seconds, .. }| {
+        delays_others: |_| false,
+        describe: |LoadRequests { total: all, senders, seconds, .. }| {
             format!("{senders} opens {} connections a second.", rate(all.tally.requests, *seconds))
         },
         advice: "Let that client keep one connection for all its requests.",
@@ -242,10 +242,10 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| requests_of(row, Operation::NewWatcher) / NEW_WATCHERS,
+        weight: |row| requests_of(row, Operation::NewWatcher) / NEW_WATCHER_RATE,
         min_seconds: 6.0,
-        delays: |_| false,
-        words: |LoadRequests { all, senders, seconds, .. }| {
+        delays_others: |_| false,
+        describe: |LoadRequests { total: all, senders, seconds, .. }| {
             let each_second = rate(all.tally.requests, *seconds);
             format!("{senders} creates {each_second} watchers a second{}.", under(&all.what))
         },
@@ -311,30 +311,30 @@ impl LoadPattern {
         let is_encrypted = senders.contains(ENCRYPTED);
         let is_alarming =
             is_notable && self.is_waste && self.is_new(context, (self.group)(&rows[0]), period);
-        let all = UsageRow { tally, ..rows[0].clone() };
+        let total = UsageRow { tally, ..rows[0].clone() };
         let named = list(senders.into_iter().filter(|name| !name.is_empty()));
         let unknown = match self.kind {
             Kind::WriteConflicts | Kind::WatchFanOut => "unknown clients",
             _ => "A client",
         };
         let senders = if named.is_empty() { unknown.to_owned() } else { named };
-        let seen = LoadRequests { all, senders, seconds, cluster: context.sum(period) };
+        let seen = LoadRequests { total, senders, seconds, cluster_slice: context.sum(period) };
         let mut suspect = Suspect {
-            resource: if (self.delays)(&seen) { Resource::Load } else { Resource::None },
-            words: (self.words)(&seen),
-            subject: seen.all.what.clone(),
+            resource: if (self.delays_others)(&seen) { Resource::Load } else { Resource::None },
+            description: (self.describe)(&seen),
+            subject: seen.total.what.clone(),
             advice: self.advice.into(),
             severity: warning_if(is_notable),
             is_normal: !is_alarming,
             ..Suspect::new(self.kind, culprit, periods.into_iter().map(Occurrence::of).collect())
         };
         let target = match self.kind {
-            Kind::HotKey => Some(Target::Key(&seen.all.what)),
-            Kind::HeavyWriter => Some(Target::Prefix(&seen.all.what)),
+            Kind::HotKey => Some(Target::Key(&seen.total.what)),
+            Kind::HeavyWriter => Some(Target::Prefix(&seen.total.what)),
             _ => None,
         };
         suspect.suggested_limit = target.and_then(|it| {
-            suggested_limits::suggest_limit_command(context, &suspect, it, &seen.cluster)
+            suggested_limits::suggest_limit_command(context, &suspect, it, &seen.cluster_slice)
         });
         if is_encrypted {
             suspect.add_sentence(

@@ -23,7 +23,7 @@ fn stray_key_suspect(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
     let HeldLock { what, lease, stray_key, waiters, waited_us, .. } = lock;
     let fate = if *lease == 0 { "It has no lease, so it never expires." } else { "" };
     let mut suspect = Suspect {
-        words: format!(
+        description: format!(
             "The key {stray_key} holds the lock {}, because it is the oldest key under that \
              prefix. No client of the lock has put it.",
             what.trim_end_matches('/'),
@@ -54,7 +54,7 @@ fn held_lock_suspect(occurrence: Occurrence, lock: &HeldLock, holder: Option<&st
     let HeldLock { what, lease, waiters, waited_us, .. } = lock;
     let who = holder.unwrap_or("An unknown client");
     Suspect {
-        words: format!(
+        description: format!(
             "{who} holds the lock {} and does not release it: {} for up to {}.",
             what.trim_end_matches('/'),
             counted(*waiters, "other client has waited", "other clients have waited"),

@@ -8,14 +8,14 @@ use laconic_util::words::counted;
 
 use super::rollbacks;
 use crate::model::advice::{Advice, shell_argument};
-use crate::model::context::{Context, GAP, LONGEST_BACKOFF};
-use crate::model::expected::{Expected, is_expected_trouble};
+use crate::model::context::{Context, LONGEST_BACKOFF, MAX_INCIDENT_GAP};
+use crate::model::expected::{ExpectedTrouble, is_expected_trouble};
 use crate::model::kind::Kind;
 use crate::model::phrases::{list, list_first_few, under};
 use crate::model::suspect::{Occurrence, Severity, Suspect, runs_within, span};
 use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
-use crate::model::thresholds::{FEW_ERRORS, MISTAKES, REPEATED_ERRORS, TOKEN_ERRORS};
+use crate::model::thresholds::{CLIENT_ERRORS, FEW_ERRORS, REPEATED_ERRORS, TOKEN_ERRORS};
 
 /// The cause and the advice for one class of errors.
 struct ErrorExplanation {
@@ -121,14 +121,17 @@ const fn explanation(error: ErrorKind) -> ErrorExplanation {
         ),
         ErrorKind::Unserved => (
             Kind::UnservedApi,
-            MISTAKES,
+            CLIENT_ERRORS,
             "A client uses an API that is not served, such as etcd's v2",
             "Switch that client to the v3 API. docs/reference/etcd-differences.md lists what is \
              missing.",
         ),
-        ErrorKind::Mistake => {
-            (Kind::BadRequests, MISTAKES, "A client keeps making a mistake", "Correct that client.")
-        }
+        ErrorKind::Mistake => (
+            Kind::BadRequests,
+            CLIENT_ERRORS,
+            "A client keeps making a mistake",
+            "Correct that client.",
+        ),
         _ => {
             (Kind::FailingRequests, 1, "Requests fail", "Look for this error in the member's log.")
         }
@@ -167,7 +170,7 @@ const fn specific_explanation(error_cause: ErrorCause) -> Option<(&'static str, 
         ErrorCause::ExpiredCertificate => {
             ("A client's certificate has expired", "Give that client a new certificate.")
         }
-        ErrorCause::EarlyCertificate => (
+        ErrorCause::CertificateNotYetValid => (
             "A client's certificate is not valid yet, so the clock of its issuer is ahead of the \
              member's clock",
             "Run `timedatectl` on the member's machine and where the certificate was issued. \
@@ -212,7 +215,7 @@ impl ErrorClass {
     const fn gap(self) -> Micros {
         use ErrorKind::*;
         match (self.error, self.error_cause) {
-            (ShortDeadline | Compacted | Token | LeaseLost | Mistake, None) => GAP,
+            (ShortDeadline | Compacted | Token | LeaseLost | Mistake, None) => MAX_INCIDENT_GAP,
             _ => LONGEST_BACKOFF,
         }
     }
@@ -282,7 +285,7 @@ fn error_class_suspect(
         class.error_cause.and_then(specific_explanation).unwrap_or((cause, advice));
     let occurrences = errors.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
     let mut suspect = Suspect::new(class.kind(), main.who.clone(), occurrences);
-    suspect.words = format!("{cause}: {}", describe_errors(context, &errors, main, &rows));
+    suspect.description = format!("{cause}: {}", describe_errors(context, &errors, main, &rows));
     suspect.subject = cause.to_owned();
     suspect.advice = advice.into();
     if context.etcd().is_some() && class.error == ErrorKind::Mistake {
@@ -316,11 +319,15 @@ fn error_class_suspect(
         let harm = symptoms::words(context, &errors);
         return Some(Suspect { impact: harm, severity: Some(Severity::Warning), ..suspect });
     }
-    Some(Suspect { symptoms: errors, is_involved: true, ..suspect })
+    Some(Suspect { symptoms: errors, fits_a_symptom: true, ..suspect })
 }
 
 /// One suspect for each class of `errors`. An `expected` client must not hide the others.
-pub fn suspects(context: &Context, errors: Vec<Symptom>, expected: &[Expected]) -> Vec<Suspect> {
+pub fn suspects(
+    context: &Context,
+    errors: Vec<Symptom>,
+    expected: &[ExpectedTrouble],
+) -> Vec<Suspect> {
     let mut classes = BTreeMap::<_, Vec<Symptom>>::new();
     for symptom in errors {
         let failures = symptom.failures.as_ref().expect("it is no delay");
@@ -340,7 +347,7 @@ pub fn suspects(context: &Context, errors: Vec<Symptom>, expected: &[Expected]) 
 /// invalidates the tokens of the old one. Token errors at any other time have a cause of their own.
 fn fold_old_tokens(found: &mut Vec<Suspect>) {
     let Some(cause) = found.iter().position(|it| it.kind == Kind::WrongPassword) else { return };
-    let refused = found[cause].span().widened(GAP, GAP);
+    let refused = found[cause].span().widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP);
     let is_effect =
         |it: &Suspect| it.kind == Kind::InvalidToken && it.span().joined(refused) == refused;
     if let Some(effect) = found.iter().position(is_effect) {

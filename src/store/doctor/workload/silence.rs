@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 use laconic_util::words::counted;
 
 use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count};
-use crate::model::context::{Context, DAY, GAP, HOUR, MINUTE, SECOND};
+use crate::model::context::{Context, DAY, HOUR, MAX_INCIDENT_GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, list_first_few, rate, under};
 use crate::model::suspect::{Resource, Severity, Suspect, runs_within, span};
@@ -15,7 +15,7 @@ use crate::model::thresholds::*;
 
 /// The share of the requests that may remain during a silence, such as health checks on the
 /// members' own machines.
-const LEFTOVER: f64 = 0.2;
+const RESIDUAL_REQUEST_SHARE: f64 = 0.2;
 
 /// The periods after an active slice in which no member had a slice that satisfies `is_active`.
 fn periods_without_activity(context: &Context, is_active: impl Fn(&Slice) -> bool) -> Vec<Period> {
@@ -55,13 +55,13 @@ fn client_silence_suspect(context: &Context, pause: Period, all: &[Period]) -> O
     let mut before = minute_before(context, pause);
     let usual_rate = client_request_count(&before) as f64 / before.period.seconds();
     let requests = count_in(context, pause, client_request_count);
-    if requests as f64 / pause.seconds() > LEFTOVER * usual_rate {
+    if requests as f64 / pause.seconds() > RESIDUAL_REQUEST_SHARE * usual_rate {
         return None;
     }
     before.clients.sort_by_key(|row| std::cmp::Reverse(row.tally.requests));
     let clients = Vec::from_iter(before.clients.iter().map(|row| row.who.clone()));
     let mut suspect = Suspect::warning(Kind::SilentClients, String::new(), pause);
-    suspect.words = format!(
+    suspect.description = format!(
         "The members were ready, but got {} in {}. Before, {} sent {} a second.",
         counted(requests, "request", "requests"),
         about(pause.seconds()),
@@ -155,7 +155,8 @@ fn has_run_with_leases(context: &Context, leases: u64, time: Micros) -> bool {
             .get(&ResourceKind::Leases)
             .is_some_and(|level| (1..=leases).contains(&level.value))
     };
-    slices.iter().filter(had_as_few).map(|slice| slice.period.length().0).sum::<u64>() >= GAP.0
+    slices.iter().filter(had_as_few).map(|slice| slice.period.length().0).sum::<u64>()
+        >= MAX_INCIDENT_GAP.0
 }
 
 /// How many more connections the clients had in the minute before `time` than at that time.
@@ -195,12 +196,12 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     let count = slices.iter().map(|slice| slice.standing.lapsed_leases).sum();
     let is_explained = |other: &Suspect| {
         let is_outage = other.longest_delay() >= SECOND.0 && other.resource != Resource::None;
-        let earlier = period.widened(GAP, Micros(0));
+        let earlier = period.widened(MAX_INCIDENT_GAP, Micros(0));
         (is_outage || other.kind == Kind::MassExpiry) && other.was_seen_in(earlier)
     };
     // The cause is known if the members have refused the renewals. A member that has since been
     // removed is no suspect, but the links to it were down.
-    let before = context.sum(period.widened(GAP, Micros(0)));
+    let before = context.sum(period.widened(MAX_INCIDENT_GAP, Micros(0)));
     let is_refusal =
         |it: &Failures| it.operation.renews_leases() && it.kind != ErrorKind::LeaseLost;
     let was_hindered = before.errors.iter().any(is_refusal)
@@ -211,12 +212,12 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     // The lease's client may notice only much later.
     let mut suspect =
         Suspect::warning(Kind::LeaseExpired, String::new(), period.joined(context.end()));
-    suspect.occurrences[0].period.until = context.period.until.min(period.until + GAP);
+    suspect.occurrences[0].period.until = context.period.until.min(period.until + MAX_INCIDENT_GAP);
     if !slices.iter().any(|slice| is_mass_lapse(context, slice.period.from)) {
         suspect.severity = Some(Severity::Note);
     }
     suspect.errors = &[ErrorKind::LeaseLost];
-    suspect.words = format!(
+    suspect.description = format!(
         "{} expired after being renewed before. The cluster was answering, so the client stopped \
          sending keep-alives: it ended, was paused, or lost its connection.",
         counted(count, "lease", "leases"),
@@ -270,7 +271,7 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     for silence in silences {
         match suspects.iter_mut().find(|cause| explains(cause, &silence)) {
             Some(cause) => {
-                cause.add_sentence(&silence.words);
+                cause.add_sentence(&silence.description);
                 cause.impact.clone_from(&silence.impact);
                 cause.severity = cause.severity.max(silence.base_severity());
             }

@@ -10,14 +10,14 @@ use laconic_util::words::{count, counted};
 use super::leaks::{lease_holder, lease_ttl};
 use super::locks::{describe_waiters, holder_step};
 use crate::model::advice::{Advice, shell_argument};
-use crate::model::context::{Context, GAP, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, list_first_few, under};
 use crate::model::suspect::{Severity, Suspect, span};
-use crate::model::thresholds::{MANY_WAITERS, OVERDUE_LEASES, RHYTHM_STEPS, SILENCE_FACTOR};
+use crate::model::thresholds::{MANY_WAITERS, MIN_REGULAR_STEPS, OVERDUE_LEASES, SILENCE_FACTOR};
 
 /// Only this many of the latest steps count, because work can change its rate.
-const LAST_STEPS: usize = 64;
+const MAX_RECENT_STEPS: usize = 64;
 
 /// Work that used to advance, and has not done so up to the end of the period.
 struct Stall {
@@ -33,13 +33,13 @@ impl Stall {
         let steps = context.past().filter(|slice| advances(slice)).map(|slice| slice.period.until);
         // The members end their slices a moment apart.
         let seconds = Vec::from_iter(BTreeSet::from_iter(steps.map(|at| at.0.div_ceil(SECOND.0))));
-        let seconds = &seconds[seconds.len().saturating_sub(LAST_STEPS)..];
+        let seconds = &seconds[seconds.len().saturating_sub(MAX_RECENT_STEPS)..];
         let longest = seconds.windows(2).map(|pair| pair[1] - pair[0]).max()?;
         let (first, last) = (seconds[0], seconds[seconds.len() - 1]);
         let period = Period::new(Micros::from_seconds(last), context.period.until);
-        let least = Micros::from_seconds(SILENCE_FACTOR * longest).max(GAP);
+        let least = Micros::from_seconds(SILENCE_FACTOR * longest).max(MAX_INCIDENT_GAP);
         let usual_gap = Micros((last - first) * SECOND.0 / (seconds.len() as u64 - 1));
-        (seconds.len() >= RHYTHM_STEPS && period.length() >= least)
+        (seconds.len() >= MIN_REGULAR_STEPS && period.length() >= least)
             .then_some(Stall { period, usual_gap })
     }
 
@@ -84,7 +84,7 @@ fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect>
     suspect.severity = Some(if count >= MANY_WAITERS { Severity::Hurt } else { Severity::Note });
     suspect.subject = prefix.to_owned();
     suspect.impact = describe_waiters(count, waited.length().0);
-    suspect.words = format!(
+    suspect.description = format!(
         "The lock {} changed hands about {}, but not in the last {}. The oldest key under its \
          prefix holds it, even a key without a lease.",
         prefix.trim_end_matches('/'),
@@ -113,7 +113,7 @@ fn failing_retries(context: &Context, prefix: &str) -> Option<Suspect> {
     let clients = Vec::from_iter(rows.into_iter().map(|row| row.who));
     let mut suspect = Suspect::warning(Kind::FailingRetries, clients.clone(), stall.period);
     suspect.subject = prefix.to_owned();
-    suspect.words = format!(
+    suspect.description = format!(
         "A write{} succeeded about {}, but none did in the last {}. Meanwhile the comparisons of \
          {} from {} failed.",
         under(prefix),
@@ -175,7 +175,7 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
     let mut suspect = Suspect::warning(Kind::OverdueLeases, String::new(), period);
     suspect.severity = Some(Severity::Hurt);
     suspect.impact = "The keys of those leases stay, and so do the locks of ended clients.".into();
-    suspect.words = format!(
+    suspect.description = format!(
         "At least {} leases are past their time, although nobody renews them. Most leases were \
          granted to {holder}.",
         count(overdue),
@@ -197,7 +197,7 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
 }
 
 pub fn suspects(context: &Context) -> Vec<Suspect> {
-    let lately = context.end().widened(GAP, Micros(0));
+    let lately = context.end().widened(MAX_INCIDENT_GAP, Micros(0));
     let sum = context.sum(lately);
     // The member of the lock's holder reports more about these locks.
     let is_known = |prefix: &str| sum.locks.iter().any(|lock| lock.what.starts_with(prefix));

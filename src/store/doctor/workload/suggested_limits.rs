@@ -14,7 +14,7 @@ use crate::model::trend::Growth;
 
 /// A limited prefix may take this share of the room that the other prefixes leave, because there
 /// may be several culprits.
-const SHARE_OF_ROOM: Percent = Percent(25);
+const SHARE_OF_FREE_QUOTA: Percent = Percent(25);
 /// This share of a set of writes counts as all of them.
 const NEARLY_ALL: Percent = Percent(90);
 
@@ -109,7 +109,7 @@ pub fn suggest_limit_command(
         return None;
     }
 
-    let allowance = SHARE_OF_ROOM.of(quota_left_for(context, prefix)?);
+    let allowance = SHARE_OF_FREE_QUOTA.of(quota_left_for(context, prefix)?);
     let share = share_under(sum, prefix);
 
     let mut flags = vec![format!("--bytes={}", round_size(allowance))];
@@ -117,18 +117,19 @@ pub fn suggest_limit_command(
     flags.extend(context.endpoint().map(|url| format!("--endpoints={url}")));
     // JSON cannot hold other bytes, and no argument can hold a zero.
     let prefix = String::from_utf8(bytes_of(prefix)).ok().filter(|text| !text.contains('\0'))?;
-    let mut words = vec!["laconic".to_owned(), "limit".to_owned()];
+    let mut arguments = vec!["laconic".to_owned(), "limit".to_owned()];
     if prefix.starts_with('-') {
-        words.extend(flags.into_iter().chain(["--".to_owned(), prefix]));
+        arguments.extend(flags.into_iter().chain(["--".to_owned(), prefix]));
     } else {
-        words.extend([prefix].into_iter().chain(flags));
+        arguments.extend([prefix].into_iter().chain(flags));
     }
-    Some(SuggestedLimit { words, share })
+    Some(SuggestedLimit { arguments, share })
 }
 
 /// The step of the advice that sets this limit.
-pub fn advice_step(SuggestedLimit { words, share }: &SuggestedLimit) -> String {
-    let command = Vec::from_iter(words.iter().map(|word| shell_quote(word.as_bytes()))).join(" ");
+pub fn advice_step(SuggestedLimit { arguments, share }: &SuggestedLimit) -> String {
+    let command =
+        Vec::from_iter(arguments.iter().map(|word| shell_quote(word.as_bytes()))).join(" ");
     format!(
         "Until that writer is corrected, contain it with `{command}`. That limit covers {} of the \
          bytes that were written. It does not stop puts to other keys, or the four further updates \

@@ -19,7 +19,7 @@ fn watch_suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)])
     let name = context.name(rank);
     if *is_ahead {
         let mut suspect = Suspect {
-            words: format!(
+            description: format!(
                 "A watcher of {who}{} at {name} waits for a revision that is {} ahead of the \
                  store, so it has missed all events for {}.",
                 under(what),
@@ -51,7 +51,9 @@ fn watch_suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)])
     );
     let mut suspect = if *is_blocked {
         Suspect {
-            words: format!("{behind}: the client does not read its watch events fast enough."),
+            description: format!(
+                "{behind}: the client does not read its watch events fast enough."
+            ),
             advice: "Let that client take events off its stream at once, and work on them \
                      elsewhere. Check the network to it."
                 .into(),
@@ -59,7 +61,9 @@ fn watch_suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)])
         }
     } else {
         Suspect {
-            words: format!("{behind}: the member does not find and send their events fast enough."),
+            description: format!(
+                "{behind}: the member does not find and send their events fast enough."
+            ),
             advice: "Let that client use fewer watchers, and start them at a recent revision."
                 .into(),
             may_be_load: true,

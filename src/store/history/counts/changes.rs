@@ -51,13 +51,13 @@ pub struct ExplainedChange {
 
 /// Explains a change of leader from what one member saw of it. `name` gives a member's name.
 pub fn explain(change: LeaderChange, name: impl Fn(u8) -> String) -> ExplainedChange {
-    ChangeRecords { views: vec![change], has_restarted: false }.explain(name)
+    ChangeRecords { member_records: vec![change], has_restarted: false }.explain(name)
 }
 
 /// The members' records of one change of leader.
 struct ChangeRecords {
     /// The record of each member that saw the change.
-    views: Vec<LeaderChange>,
+    member_records: Vec<LeaderChange>,
     /// Whether the former leader is known to have started again since it led.
     has_restarted: bool,
 }
@@ -66,19 +66,20 @@ impl ChangeRecords {
     fn explain(mut self, name: impl Fn(u8) -> String) -> ExplainedChange {
         // A member that was down may have missed a leader in between, so the former leader is taken
         // from the record with the shortest time without a leader.
-        let closest = self.views.iter().min_by_key(|view| view.silence);
+        let closest = self.member_records.iter().min_by_key(|view| view.silence);
         let LeaderChange { term, from, to, .. } = *closest.expect("a member saw the change");
-        let waited = self.views.iter().map(|view| view.longest_wait).max().unwrap_or_default();
-        self.views.retain(|view| view.from == from);
+        let waited =
+            self.member_records.iter().map(|view| view.longest_wait).max().unwrap_or_default();
+        self.member_records.retain(|view| view.from == from);
         let clients = self.client_impact_words(waited, &name(from));
         let (cause, why) = self.cause();
 
         // The former leader may have been down for much longer than the others lacked a leader. Its
         // own time without a leader counts only if no other member saw the change.
-        if self.views.iter().any(|view| view.own_cause.is_none()) {
-            self.views.retain(|view| view.own_cause.is_none());
+        if self.member_records.iter().any(|view| view.own_cause.is_none()) {
+            self.member_records.retain(|view| view.own_cause.is_none());
         }
-        let silence = self.views.iter().map(|view| view.silence).min().unwrap_or_default();
+        let silence = self.member_records.iter().map(|view| view.silence).min().unwrap_or_default();
         let from = name(from);
         let to = name(to);
         let words = format!(
@@ -101,7 +102,7 @@ impl ChangeRecords {
     /// Says in words how long the clients waited. If the former leader was paused or has left no
     /// record, the wait of its own clients is unknown.
     fn client_impact_words(&self, waited: Micros, former: &str) -> String {
-        let own_cause = self.views.iter().find_map(|view| view.own_cause);
+        let own_cause = self.member_records.iter().find_map(|view| view.own_cause);
         let knows_all = own_cause.is_some_and(|cause| !matches!(cause, StepDownCause::Paused(_)));
         match (waited, knows_all) {
             (Micros(0), true) => "no client was waiting".to_owned(),
@@ -117,7 +118,7 @@ impl ChangeRecords {
     /// record is preferred. Without that record, the cause is inferred from what the other members
     /// noticed.
     fn cause(&self) -> (ChangeCause, String) {
-        let (cause, why) = match self.views.iter().find_map(|view| view.own_cause) {
+        let (cause, why) = match self.member_records.iter().find_map(|view| view.own_cause) {
             Some(StepDownCause::Paused(pause)) => {
                 return (ChangeCause::Pause, format!("was paused for {}", shown(pause)));
             }
@@ -133,13 +134,13 @@ impl ChangeRecords {
             Some(StepDownCause::Outvoted) => {
                 (ChangeCause::Partition, "kept running, but the others did not hear it")
             }
-            None if self.views.iter().any(|view| view.has_lost_majority) => {
+            None if self.member_records.iter().any(|view| view.has_lost_majority) => {
                 (ChangeCause::Partition, "heard no majority and stepped down")
             }
-            None if self.views.iter().any(|view| view.was_announced) => {
+            None if self.member_records.iter().any(|view| view.was_announced) => {
                 (ChangeCause::Transfer, "transferred its role")
             }
-            None if self.views.iter().any(|view| view.has_closed) => {
+            None if self.member_records.iter().any(|view| view.has_closed) => {
                 (ChangeCause::Crash, "crashed (its connections closed)")
             }
             None if self.has_restarted => {
@@ -165,15 +166,15 @@ pub fn leader_changes(all: &[Observation], name: impl Fn(u8) -> String) -> Vec<E
             }
         }
     }
-    let explained = by_term.into_values().map(|views| {
-        let (_, first) = views[0];
-        let unix_times = views.iter().map(|(one, view)| one.started_us + view.at.0);
+    let explained = by_term.into_values().map(|member_records| {
+        let (_, first) = member_records[0];
+        let unix_times = member_records.iter().map(|(one, view)| one.started_us + view.at.0);
         let at_us = unix_times.min().unwrap_or_default();
         let last_heard_us = at_us.saturating_sub(first.silence.0);
         let has_restarted =
             all.iter().any(|one| one.rank == first.from && one.started_us > last_heard_us);
-        let views = views.into_iter().map(|(_, view)| view).collect();
-        let evidence = ChangeRecords { views, has_restarted };
+        let member_records = member_records.into_iter().map(|(_, view)| view).collect();
+        let evidence = ChangeRecords { member_records, has_restarted };
         ExplainedChange { at_us, ..evidence.explain(&name) }
     });
     explained.collect()

@@ -49,12 +49,12 @@ pub fn cost_to_apply(request: &Request, keys: &Keys) -> u64 {
 /// The work of applying `request`, in units of one compared key. Range reads inside a write count
 /// little, because the client's thread reads them later.
 fn work_in_compared_keys(request: &Request, keys: &Keys) -> u64 {
-    const CHANGE: u64 = COMPARED_KEYS_PER_COST_UNIT / CHANGED_KEYS_PER_COST_UNIT;
+    const WORK_PER_CHANGED_KEY: u64 = COMPARED_KEYS_PER_COST_UNIT / CHANGED_KEYS_PER_COST_UNIT;
     match request {
         Request::Range(_) => 1,
-        Request::Put(_) => CHANGE,
+        Request::Put(_) => WORK_PER_CHANGED_KEY,
         Request::DeleteRange(deletion) => {
-            CHANGE * count_keys(keys, &deletion.key, &deletion.range_end)
+            WORK_PER_CHANGED_KEY * count_keys(keys, &deletion.key, &deletion.range_end)
         }
         Request::Txn(txn) => {
             let compared = txn.compare.iter().map(|it| count_keys(keys, &it.key, &it.range_end));

@@ -15,10 +15,10 @@ const MAX_BACKLOG_SYNCS: u64 = 3;
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
 const MAX_WRITES: u64 = 4_096;
-/// The most *bulk* in progress, where a write's bulk is its cost beyond that of a small write. This
-/// much is about the 7 MB that can be in flight to a follower (rule R52). More would only wait at
-/// the leader for a further fsync, and delay every client with a light load.
-const MAX_BULK: u64 = 1_200;
+/// The most *excess cost* in progress, which is the cost of each write beyond that of a small
+/// write. This much is about the 7 MB that can be in flight to a follower (rule R52). More would
+/// only wait at the leader for a further fsync, and delay every client with a light load.
+const MAX_EXCESS_COST: u64 = 1_200;
 /// The window's size is recomputed at this interval.
 const RESIZE_PERIOD: Micros = Micros::from_millis(100);
 /// With the smallest window, a request is assumed to take at most this many times its latency
@@ -47,7 +47,7 @@ pub struct CompletedWrite {
 pub struct ConcurrencyLimit {
     min: u64,
     max: u64,
-    max_bulk: u64,
+    max_excess_cost: u64,
     size: u64,
     /// The lowest latency of a request that has finished in this period.
     min_latency: Micros,
@@ -61,7 +61,7 @@ pub struct ConcurrencyLimit {
     /// The total cost of the requests that have finished in this period, and the part of it that
     /// exceeds the cost of small writes.
     completed_cost: u64,
-    completed_bulk: u64,
+    completed_excess_cost: u64,
     period_began: Micros,
 }
 
@@ -71,14 +71,14 @@ impl ConcurrencyLimit {
         ConcurrencyLimit {
             min,
             max,
-            max_bulk: max,
+            max_excess_cost: max,
             size: min,
             min_latency: Micros::NEVER,
             base_latency: Micros(0),
             batch_time: Micros(0),
             overloaded_base_latency: Micros(0),
             completed_cost: 0,
-            completed_bulk: 0,
+            completed_excess_cost: 0,
             period_began: Micros(0),
         }
     }
@@ -91,7 +91,10 @@ impl ConcurrencyLimit {
     /// The window for the writes of a member with this many `cpus`.
     pub fn for_writes(cpus: u64) -> ConcurrencyLimit {
         let min = MAX_WRITES.min(cpus * WRITES_PER_CPU);
-        ConcurrencyLimit { max_bulk: MAX_BULK, ..ConcurrencyLimit::new(min, MAX_WRITES) }
+        ConcurrencyLimit {
+            max_excess_cost: MAX_EXCESS_COST,
+            ..ConcurrencyLimit::new(min, MAX_WRITES)
+        }
     }
 
     /// The window's size now.
@@ -105,7 +108,7 @@ impl ConcurrencyLimit {
         let CompletedWrite { cost, latency: took, batch_time } = ended;
         self.min_latency = self.min_latency.min(took);
         self.completed_cost += cost;
-        self.completed_bulk += cost.saturating_sub(1);
+        self.completed_excess_cost += cost.saturating_sub(1);
         let period = now.since(self.period_began);
         // Requests end in batches, so a rate needs the time of a whole request.
         if period < RESIZE_PERIOD.max(self.min_latency) {
@@ -120,17 +123,19 @@ impl ConcurrencyLimit {
         if self.min_latency.0 <= for_syncs {
             // The writes wait only for syncs, so their rate shows the window's size and not the
             // cluster's speed. Assume that the cluster can finish the smallest window in a period.
-            backlog = backlog.max(self.max_bulk.min(self.min * for_syncs / RESIZE_PERIOD.0));
+            backlog = backlog.max(self.max_excess_cost.min(self.min * for_syncs / RESIZE_PERIOD.0));
         }
-        // A window of this size holds `max_bulk`, if its writes are like those of this period.
-        let for_bulk = (self.max_bulk * self.completed_cost)
-            .checked_div(self.completed_bulk)
+        // A window of this size holds `max_excess_cost`, if its writes are like those of this
+        // period.
+        let for_excess_cost = (self.max_excess_cost * self.completed_cost)
+            .checked_div(self.completed_excess_cost)
             .unwrap_or(self.max);
         // At most double the size, so that one stall cannot let a whole overload in.
-        self.size = wanted.min(backlog).min(for_bulk).min(2 * self.size).clamp(self.min, self.max);
+        self.size =
+            wanted.min(backlog).min(for_excess_cost).min(2 * self.size).clamp(self.min, self.max);
         self.min_latency = Micros::NEVER;
         self.completed_cost = 0;
-        self.completed_bulk = 0;
+        self.completed_excess_cost = 0;
         self.period_began = now;
     }
 

@@ -87,7 +87,7 @@ struct PastWindow {
     /// The gap that this window needed for each limit, in the order of the budget's limits.
     required_gaps: Vec<RequiredGap>,
     /// The messages per second other than heartbeats.
-    other_messages: f64,
+    non_heartbeat_message_rate: f64,
 }
 
 /// The leader's controller that paces batches and heartbeats so that the cluster stays within its
@@ -157,7 +157,7 @@ impl BudgetController {
         let length = self.spending.length(now);
         let is_used_up = |(resource, allowed): (Resource, f64)| {
             let of_window = allowed / resource.seconds() * WINDOW.as_seconds();
-            self.spending.own_count(resource, me) as f64 > of_window
+            self.spending.leader_usage(resource, me) as f64 > of_window
         };
         let may_end_early = length >= SHORTEST_WINDOW && self.max_batch_wait() == Micros(0);
         length >= WINDOW || (may_end_early && self.budget.limits().any(is_used_up))
@@ -177,17 +177,18 @@ impl BudgetController {
 
         self.pacer.rate.longest_wait = bounds.longest_wait;
         let writers = self.classify_writers(now, &load);
-        let waited = self.pacer.take_waited();
+        let waited = self.pacer.take_total_wait();
         let forecast =
             Forecast::new(&load, self.pacer.rate, waited, writers == WriterConcurrency::Several);
         let need = |(resource, allowed)| RequiredGap::of(&load, &forecast, resource, allowed);
         let needs = Vec::from_iter(self.budget.limits().map(need));
-        let other_messages = load.cost(Resource::Messages).total - load.heartbeat_messages;
+        let non_heartbeat_message_rate =
+            load.cost(Resource::Messages).total - load.heartbeat_messages;
         self.recent_windows.retain(|window| now < window.ended_at + REPORT_WINDOW);
         self.recent_windows.push_back(PastWindow {
             ended_at: now,
             required_gaps: needs.clone(),
-            other_messages,
+            non_heartbeat_message_rate,
         });
 
         let decisions =
@@ -247,8 +248,11 @@ impl BudgetController {
     fn choose_heartbeats(&mut self, load: &Load, bounds: GoalBounds) -> Option<BudgetDecision> {
         let allowed = self.budget.messages_per_second? as f64;
         let plan = bounds.timer_plan?;
-        let others =
-            self.recent_windows.iter().map(|window| window.other_messages).fold(0.0, f64::max);
+        let others = self
+            .recent_windows
+            .iter()
+            .map(|window| window.non_heartbeat_message_rate)
+            .fold(0.0, f64::max);
         let room = (allowed - others).max(allowed * HEARTBEAT_SHARE);
         let timers = |speedup| plan.sped_up(speedup, bounds.shortest_timeout);
         let messages =

@@ -31,7 +31,7 @@ pub struct Load {
     pub seconds: f64,
     pub arrivals: Vec<Micros>,
     pub writes: f64,
-    pub overlaps: f64,
+    pub overlapping_writes: f64,
     /// The share of the time in which a write was in flight.
     pub busy_share: f64,
     pub own_syncs: f64,

@@ -14,7 +14,7 @@ use laconic_raft::Micros;
 const BUCKET_TOKENS: u64 = 8;
 /// After a pause of this many mean inter-arrival times, no further write is expected for the batch.
 /// Independent writes leave such a pause only once in 3,000 times.
-const PAUSE_IN_SPACINGS: u64 = 8;
+const PAUSE_IN_INTERARRIVAL_TIMES: u64 = 8;
 const SHORTEST_PAUSE: Micros = Micros::from_millis(1);
 
 /// How often batches may leave.
@@ -62,7 +62,7 @@ impl BatchRate {
 #[derive(Clone, Copy, Debug)]
 struct OpenBatch {
     opened_at: Micros,
-    newest_at: Micros,
+    last_write_at: Micros,
     latest_end: Micros,
 }
 
@@ -70,7 +70,7 @@ struct OpenBatch {
 #[derive(Debug, Default)]
 pub struct Pacer {
     pub rate: BatchRate,
-    token_at: Micros,
+    token_due_at: Micros,
     /// The mean time between the writes of a batch; `None` under a budget.
     mean_interarrival_time: Option<Micros>,
     /// The wait credit: how long writes may wait without being joined by others after two writes
@@ -78,7 +78,7 @@ pub struct Pacer {
     wait_credit: Micros,
     wait_credit_left: Micros,
     open_batch: Option<OpenBatch>,
-    was_joined: bool,
+    last_write_joined_batch: bool,
     total_wait: Micros,
 }
 
@@ -86,7 +86,7 @@ impl Pacer {
     /// Creates a pacer that delays no write until two writes overlap. Without a budget, the pacer
     /// uses no tokens.
     pub fn new(rate: BatchRate, has_budget: bool) -> Pacer {
-        let wait_credit = Micros(PAUSE_IN_SPACINGS * rate.longest_wait.0);
+        let wait_credit = Micros(PAUSE_IN_INTERARRIVAL_TIMES * rate.longest_wait.0);
         let spacing = (!has_budget).then_some(rate.longest_wait);
         Pacer { rate, mean_interarrival_time: spacing, wait_credit, ..Pacer::default() }
     }
@@ -94,7 +94,8 @@ impl Pacer {
     /// Sets how long writes may wait without being joined by others, to suit writes with this mean
     /// inter-arrival time (`spacing`).
     pub fn set_wait_credit_for(&mut self, spacing: Micros) {
-        self.wait_credit = Micros(PAUSE_IN_SPACINGS * spacing.min(self.rate.longest_wait).0);
+        self.wait_credit =
+            Micros(PAUSE_IN_INTERARRIVAL_TIMES * spacing.min(self.rate.longest_wait).0);
         self.wait_credit_left = self.wait_credit;
     }
 
@@ -109,7 +110,7 @@ impl Pacer {
     }
 
     /// How long the batches since the last call have waited in all.
-    pub fn take_waited(&mut self) -> Micros {
+    pub fn take_total_wait(&mut self) -> Micros {
         std::mem::take(&mut self.total_wait)
     }
 
@@ -118,27 +119,27 @@ impl Pacer {
         if overlaps {
             self.wait_credit_left = self.wait_credit;
         }
-        self.was_joined = self.open_batch.is_some();
+        self.last_write_joined_batch = self.open_batch.is_some();
         if let Some(batch) = &mut self.open_batch {
             // A moving average, in which the newest spacing counts for an eighth.
-            let newest = now.since(batch.newest_at);
+            let newest = now.since(batch.last_write_at);
             self.mean_interarrival_time =
                 self.mean_interarrival_time.map(|mean| Micros((7 * mean.0 + newest.0) / 8));
-            batch.newest_at = now;
+            batch.last_write_at = now;
             return;
         }
         let wanted =
-            if self.mean_interarrival_time.is_some() { Micros::NEVER } else { self.token_at };
+            if self.mean_interarrival_time.is_some() { Micros::NEVER } else { self.token_due_at };
         let latest_end = if self.has_wait_credit() { self.rate.due_at(now, wanted) } else { now };
-        self.open_batch = Some(OpenBatch { opened_at: now, newest_at: now, latest_end });
+        self.open_batch = Some(OpenBatch { opened_at: now, last_write_at: now, latest_end });
     }
 
     /// When the waiting writes must be proposed.
     pub fn due_at(&self) -> Option<Micros> {
         let batch = self.open_batch?;
         let Some(spacing) = self.mean_interarrival_time else { return Some(batch.latest_end) };
-        let pause = Micros(PAUSE_IN_SPACINGS * spacing.0).max(SHORTEST_PAUSE);
-        Some(batch.latest_end.min(batch.newest_at + pause))
+        let pause = Micros(PAUSE_IN_INTERARRIVAL_TIMES * spacing.0).max(SHORTEST_PAUSE);
+        Some(batch.latest_end.min(batch.last_write_at + pause))
     }
 
     /// Releases the waiting writes if their batch is due. Returns whether no write has to wait any
@@ -151,9 +152,9 @@ impl Pacer {
         self.open_batch = None;
         // A late timer must not delay the next token.
         let left_at = due_at.min(now);
-        self.token_at = self.rate.next_token_at(self.token_at, left_at);
+        self.token_due_at = self.rate.next_token_at(self.token_due_at, left_at);
         self.total_wait += left_at.since(batch.opened_at);
-        if !self.was_joined {
+        if !self.last_write_joined_batch {
             self.wait_credit_left = self.wait_credit_left.since(left_at.since(batch.opened_at));
             // No write joined the batch, perhaps because it waited too briefly for the present
             // load.

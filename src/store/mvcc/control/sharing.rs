@@ -40,10 +40,10 @@ impl ConcurrencyDetector {
     /// leader `should_save` resources.
     pub fn classify(&mut self, now: Micros, load: &Load, should_save: bool) -> WriterConcurrency {
         let by_chance = load.writes * load.busy_share;
-        if load.overlaps > MIN_OVERLAP_SHARE * by_chance {
+        if load.overlapping_writes > MIN_OVERLAP_SHARE * by_chance {
             *self = ConcurrencyDetector::default();
             WriterConcurrency::Several
-        } else if load.overlaps > 0.0 && should_save && now >= self.next_trial_at {
+        } else if load.overlapping_writes > 0.0 && should_save && now >= self.next_trial_at {
             self.backoff = (self.backoff + self.backoff).clamp(MIN_BACKOFF, MAX_BACKOFF);
             self.next_trial_at = now + self.backoff;
             WriterConcurrency::Several

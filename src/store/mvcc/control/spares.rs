@@ -12,7 +12,7 @@ use crate::state::RANKS;
 
 /// A reply that is delayed by less than this is not late, because ordinary scheduling explains the
 /// delay.
-const SHORTEST_DELAY: Micros = Micros::from_millis(10);
+const MIN_LATE_REPLY_DELAY: Micros = Micros::from_millis(10);
 /// Spare followers are used once two of this many replies are late, because that begins to show in
 /// the 99th percentile.
 const LATE_REPLY_WINDOW: u64 = 300;
@@ -26,7 +26,7 @@ const MAX_FAN_OUTS: usize = 256;
 #[derive(Clone, Copy, Debug)]
 struct PendingRound {
     round: Round,
-    asked_at: Micros,
+    sent_at: Micros,
     /// When another follower first answered a round that was no older.
     overtaken_at: Option<Micros>,
 }
@@ -35,7 +35,7 @@ struct PendingRound {
 #[derive(Clone, Copy, Debug)]
 struct LateReply {
     at: Micros,
-    answers: u64,
+    reply_number: u64,
 }
 
 /// The appends that were sent together for one batch or one confirmation of leadership.
@@ -43,14 +43,14 @@ struct LateReply {
 struct FanOut {
     at: Micros,
     first_round: Round,
-    asked: MemberSet,
-    answers: usize,
+    recipients: MemberSet,
+    reply_count: usize,
     extra_follower_reason: ExtraFollowerReason,
 }
 
 impl FanOut {
     fn end_round(&self) -> Round {
-        self.first_round + self.asked.len() as Round
+        self.first_round + self.recipients.len() as Round
     }
 }
 
@@ -59,7 +59,7 @@ impl FanOut {
 #[derive(Debug, Default)]
 pub struct SpareFollowers {
     pending_rounds: [Option<PendingRound>; RANKS],
-    answers: u64,
+    reply_count: u64,
     /// Each follower's last late answer, until that is forgotten.
     late_replies: [Option<LateReply>; RANKS],
     /// Whether late replies are so frequent that asking spare followers is worthwhile.
@@ -72,7 +72,7 @@ impl SpareFollowers {
     pub fn on_append_sent(&mut self, now: Micros, to: Member, round: Round) {
         self.pending_rounds[to.rank()].get_or_insert(PendingRound {
             round,
-            asked_at: now,
+            sent_at: now,
             overtaken_at: None,
         });
     }
@@ -94,31 +94,33 @@ impl SpareFollowers {
         let Some(timed) = self.pending_rounds[from.rank()].take_if(|it| it.round <= round) else {
             return;
         };
-        self.answers += 1;
+        self.reply_count += 1;
         self.forget_old(now);
 
         for other in
-            self.pending_rounds.iter_mut().flatten().filter(|it| it.asked_at <= timed.asked_at)
+            self.pending_rounds.iter_mut().flatten().filter(|it| it.sent_at <= timed.sent_at)
         {
             other.overtaken_at.get_or_insert(now);
         }
 
-        let was_overtaken = timed.overtaken_at.is_some_and(|at| now >= at + SHORTEST_DELAY);
+        let was_overtaken = timed.overtaken_at.is_some_and(|at| now >= at + MIN_LATE_REPLY_DELAY);
         let exceeds = |usual: Micros| {
-            now.since(timed.asked_at) >= usual + SHORTEST_DELAY.max(Micros(usual.0 / 2))
+            now.since(timed.sent_at) >= usual + MIN_LATE_REPLY_DELAY.max(Micros(usual.0 / 2))
         };
         if was_overtaken && usual().is_some_and(exceeds) {
             let mut earlier = self.late_replies.iter().flatten();
             self.are_worthwhile |=
-                earlier.any(|late| self.answers <= late.answers + LATE_REPLY_WINDOW);
-            self.late_replies[from.rank()] = Some(LateReply { at: now, answers: self.answers });
+                earlier.any(|late| self.reply_count <= late.reply_number + LATE_REPLY_WINDOW);
+            self.late_replies[from.rank()] =
+                Some(LateReply { at: now, reply_number: self.reply_count });
         }
     }
 
     fn forget_old(&mut self, now: Micros) {
         for late in &mut self.late_replies {
             late.take_if(|it| {
-                self.answers > it.answers + FORGET_AFTER_REPLIES || now > it.at + FORGET_AFTER_TIME
+                self.reply_count > it.reply_number + FORGET_AFTER_REPLIES
+                    || now > it.at + FORGET_AFTER_TIME
             });
         }
         self.are_worthwhile &= self.late_replies.iter().any(Option::is_some);
@@ -147,21 +149,21 @@ impl SpareFollowers {
     ) -> usize {
         if let Some(last) = self.fan_outs.back_mut()
             && (last.at, last.end_round()) == (now, round)
-            && !last.asked.contains(to)
+            && !last.recipients.contains(to)
         {
-            last.asked.insert(to);
-            return last.asked.len();
+            last.recipients.insert(to);
+            return last.recipients.len();
         }
 
         if self.fan_outs.len() == MAX_FAN_OUTS {
             self.fan_outs.pop_front();
         }
-        let asked = MemberSet::only(to);
+        let recipients = MemberSet::only(to);
         self.fan_outs.push_back(FanOut {
             at: now,
             first_round: round,
-            asked,
-            answers: 0,
+            recipients,
+            reply_count: 0,
             extra_follower_reason: surplus,
         });
         1
@@ -172,7 +174,7 @@ impl SpareFollowers {
     pub fn count_answer(&mut self, round: Round) -> Option<(ExtraFollowerReason, usize)> {
         let place = self.fan_outs.partition_point(|it| it.end_round() <= round);
         let fan_out = self.fan_outs.get_mut(place).filter(|it| it.first_round <= round)?;
-        fan_out.answers += 1;
-        Some((fan_out.extra_follower_reason, fan_out.answers))
+        fan_out.reply_count += 1;
+        Some((fan_out.extra_follower_reason, fan_out.reply_count))
     }
 }

@@ -14,10 +14,10 @@ use crate::frame::{Body, DiskCounters};
 use crate::measure::Purpose;
 
 /// Writes that arrive closer together count as one arrival, which bounds a window's memory.
-const RESOLUTION: Micros = Micros(500);
+const ARRIVAL_RESOLUTION: Micros = Micros(500);
 /// The bytes of a snapshot are spread over about this time, so that a snapshot does not look like a
 /// jump in the load.
-const SPREAD_SECONDS: f64 = 120.0;
+const SNAPSHOT_AMORTIZATION_SECONDS: f64 = 120.0;
 /// About how many bytes a write adds to the next snapshot. These bytes are charged to the budget in
 /// advance.
 const SNAPSHOT_BYTES_PER_WRITE: f64 = 64.0;
@@ -54,7 +54,7 @@ impl DiskReports {
         let added =
             |count: fn(DiskCounters) -> u64| count(after).saturating_sub(count(before)) as f64;
         self.uncharged_bytes += added(|it| it.other_bytes);
-        let charged = self.uncharged_bytes * (seconds / SPREAD_SECONDS).min(1.0);
+        let charged = self.uncharged_bytes * (seconds / SNAPSHOT_AMORTIZATION_SECONDS).min(1.0);
         self.uncharged_bytes -= charged;
         DiskRates {
             syncs: added(|it| it.syncs) / seconds,
@@ -71,7 +71,7 @@ struct Window {
     arrivals: Vec<Micros>,
     writes: u64,
     write_bytes: u64,
-    overlaps: u64,
+    overlapping_writes: u64,
     /// For how long a write was in flight.
     busy_time: Micros,
     own_syncs: u64,
@@ -106,7 +106,7 @@ impl SpendingMeter {
     }
 
     /// How much of `resource` the leader itself has used in this window.
-    pub fn own_count(&self, resource: Resource, me: Member) -> u64 {
+    pub fn leader_usage(&self, resource: Resource, me: Member) -> u64 {
         let added =
             |disk: &DiskReports| disk.latest.1.log_bytes.saturating_sub(disk.first.1.log_bytes);
         match resource {
@@ -119,12 +119,12 @@ impl SpendingMeter {
     /// A write of this many `bytes` has arrived. It `overlaps` if another is in flight.
     pub fn on_write(&mut self, now: Micros, bytes: usize, overlaps: bool) {
         let window = &mut self.window;
-        if window.arrivals.last().is_none_or(|last| now >= *last + RESOLUTION) {
+        if window.arrivals.last().is_none_or(|last| now >= *last + ARRIVAL_RESOLUTION) {
             window.arrivals.push(now);
         }
         window.writes += 1;
         window.write_bytes += bytes as u64;
-        window.overlaps += u64::from(overlaps);
+        window.overlapping_writes += u64::from(overlaps);
         self.busy_since.get_or_insert(now);
     }
 
@@ -162,13 +162,13 @@ impl SpendingMeter {
     ) {
         self.on_message(body);
         match meter {
-            Some(meter) => self.on_meter(now, from, meter),
+            Some(meter) => self.on_disk_counters(now, from, meter),
             None => self.window.implied_syncs += u64::from(Purpose::of(body) == Purpose::Write),
         }
     }
 
     /// Records the latest disk counters of `member`, which may be the leader.
-    pub fn on_meter(&mut self, now: Micros, member: Member, meter: DiskCounters) {
+    pub fn on_disk_counters(&mut self, now: Micros, member: Member, meter: DiskCounters) {
         let report = (now, meter);
         let new = DiskReports { first: report, latest: report, uncharged_bytes: 0.0 };
         self.disks.entry(member).or_insert(new).latest = report;
@@ -205,7 +205,7 @@ impl SpendingMeter {
             main_message_source: largest.map_or(Obstacle::FixedCosts, |(_, cause)| cause),
             seconds,
             writes: window.writes as f64,
-            overlaps: window.overlaps as f64,
+            overlapping_writes: window.overlapping_writes as f64,
             busy_share: window.busy_time.as_seconds() / seconds,
             own_syncs: window.own_syncs as f64,
             heartbeat_messages: rate(window.heartbeat_messages),

@@ -26,12 +26,12 @@ use super::state_file::{self, StateFileMatch};
 use crate::values::FileId;
 
 /// The content of the marker. A list of files may follow.
-pub const MARKER: &str = "This is a data folder of Laconic. The member's files are in the \
+pub const MARKER_TEXT: &str = "This is a data folder of Laconic. The member's files are in the \
     subfolder laconic. Versions up to 0.3 do not know that subfolder, and this file keeps them \
     from starting.\n";
 /// The words before a file's name in that list.
-const MOVE: &str = "move ";
-const LINK: &str = "link ";
+const MOVE_PREFIX: &str = "move ";
+const LINK_PREFIX: &str = "link ";
 /// The size of the file that reserves disk space, in all earlier versions.
 const RESERVE_BYTES: u64 = 12 << 20;
 
@@ -60,7 +60,7 @@ impl Layout {
         let mut files = directory.files()?;
         let names = files.names()?;
         let has_marker = names.iter().any(|name| name == IDENTITY)
-            && start_of(directory, IDENTITY, MARKER.len())? == MARKER.as_bytes();
+            && start_of(directory, IDENTITY, MARKER_TEXT.len())? == MARKER_TEXT.as_bytes();
         if !has_marker {
             return Ok(find_files(directory, &names)?.map_or(Layout::Unmarked, Layout::OldLayout));
         }
@@ -69,7 +69,7 @@ impl Layout {
             let names = marker.lines().filter_map(|line| line.strip_prefix(word));
             names.map(str::to_owned).collect()
         };
-        let list = OwnedFiles { certain: listed(MOVE), possible: listed(LINK) };
+        let list = OwnedFiles { certain: listed(MOVE_PREFIX), possible: listed(LINK_PREFIX) };
         Ok(if list == OwnedFiles::default() {
             Layout::Marked
         } else {
@@ -106,7 +106,7 @@ impl Layout {
         for name in list.possible.iter().filter(is_present) {
             link_into_subdirectory(files, name)?;
         }
-        write_marker(files, IDENTITY, MARKER)?;
+        write_marker(files, IDENTITY, MARKER_TEXT)?;
         Ok(list.possible)
     }
 }
@@ -115,7 +115,9 @@ impl Layout {
 /// because it also keeps earlier versions from starting.
 fn write_marker_if_absent(files: &mut dyn Files) -> io::Result<()> {
     match files.read(IDENTITY) {
-        Err(error) if error.kind() == ErrorKind::NotFound => write_marker(files, IDENTITY, MARKER),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            write_marker(files, IDENTITY, MARKER_TEXT)
+        }
         _ => Ok(()),
     }
 }
@@ -135,10 +137,10 @@ fn begin_conversion(files: &mut dyn Files, mut claims: OwnedFiles) -> io::Result
     // An earlier version could start from the copy of the identity, so move that copy before any
     // other file.
     claims.certain.sort_by_key(|name| name != IDENTITY_COPY);
-    let moved = claims.certain.iter().map(|name| format!("{MOVE}{name}\n"));
-    let linked = claims.possible.iter().map(|name| format!("{LINK}{name}\n"));
+    let moved = claims.certain.iter().map(|name| format!("{MOVE_PREFIX}{name}\n"));
+    let linked = claims.possible.iter().map(|name| format!("{LINK_PREFIX}{name}\n"));
     let list = String::from_iter(moved.chain(linked));
-    write_marker(files, IDENTITY, &format!("{MARKER}{list}"))?;
+    write_marker(files, IDENTITY, &format!("{MARKER_TEXT}{list}"))?;
     Ok(claims)
 }
 

@@ -91,7 +91,7 @@ impl NeededFiles {
             let file = FileId::of(&finding.name);
             // The log cannot finalize a deleted segment, so the next start would consider a copy of
             // it damaged.
-            let first_segment = storage.files().current().older().first_segment;
+            let first_segment = storage.files().current().older_files().first_segment;
             let is_in_log = file.is_some_and(|it| it.is_segment() && it.number() >= first_segment);
             if matches!(copied, Ok(true)) && !is_in_log {
                 storage.damage().report_finding(text);
@@ -167,14 +167,14 @@ fn find_faulty_files(files: &ValueFiles) -> Vec<FaultyFile> {
 fn scan_files(files: &ValueFiles) -> Option<Vec<FaultyFile>> {
     let last_segment = files.current().last_segment()?;
     let saved_index = files.current().saved_index();
-    let older = files.current().older();
+    let older = files.current().older_files();
     let open = files.list_open();
     let mut names = files.volume().files().and_then(|mut directory| directory.names()).ok()?;
     names.sort_unstable();
 
     // Only a file that is still open can be restored. The background scrub finds the other missing
     // files.
-    let with_values = open.into_iter().filter(|file| older.with_values.contains(file));
+    let with_values = open.into_iter().filter(|file| older.value_files.contains(file));
     let in_log = (older.first_segment..=last_segment.number()).map(FileId::segment);
     let mut needed = BTreeSet::from_iter(with_values.chain(in_log).map(FileId::name));
     let log_snapshot = Some(older.first_segment).filter(|first| *first > 1);

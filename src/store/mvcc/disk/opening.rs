@@ -44,11 +44,11 @@ impl LogGrowth {
 #[derive(Clone, Debug)]
 pub struct RecoveredState {
     /// The core's state.
-    pub stored: Stored,
+    pub raft_state: Stored,
     /// The state machine after the entries that are known to be committed.
     pub state: State,
     /// The entries that were applied on top of the state file.
-    pub replayed: LogGrowth,
+    pub replayed_log: LogGrowth,
     /// The incarnation that starts now.
     pub incarnation: u32,
     /// The latest known incarnation of each member.
@@ -93,7 +93,7 @@ struct Replay {
     /// Whether the next entry needs a damaged value. The member applies the rest of the log once it
     /// is running and can fetch a copy.
     is_blocked: bool,
-    replayed: LogGrowth,
+    replayed_log: LogGrowth,
     retained_log_bytes: u64,
 }
 
@@ -108,7 +108,7 @@ impl Replay {
             return;
         }
         let entries = log.range(state.index + 1, stored.commit);
-        self.replayed.add(&entries);
+        self.replayed_log.add(&entries);
         // A clone would make each change copy its nodes, so the job gets the state itself.
         let state = std::mem::replace(state, State::new(Members::default()));
         // No watcher exists yet, so the compacted history need not stay.
@@ -219,7 +219,7 @@ impl<F: Files> Disk<F> {
         let mut replay = Replay {
             state,
             is_blocked: false,
-            replayed: LogGrowth::default(),
+            replayed_log: LogGrowth::default(),
             retained_log_bytes: kept_bytes,
         };
         let on_batch = |stored: &mut Stored, at, batch: &Unstored| {
@@ -272,9 +272,9 @@ impl<F: Files> Disk<F> {
         let used = used.map_err(|source| file_error(log.files(), "", source))?;
         let disk = Disk::resume(log, &stored, values, positions, saved_index, &used)?;
         let recovered = RecoveredState {
-            stored,
+            raft_state: stored,
             state,
-            replayed: replay.replayed,
+            replayed_log: replay.replayed_log,
             incarnation: opened.life,
             incarnations,
             has_dropped_torn_write: disk.has_dropped_torn_write || opened.torn.is_some(),

@@ -25,7 +25,7 @@ use crate::values::{FileId, ValueFiles};
 
 /// The part of a state file that a new log needs.
 struct StateFileBase {
-    rows: Log,
+    compacted_log: Log,
     state: State,
     /// The segments that have values of the state.
     segments: BTreeSet<u64>,
@@ -98,7 +98,8 @@ pub fn readable_end(
     restart: Restart<'_>,
 ) -> Result<Position, StoreError> {
     let mut files = writable_files(values)?;
-    let rows = read_base(&mut files, values, restart.initial_members)?.map(|base| base.rows);
+    let rows =
+        read_base(&mut files, values, restart.initial_members)?.map(|base| base.compacted_log);
     let rows = rows.unwrap_or_default();
     Ok(match Salvage::read(&mut files, &restart.owner(), rows.last_index())? {
         Some(salvage) => salvage.readable_end(rows),
@@ -165,13 +166,15 @@ fn rebuild(
         .map_err(|source| file_error(&files, "", source))?;
     let base = read_base(&mut files, values, restart.initial_members)?;
     let has_bad_state_file = base.is_none();
-    let StateFileBase { rows, state, segments } = base.unwrap_or_else(|| StateFileBase {
-        rows: Log::default(),
+    let StateFileBase { compacted_log, state, segments } = base.unwrap_or_else(|| StateFileBase {
+        compacted_log: Log::default(),
         state: State::new(restart.initial_members.clone()),
         segments: BTreeSet::new(),
     });
 
-    let Some(mut salvage) = Salvage::read(&mut files, &restart.owner(), rows.last_index())? else {
+    let Some(mut salvage) =
+        Salvage::read(&mut files, &restart.owner(), compacted_log.last_index())?
+    else {
         return Err(StartupFailure::TermLost(cause));
     };
     let is_lone_founder =
@@ -179,7 +182,7 @@ fn rebuild(
     let is_alone = restart.is_last_member || (is_lone_founder && !salvage.has_peers());
     let mut damaged_segments = std::mem::take(&mut salvage.damaged_segments);
     damaged_segments.retain(|number| segments.contains(number));
-    let Some(rebuilt) = salvage.rebuild(rows, restart.first_incarnation) else {
+    let Some(rebuilt) = salvage.rebuild(compacted_log, restart.first_incarnation) else {
         return Err(StartupFailure::TermLost(cause));
     };
     // Refuse to replace a damaged store with an empty one, even if the operator accepts a loss.
@@ -222,7 +225,7 @@ fn read_base(
         Ok(StateFile { snapshot, lengths, .. }) => {
             let segments = lengths.into_keys().filter(|file| file.is_segment());
             Ok(Some(StateFileBase {
-                rows: snapshot.base,
+                compacted_log: snapshot.base,
                 state: snapshot.state,
                 segments: segments.map(FileId::number).collect(),
             }))

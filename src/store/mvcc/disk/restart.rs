@@ -50,7 +50,7 @@ pub enum StartupFailure {
 pub enum RecoveryStep {
     /// The member waits for the [`TermBound`] of all other members, and opens its files with that.
     AskOthers,
-    /// The member opens its files with [`TermBound::ALONE`].
+    /// The member opens its files with [`TermBound::FOR_SOLE_MEMBER`].
     ContinueAlone,
     /// The member exits, and tells the operator what would start it.
     Exit,
@@ -138,7 +138,7 @@ pub struct TermBound {
 
 impl TermBound {
     /// The bounds for a member that continues alone. No other member relies on its votes then.
-    pub const ALONE: TermBound = TermBound { term: 1, incarnation: 0, promise_us: 0 };
+    pub const FOR_SOLE_MEMBER: TermBound = TermBound { term: 1, incarnation: 0, promise_us: 0 };
 
     /// The bounds that `raft` can report for `member`.
     pub fn of(raft: &Raft, member: Member) -> TermBound {

@@ -162,7 +162,7 @@ fn copy_values(
     let is_rescued = |file: &FileId| plan.files.contains(file) || !usage.contains_key(file);
     let rescued = bad_files.into_iter().filter(is_rescued).collect();
     let kept = usage.into_keys().filter(|file| !emptied.contains(file));
-    let used = kept.chain(copier.finished().iter().copied()).collect();
+    let used = kept.chain(copier.synced_files().iter().copied()).collect();
     Ok(SavedSnapshot {
         bytes: from_memory as usize + moved_bytes,
         purpose,

@@ -25,7 +25,7 @@ use crate::values::{FileId, ValueFiles, ValueLocation, Version, VersionMetadata}
 const MAGIC: &Magic = b"laconic index 1\n";
 pub const DAMAGED_PARITY: &str = "its parity is damaged";
 const WRONG_MAGIC: &str = "not a state file of this version";
-const CUT_OFF: &str = "a version is cut off";
+const TRUNCATED_VERSION: &str = "a version is cut off";
 /// The file is synced after each so many bytes, because one large sync would delay the log.
 const SYNC_BYTES: usize = 8 << 20;
 
@@ -176,7 +176,7 @@ pub enum TrailerState {
 /// Reads a file from front to back.
 struct Reader {
     file: Arc<dyn ReadAt>,
-    at: u64,
+    offset: u64,
     size: u64,
     /// The parity trailer computed from all bytes read so far.
     trailer: Trailer,
@@ -185,27 +185,27 @@ struct Reader {
 impl Reader {
     fn open(volume: &dyn Volume, name: &str) -> io::Result<Reader> {
         let trailer = Trailer::new(volume.files()?.page_bytes());
-        Ok(Reader { file: volume.open(name)?, at: 0, size: volume.size(name)?, trailer })
+        Ok(Reader { file: volume.open(name)?, offset: 0, size: volume.size(name)?, trailer })
     }
 
     /// Checks the rest of the file against the computed trailer.
     fn finish(self) -> TrailerState {
-        if self.size - self.at <= size_of::<u64>() as u64 {
+        if self.size - self.offset <= size_of::<u64>() as u64 {
             return TrailerState::OfEarlierVersion;
         }
         let expected = self.trailer.finish();
         let mut found = vec![0; expected.len()];
-        let is_whole = self.file.read_at(self.at, &mut found).is_ok() && found == expected;
+        let is_whole = self.file.read_at(self.offset, &mut found).is_ok() && found == expected;
         if is_whole { TrailerState::Parity } else { TrailerState::DamagedParity }
     }
 }
 
 impl Read for Reader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = buffer.len().min((self.size - self.at) as usize);
-        self.file.read_at(self.at, &mut buffer[..length])?;
+        let length = buffer.len().min((self.size - self.offset) as usize);
+        self.file.read_at(self.offset, &mut buffer[..length])?;
         self.trailer.add(&buffer[..length]);
-        self.at += length as u64;
+        self.offset += length as u64;
         Ok(length)
     }
 }
@@ -289,7 +289,8 @@ pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet
     while let Some(body) = chunks.next()? {
         let mut rest = &body[..];
         while !rest.is_empty() {
-            let version = last.decode(&mut rest).ok_or_else(|| invalid_data_error(CUT_OFF))?;
+            let version =
+                last.decode(&mut rest).ok_or_else(|| invalid_data_error(TRUNCATED_VERSION))?;
             files.extend(version.location().map(ValueLocation::file));
         }
     }
@@ -319,7 +320,8 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
     let mut lengths = BTreeMap::new();
     let add = |mut body: &[u8], keys: &mut Restorer| {
         while !body.is_empty() {
-            let version = last.decode(&mut body).ok_or_else(|| invalid_data_error(CUT_OFF))?;
+            let version =
+                last.decode(&mut body).ok_or_else(|| invalid_data_error(TRUNCATED_VERSION))?;
             if let Some(location) = version.location() {
                 let end = location.offset().saturating_add(version.metadata().value_bytes);
                 let length = lengths.entry(location.file()).or_default();

@@ -60,7 +60,7 @@ impl FileCount {
         FileCount { files, segment }
     }
 
-    fn now<F: Files>(self, log: &Store<F>) -> usize {
+    fn current<F: Files>(self, log: &Store<F>) -> usize {
         let (_, segment) = log.segments();
         self.files + (segment - self.segment) as usize
     }
@@ -74,7 +74,7 @@ pub struct Disk<F> {
     /// The file locations of the log's entries, from which the current state learns where its
     /// values are.
     positions: Arc<LogPositions>,
-    count: FileCount,
+    file_count: FileCount,
     /// The index of the newest complete state file; 0 if there is none.
     saved_index: Index,
     /// An empty write that repeats the state of the last write.
@@ -121,9 +121,9 @@ impl<F: Files> Disk<F> {
         saved_index: Index,
         used: &BTreeSet<FileId>,
     ) -> Result<Disk<F>, StoreError> {
-        let count = FileCount::new(used.len(), &log);
+        let file_count = FileCount::new(used.len(), &log);
         let (first_segment, _) = log.segments();
-        values.current().set_older(first_segment, used.clone());
+        values.current().set_older_files(first_segment, used.clone());
 
         let last_write = empty_write(stored);
         let is_in_doubt = Flag::DroppedTornWrite.is_set(log.files());
@@ -132,7 +132,7 @@ impl<F: Files> Disk<F> {
             log,
             values: values.clone(),
             positions,
-            count,
+            file_count,
             saved_index,
             last_write,
             recent_bytes: 0,
@@ -227,7 +227,7 @@ impl<F: Files> Disk<F> {
         let smallest = self.values.segment_bytes();
         let most = (free / smallest as u64 / MAX_SEGMENT_GROWTH as u64)
             .min(MAX_SEGMENT_GROWTH as u64) as usize;
-        let for_files = self.count.now(&self.log) / FILES_PER_GROWTH;
+        let for_files = self.file_count.current(&self.log) / FILES_PER_GROWTH;
         let for_writes = WRITES_PER_SEGMENT * bytes / smallest;
         for_files.max(for_writes).max(1).min(most) * smallest
     }
@@ -400,12 +400,12 @@ impl<F: Files> Disk<F> {
             // unreadable values.
             self.values
                 .current()
-                .set_older(first_segment, &saved.used_files - &saved.salvaged_files);
+                .set_older_files(first_segment, &saved.used_files - &saved.salvaged_files);
             let unused = self.unused_files(&saved.used_files)?;
             let revision = snapshot.state.keys.revision();
             self.values.set_unused(storage.generation(), revision, unused);
 
-            self.count = FileCount::new(saved.used_files.len(), &self.log);
+            self.file_count = FileCount::new(saved.used_files.len(), &self.log);
             has_more = saved.salvaged_files.iter().any(|file| self.is_in_log(*file));
             storage.damage().on_emptied(saved.salvaged_files.iter().copied());
         }

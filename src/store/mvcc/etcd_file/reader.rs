@@ -17,9 +17,9 @@ pub struct Reader<R> {
 /// A node, and how far it has been read.
 struct Node {
     bytes: Vec<u8>,
-    next: usize,
+    next_element: usize,
     /// Where the key and the value of the previous element end.
-    read_to: usize,
+    previous_element_end: usize,
 }
 
 /// The keys and values of one tree.
@@ -114,7 +114,11 @@ impl<R: Read + Seek> Reader<R> {
         let pages_left = self.meta.pages;
         let mut pairs = Pairs { reader: self, path: Vec::new(), pages_left, last_key: None };
         if root == 0 {
-            pairs.path.push(Node { bytes: inline.into(), next: 0, read_to: 0 });
+            pairs.path.push(Node {
+                bytes: inline.into(),
+                next_element: 0,
+                previous_element_end: 0,
+            });
         } else {
             pairs.descend(root)?;
         }
@@ -136,7 +140,7 @@ impl<R: Read + Seek> Pairs<'_, R> {
         self.pages_left -= taken;
         bytes.resize((taken * *page_bytes) as usize, 0);
         input.read_exact(&mut bytes[*page_bytes as usize..])?;
-        self.path.push(Node { bytes, next: 0, read_to: 0 });
+        self.path.push(Node { bytes, next_element: 0, previous_element_end: 0 });
         Ok(())
     }
 
@@ -147,12 +151,12 @@ impl<R: Read + Seek> Pairs<'_, R> {
             if kind != BRANCH && kind != LEAF {
                 return Err(corruption_error("a tree has a page of another kind"));
             }
-            if node.next == count as usize {
+            if node.next_element == count as usize {
                 self.path.pop();
                 continue;
             }
-            let element = HEADER_BYTES + node.next * ELEMENT_BYTES;
-            node.next += 1;
+            let element = HEADER_BYTES + node.next_element * ELEMENT_BYTES;
+            node.next_element += 1;
             let field = |at, size| read_integer(&node.bytes, element + at, size);
             if kind == BRANCH {
                 let child = field(8, 8)?;
@@ -163,10 +167,10 @@ impl<R: Read + Seek> Pairs<'_, R> {
             let key_bytes = field(8, 4)? as usize;
             let end = start + key_bytes + field(12, 4)? as usize;
             // Elements that overlap could make a small file yield any amount of data.
-            let pair = node.bytes.get(start..end).filter(|_| start >= node.read_to);
+            let pair = node.bytes.get(start..end).filter(|_| start >= node.previous_element_end);
             let (key, value) =
                 pair.ok_or_else(|| corruption_error("a leaf is invalid"))?.split_at(key_bytes);
-            node.read_to = end;
+            node.previous_element_end = end;
             if self.last_key.as_deref().is_some_and(|last| last >= key) {
                 return Err(corruption_error("its keys are out of order"));
             }

@@ -77,7 +77,7 @@ pub struct ReadIndexResponse {
     /// The leader's commit index, if `index` is higher because followers may have committed early
     /// (rule R93).
     #[prost(uint64, optional, tag = "4")]
-    committed: Option<Index>,
+    leader_commit: Option<Index>,
 }
 
 impl ReadIndexResponse {
@@ -93,7 +93,7 @@ impl ReadIndexResponse {
             (Some(Query::IsCaughtUp(_)), ReadResult::Behind) => 0,
             (query, result) => unreachable!("{result:?} does not answer {query:?}"),
         };
-        ReadIndexResponse { request: ask, index, value, committed: None }
+        ReadIndexResponse { request: ask, index, value, leader_commit: None }
     }
 
     /// Raises the read index to `announced`, because followers may have committed and served the
@@ -103,13 +103,13 @@ impl ReadIndexResponse {
         if announced <= self.index {
             return self;
         }
-        ReadIndexResponse { index: announced, committed: Some(self.index), ..self }
+        ReadIndexResponse { index: announced, leader_commit: Some(self.index), ..self }
     }
 
     /// The read index for a read of users and roles. Entries that followers commit early never
     /// change those, so the leader's commit index is enough.
     pub fn index_for_users(&self) -> Index {
-        self.committed.unwrap_or(self.index)
+        self.leader_commit.unwrap_or(self.index)
     }
 
     /// The index that the requesting follower must apply before it answers its client.

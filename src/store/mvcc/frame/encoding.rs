@@ -30,7 +30,7 @@ const FETCH_RESPONSE: u32 = 22;
 const STATE_REQUEST: u32 = 23;
 const STATE: u32 = 24;
 const PAUSED: u32 = 25;
-const WATCHING: u32 = 26;
+const WATCHED_TOPICS: u32 = 26;
 /// The following kinds are sent only to members that have sent [`FrameExtension::sync_us`].
 const PING: u32 = 27;
 const PONG: u32 = 28;
@@ -66,7 +66,7 @@ pub(super) struct FrameFields {
     pub leader: Option<u32>,
     /// The members that have accepted an append, as bits by rank.
     #[prost(uint32, tag = "11")]
-    pub accepted: u32,
+    pub accepted_by: u32,
     #[prost(uint32, repeated, tag = "12")]
     pub route: Vec<u32>,
     #[prost(uint64, tag = "13")]
@@ -90,27 +90,27 @@ pub(super) struct FrameFields {
     pub refusal: Vec<u64>,
     /// The round, last index and members of a repeated acknowledgement.
     #[prost(uint64, repeated, tag = "22")]
-    pub repeated: Vec<u64>,
+    pub repeated_ack: Vec<u64>,
     #[prost(message, optional, tag = "23")]
-    pub ask: Option<ReadIndexRequest>,
+    pub read_index_request: Option<ReadIndexRequest>,
     #[prost(message, optional, tag = "24")]
-    pub answer: Option<ReadIndexResponse>,
+    pub read_index_response: Option<ReadIndexResponse>,
     #[prost(message, optional, tag = "40")]
-    pub fetch: Option<FetchRequest>,
+    pub fetch_request: Option<FetchRequest>,
     #[prost(message, optional, tag = "41")]
-    pub copies: Option<FetchResponse>,
+    pub fetch_response: Option<FetchResponse>,
     #[prost(bytes = "vec", tag = "42")]
     pub topics: Vec<u8>,
     #[prost(message, optional, tag = "43")]
-    pub meter: Option<DiskCounters>,
+    pub disk_counters: Option<DiskCounters>,
     #[prost(message, repeated, tag = "44")]
-    pub traced: Vec<TracedWrite>,
+    pub traced_writes: Vec<TracedWrite>,
     #[prost(uint64, tag = "45")]
     pub gap_us: u64,
     #[prost(bool, tag = "46")]
     pub has_no_lease: bool,
     #[prost(uint64, optional, tag = "47")]
-    pub announced: Option<u64>,
+    pub early_commit_index: Option<u64>,
     #[prost(uint64, optional, tag = "48")]
     pub sync_us: Option<u64>,
     #[prost(message, optional, tag = "49")]
@@ -151,11 +151,11 @@ fn command_as_bytes(command: &Arc<[u8]>) -> Bytes {
 impl FrameFields {
     pub fn of(frame: &Frame) -> FrameFields {
         let FrameExtension {
-            disk_counters: meter,
-            traced_writes: traced,
+            disk_counters,
+            traced_writes,
             batch_gap_us: gap_us,
             has_no_lease,
-            early_commit_index: announced,
+            early_commit_index,
             sync_us,
             transfer_reason,
             has_lost_majority,
@@ -163,11 +163,11 @@ impl FrameFields {
         let head = FrameFields {
             number: frame.number,
             term: frame.term,
-            meter,
-            traced,
+            disk_counters,
+            traced_writes,
             gap_us,
             has_no_lease,
-            announced,
+            early_commit_index,
             sync_us,
             transfer_reason,
             has_lost_majority,
@@ -184,24 +184,26 @@ impl FrameFields {
                 FrameFields { kind: FORWARD, commands, ..head }
             }
             Body::ReadIndexRequest(ask) => {
-                FrameFields { kind: READ_INDEX_REQUEST, ask: Some(*ask), ..head }
+                FrameFields { kind: READ_INDEX_REQUEST, read_index_request: Some(*ask), ..head }
             }
-            Body::ReadIndexResponse(answer) => {
-                FrameFields { kind: READ_INDEX_RESPONSE, answer: Some(*answer), ..head }
-            }
+            Body::ReadIndexResponse(answer) => FrameFields {
+                kind: READ_INDEX_RESPONSE,
+                read_index_response: Some(*answer),
+                ..head
+            },
             Body::Snapshot => FrameFields { kind: SNAPSHOT, ..head },
             Body::Alive => FrameFields { kind: ALIVE, ..head },
             Body::FetchRequest(fetch) => {
-                FrameFields { kind: FETCH_REQUEST, fetch: Some(fetch.clone()), ..head }
+                FrameFields { kind: FETCH_REQUEST, fetch_request: Some(fetch.clone()), ..head }
             }
             Body::FetchResponse(copies) => {
-                FrameFields { kind: FETCH_RESPONSE, copies: Some(copies.clone()), ..head }
+                FrameFields { kind: FETCH_RESPONSE, fetch_response: Some(copies.clone()), ..head }
             }
             Body::StateRequest(index) => FrameFields { kind: STATE_REQUEST, index: *index, ..head },
             Body::StateResponse => FrameFields { kind: STATE, ..head },
             Body::Paused(length) => FrameFields { kind: PAUSED, round_trip_us: length.0, ..head },
             Body::WatchedTopics(topics) => {
-                FrameFields { kind: WATCHING, topics: topics.encode(), ..head }
+                FrameFields { kind: WATCHED_TOPICS, topics: topics.encode(), ..head }
             }
             Body::Survey(number, step) => FrameFields { round: *number, ..head }.with_step(step),
         }
@@ -249,7 +251,7 @@ impl FrameFields {
                 commit: append.commit,
                 flag: append.wants_answer,
                 leader: Some(append.leader.0.into()),
-                accepted: append.accepted.0,
+                accepted_by: append.accepted.0,
                 route: append.route.iter().map(|hop| hop.0.into()).collect(),
                 promise_us: append.promise.0,
                 terms: append.entries.iter().map(|entry| entry.term).collect(),
@@ -268,11 +270,11 @@ impl FrameFields {
             RaftMessage::AppendReply(reply) => FrameFields {
                 round: reply.round,
                 index: reply.through,
-                accepted: reply.members.0,
+                accepted_by: reply.members.0,
                 refusal: reply.refusal.map_or(Vec::new(), |Refusal { refused, hint }| {
                     vec![refused, hint.term, hint.first, hint.last]
                 }),
-                repeated: reply.repeated.map_or(Vec::new(), |earlier| {
+                repeated_ack: reply.repeated.map_or(Vec::new(), |earlier| {
                     vec![earlier.round, earlier.through, earlier.members.0.into()]
                 }),
                 ..self
@@ -297,16 +299,16 @@ impl FrameFields {
         let commands = std::mem::take(&mut self.commands).into_iter().map(|it| Arc::from(&*it));
         let body = match self.kind {
             FORWARD => Body::Forward(commands.collect()),
-            READ_INDEX_REQUEST => Body::ReadIndexRequest(self.ask?),
-            READ_INDEX_RESPONSE => Body::ReadIndexResponse(self.answer?),
+            READ_INDEX_REQUEST => Body::ReadIndexRequest(self.read_index_request?),
+            READ_INDEX_RESPONSE => Body::ReadIndexResponse(self.read_index_response?),
             SNAPSHOT => Body::Snapshot,
             ALIVE => Body::Alive,
-            FETCH_REQUEST => Body::FetchRequest(self.fetch?),
-            FETCH_RESPONSE => Body::FetchResponse(self.copies?),
+            FETCH_REQUEST => Body::FetchRequest(self.fetch_request?),
+            FETCH_RESPONSE => Body::FetchResponse(self.fetch_response?),
             STATE_REQUEST => Body::StateRequest(self.index),
             STATE => Body::StateResponse,
             PAUSED => Body::Paused(Micros(self.round_trip_us)),
-            WATCHING => Body::WatchedTopics(Topics::decode(&self.topics)?.into()),
+            WATCHED_TOPICS => Body::WatchedTopics(Topics::decode(&self.topics)?.into()),
             PING | PONG | REPORT | TEST_BANDWIDTH => Body::Survey(self.round, self.step()),
             _ if commands.len() != self.terms.len() => return None,
             _ => {
@@ -316,11 +318,11 @@ impl FrameFields {
             }
         };
         let extension = FrameExtension {
-            disk_counters: self.meter,
-            traced_writes: self.traced,
+            disk_counters: self.disk_counters,
+            traced_writes: self.traced_writes,
             batch_gap_us: self.gap_us,
             has_no_lease: self.has_no_lease,
-            early_commit_index: self.announced,
+            early_commit_index: self.early_commit_index,
             sync_us: self.sync_us,
             transfer_reason: self.transfer_reason,
             has_lost_majority: self.has_lost_majority,
@@ -331,7 +333,7 @@ impl FrameFields {
     fn message(&self, entries: Arc<[Entry]>) -> Option<RaftMessage> {
         let FrameFields { term, round, question, flag, .. } = *self;
         let cause = *Cause::ALL.get(self.cause as usize)?;
-        let accepted = self.accepted.into();
+        let accepted = self.accepted_by.into();
         let last = Position { term: self.other_term, index: self.index };
         Some(match Kind::ALL.get(self.kind as usize)? {
             Kind::Append => {
@@ -368,7 +370,7 @@ impl FrameFields {
                     }
                     _ => return None,
                 },
-                repeated: match self.repeated[..] {
+                repeated: match self.repeated_ack[..] {
                     [] => None,
                     [round, through, bits] => {
                         Some(Repeated { round, through, members: members(bits)? })

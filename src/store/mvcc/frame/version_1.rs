@@ -25,9 +25,9 @@ struct Envelope {
     #[prost(bytes = "bytes", repeated, tag = "5")]
     commands: Vec<Bytes>,
     #[prost(message, optional, tag = "6")]
-    ask: Option<ReadIndexRequest>,
+    read_index_request: Option<ReadIndexRequest>,
     #[prost(message, optional, tag = "7")]
-    answer: Option<ReadIndexResponse>,
+    read_index_response: Option<ReadIndexResponse>,
     #[prost(bool, tag = "8")]
     snapshot: bool,
 }
@@ -40,9 +40,27 @@ const UNKNOWN_MEMBER: u32 = 0xFFFF;
 pub fn encode(frame: &Frame) -> Option<Vec<u8>> {
     let fields = FrameFields::of(frame);
     let json = to_json(&fields).map_or(Vec::new(), |json| json.to_string().into_bytes());
-    let FrameFields { number, term, kind, terms, commands, ask, answer, .. } = fields;
+    let FrameFields {
+        number,
+        term,
+        kind,
+        terms,
+        commands,
+        read_index_request,
+        read_index_response,
+        ..
+    } = fields;
     let snapshot = kind == SNAPSHOT;
-    let envelope = Envelope { number, term, json, terms, commands, ask, answer, snapshot };
+    let envelope = Envelope {
+        number,
+        term,
+        json,
+        terms,
+        commands,
+        read_index_request,
+        read_index_response,
+        snapshot,
+    };
     (kind != ALIVE).then(|| envelope.encode_to_vec())
 }
 
@@ -50,7 +68,8 @@ pub fn encode(frame: &Frame) -> Option<Vec<u8>> {
 /// ignores the keys of the others.
 fn to_json(fields: &FrameFields) -> Option<Value> {
     let id = |rank: u32| format!("{rank:04X}");
-    let accepted = Vec::from_iter((0..32).filter(|rank| fields.accepted >> rank & 1 == 1).map(id));
+    let accepted =
+        Vec::from_iter((0..32).filter(|rank| fields.accepted_by >> rank & 1 == 1).map(id));
     let position = [fields.other_term, fields.index];
     Some(json!({
         "src": id(0), "dst": id(0), "leader": id(fields.leader.unwrap_or(UNKNOWN_MEMBER)), "n": 0,
@@ -72,12 +91,20 @@ fn to_json(fields: &FrameFields) -> Option<Value> {
 
 /// Decodes a frame; `None` if it is malformed.
 pub fn decode(bytes: &[u8]) -> Option<Frame> {
-    let Envelope { number, term, json, terms, commands, ask, answer, snapshot } =
-        Envelope::decode(bytes).ok()?;
+    let Envelope {
+        number,
+        term,
+        json,
+        terms,
+        commands,
+        read_index_request,
+        read_index_response,
+        snapshot,
+    } = Envelope::decode(bytes).ok()?;
     let kinds = [
         (!commands.is_empty(), FORWARD),
-        (ask.is_some(), READ_INDEX_REQUEST),
-        (answer.is_some(), READ_INDEX_RESPONSE),
+        (read_index_request.is_some(), READ_INDEX_REQUEST),
+        (read_index_response.is_some(), READ_INDEX_RESPONSE),
         (snapshot, SNAPSHOT),
     ];
     let core = if json.is_empty() {
@@ -88,7 +115,8 @@ pub fn decode(bytes: &[u8]) -> Option<Frame> {
     } else {
         from_json(&serde_json::from_slice(&json).ok()?)?
     };
-    FrameFields { number, term, terms, commands, ask, answer, ..core }.into_frame()
+    FrameFields { number, term, terms, commands, read_index_request, read_index_response, ..core }
+        .into_frame()
 }
 
 fn from_json(json: &Value) -> Option<FrameFields> {
@@ -107,7 +135,7 @@ fn from_json(json: &Value) -> Option<FrameFields> {
         commit: number("commit"),
         flag: json["answer"] == true || json["granted"] == true,
         leader: rank(&json["leader"]),
-        accepted: accepted.try_fold(0, |bits, id| Some(bits | 1_u32.checked_shl(rank(id)?)?))?,
+        accepted_by: accepted.try_fold(0, |bits, id| Some(bits | 1_u32.checked_shl(rank(id)?)?))?,
         route: list("route").map(rank).collect::<Option<_>>()?,
         promise_us: number("promise_us"),
         election_timeout_us: number("election_timeout_us"),

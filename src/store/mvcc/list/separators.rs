@@ -16,7 +16,7 @@ pub(super) struct Separators {
     /// The common prefix of all the keys.
     prefix: Box<[u8]>,
     /// The eight bytes of each key that follow the prefix.
-    heads: Vec<u64>,
+    abbreviated_keys: Vec<u64>,
 }
 
 /// The first eight bytes, filled up with zeros. A lower head means a lower key.
@@ -33,17 +33,17 @@ impl Separators {
         let (first, last) = (keys.first()?, keys.last()?);
         let pairs = first.iter().zip(*last).take(MAX_PREFIX_BYTES);
         let shared = pairs.take_while(|(one, other)| one == other).count();
-        let heads = keys.iter().map(|key| key_prefix_as_u64(&key[shared..])).collect();
-        Some(Separators { prefix: first[..shared].into(), heads })
+        let abbreviated_keys = keys.iter().map(|key| key_prefix_as_u64(&key[shared..])).collect();
+        Some(Separators { prefix: first[..shared].into(), abbreviated_keys })
     }
 
     /// A copy of these separators with `key` inserted at `place`. `None` if the key lacks their
     /// prefix.
     pub fn with_inserted(&self, place: usize, key: &[u8]) -> Option<Separators> {
         let rest = key.strip_prefix(&*self.prefix)?;
-        let (lower, upper) = self.heads.split_at(place);
-        let heads = [lower, &[key_prefix_as_u64(rest)], upper].concat();
-        Some(Separators { prefix: self.prefix.clone(), heads })
+        let (lower, upper) = self.abbreviated_keys.split_at(place);
+        let abbreviated_keys = [lower, &[key_prefix_as_u64(rest)], upper].concat();
+        Some(Separators { prefix: self.prefix.clone(), abbreviated_keys })
     }
 
     /// The positions of the separators that the stored bytes cannot distinguish from `key`. Earlier
@@ -52,11 +52,14 @@ impl Separators {
         let (start, rest) = key.split_at(key.len().min(self.prefix.len()));
         match start.cmp(&self.prefix) {
             Ordering::Less => 0..0,
-            Ordering::Greater => self.heads.len()..self.heads.len(),
+            Ordering::Greater => self.abbreviated_keys.len()..self.abbreviated_keys.len(),
             Ordering::Equal => {
                 let wanted = key_prefix_as_u64(rest);
-                let lower = self.heads.partition_point(|head| *head < wanted);
-                let equal = self.heads[lower..].iter().take_while(|head| **head == wanted).count();
+                let lower = self.abbreviated_keys.partition_point(|head| *head < wanted);
+                let equal = self.abbreviated_keys[lower..]
+                    .iter()
+                    .take_while(|head| **head == wanted)
+                    .count();
                 lower..lower + equal
             }
         }

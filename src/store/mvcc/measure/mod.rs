@@ -12,5 +12,5 @@ pub(crate) use costs::UniqueEntryBytes;
 pub use costs::{
     CostCounters, CostLowerBound, DisjointRequests, ExtraFollowerReason, Purpose, Traffic,
 };
-pub(crate) use timeline::{Agreement, LeaderWrite, RequestProgress};
 pub use timeline::{Bottleneck, ExpensiveWrite, RequestTimeline};
+pub(crate) use timeline::{LeaderWrite, QuorumConfirmation, RequestProgress};

@@ -23,7 +23,7 @@ pub enum Bottleneck {
 
 /// When and how a write was committed, or leadership was confirmed for some reads.
 #[derive(Clone, Copy, Debug)]
-pub struct Agreement {
+pub struct QuorumConfirmation {
     /// When this member learned of the commit or confirmation.
     pub at: Micros,
     /// The last thing that the commit or confirmation waited for.
@@ -40,7 +40,7 @@ pub struct RequestProgress {
     /// When the request was last proposed, or passed to the leader.
     pub dispatched_at: Option<Micros>,
     /// Set when the leader has answered this read.
-    pub confirmation: Option<Agreement>,
+    pub confirmation: Option<QuorumConfirmation>,
 }
 
 impl RequestProgress {
@@ -91,9 +91,9 @@ pub struct RequestTimeline {
     /// The time from the commit or confirmation until enough entries were applied to answer.
     pub apply_time: Micros,
     /// Whether the request was committed or confirmed. Otherwise it has failed.
-    pub is_agreed: bool,
+    pub has_reached_quorum: bool,
     /// How many requests shared this request's messages and fsyncs. 0 if it needed none.
-    pub shared_by: u32,
+    pub batch_size: u32,
     /// Whether there was no leader at some time.
     pub saw_election: bool,
     /// Another write that was applied meanwhile, and took much work.

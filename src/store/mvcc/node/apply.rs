@@ -7,7 +7,7 @@ use super::action::Action;
 use super::clients::RequestOutcome;
 use super::parts::ClientRequest;
 use crate::api::{AlarmRequest, alarm, alarm_action};
-use crate::apply::{ApplyResult, OwnResult};
+use crate::apply::{ApplyResult, LocalWriteResult};
 use crate::command::Write;
 
 /// The most entries in one apply job. The limit exists because clients are answered only when the
@@ -61,7 +61,7 @@ impl Node {
         if let Some(write) = applied.last_expensive_write {
             self.stats.on_expensive_write(now, write);
         }
-        for OwnResult { index, request, result } in applied.results {
+        for LocalWriteResult { index, request, result } in applied.results {
             if let Some((_, timeline)) =
                 self.finish_request(request, RequestOutcome::Applied(index))
             {

@@ -54,7 +54,7 @@ impl Node {
     pub(super) fn enforce_budget(&mut self) {
         let Some(mut budget_controller) = self.leadership.budget_controller.take() else { return };
         let me = self.origin.member;
-        budget_controller.spending.on_meter(self.now, me, self.stats.disk_meter());
+        budget_controller.spending.on_disk_counters(self.now, me, self.stats.disk_meter());
         if self.leadership.proposals.is_idle() {
             budget_controller.spending.on_idle(self.now);
         }

@@ -9,7 +9,7 @@ use prost::Message;
 use super::Node;
 use super::action::Action;
 use super::names::{client_address, request_number};
-use super::parts::{ClientRequest, Dispatch, FinishedRequest};
+use super::parts::{ClientRequest, DispatchContext, FinishedRequest};
 use crate::command::{Caller, Command, RequestId, Write};
 use crate::control::RequestKind;
 use crate::error::Error;
@@ -157,7 +157,7 @@ impl Node {
             return;
         };
 
-        let dispatch = Dispatch {
+        let dispatch = DispatchContext {
             now: self.now,
             term: self.raft.term(),
             is_local: self.raft.is_leader(),
@@ -262,14 +262,14 @@ impl Node {
         };
         assert!(index.is_none() || work.is_write(), "an entry answers the read {id}");
 
-        let writing_since = self.writer.in_progress().map(|write| write.started_at);
+        let log_write_started_at = self.writer.in_progress().map(|write| write.started_at);
         let is_avoidable = matches!(work, ClientRequest::WatchRead);
         let ended = FinishedRequest {
             is_read: !work.is_write(),
             is_avoidable,
             progress,
             index,
-            writing_since,
+            log_write_started_at,
         };
         let reads = self.settings.tuning.reads;
         let timeline = self.stats.on_request_ended(self.now, &self.raft, reads, &ended);

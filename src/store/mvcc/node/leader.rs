@@ -51,7 +51,7 @@ impl Node {
         ask: ReadIndexRequest,
     ) {
         self.leadership.load_shares.on_request(self.now, from, 0);
-        let work = LeaderWork::Answer(PendingReadIndex {
+        let work = LeaderWork::AnswerReadIndex(PendingReadIndex {
             from,
             request: ask,
             early_commit_index: self.highest_early_commit_index(),
@@ -75,7 +75,7 @@ impl Node {
         for confirmed in self.leadership.confirmations.take_confirmed() {
             match confirmed.work {
                 LeaderWork::ExpireLeases(time) => self.propose_expiries(time),
-                LeaderWork::Answer(question) => {
+                LeaderWork::AnswerReadIndex(question) => {
                     match self.result_for(question.request, confirmed.commit) {
                         Some(result) => self.answer(question, confirmed.commit, result),
                         // Try again when the next apply job has ended.

@@ -81,7 +81,7 @@ pub struct Node {
     /// The applied state. Only a finished apply job or a leader's snapshot replaces it.
     state: State,
     /// No unapplied entry up to this index changes users or roles.
-    same_users_through: Index,
+    auth_unchanged_through: Index,
 
     outbox: Outbox,
     requests: Requests,
@@ -117,22 +117,23 @@ impl Node {
         now: Micros,
         recovered: RecoveredState,
     ) -> Node {
-        let RecoveredState { stored, state, incarnation, incarnations, replayed, .. } = recovered;
+        let RecoveredState { raft_state, state, incarnation, incarnations, replayed_log, .. } =
+            recovered;
         let origin = Origin { member: me, incarnation };
         // An entry of an earlier start must not answer a request of this one (rule R67).
-        let requests = if may_reuse_incarnation(incarnation, stored.joined_in) {
-            Requests::numbered_at_random(seed)
+        let requests = if may_reuse_incarnation(incarnation, raft_state.joined_in) {
+            Requests::with_random_first_id(seed)
         } else {
             Requests::default()
         };
-        let mut raft = Raft::restore(me, RANKS, settings.first_tuning(), seed, now, stored);
+        let mut raft = Raft::restore(me, RANKS, settings.first_tuning(), seed, now, raft_state);
         raft.check_disk(incarnation, seed, incarnations);
         raft.manage();
         if let Some(loss) = recovered.loss {
             raft.recover_from(loss);
         }
         raft.begin_vote_restriction(now, recovered.has_dropped_torn_write);
-        let mut snapshotter = Snapshotter::new(replayed);
+        let mut snapshotter = Snapshotter::new(replayed_log);
         if recovered.lacks_parity {
             snapshotter.request_soon(&state.keys);
         }
@@ -151,7 +152,7 @@ impl Node {
             now,
             raft,
             state,
-            same_users_through: 0,
+            auth_unchanged_through: 0,
             outbox,
             requests,
             subscription: Subscription::default(),

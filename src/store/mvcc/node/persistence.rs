@@ -193,7 +193,10 @@ impl Node {
             return Some(DiskFault::FilesLost);
         }
         let write = self.writer.in_progress().filter(|_| self.is_stalled(self.now))?;
-        Some(DiskFault::Stalled { after: write.after, began_at: write.started_at })
+        Some(DiskFault::Stalled {
+            previous_index: write.previous_index,
+            began_at: write.started_at,
+        })
     }
 
     /// Compares the progress of a member whose disk has a fault with that of the others.

@@ -99,7 +99,7 @@ impl Node {
             command,
             origin,
             request,
-            revokes,
+            revoked_lease,
             arrived_at: since,
             changes_only_keys,
             ..
@@ -123,7 +123,7 @@ impl Node {
         if origin == self.origin {
             self.requests.on_proposed(self.now, request);
         }
-        if let Some(lease) = revokes {
+        if let Some(lease) = revoked_lease {
             self.leadership.leases.on_revocation_proposed(lease, index);
         }
     }

@@ -135,7 +135,7 @@ impl Node {
     pub(super) fn on_state_arrived(&mut self, arrived: &State) {
         self.snapshotter.on_files_added();
         let damage = arrived.keys.damage().expect("a received state has files");
-        let lacks_values = damage.summary().has_background;
+        let lacks_values = damage.summary().has_background_repairs;
         if lacks_values {
             let log = self.raft.log();
             let unapplied = log.range(self.state.index + 1, log.last_index());

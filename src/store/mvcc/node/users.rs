@@ -25,11 +25,11 @@ impl Node {
         if !self.requests.has_auth_reads() {
             return;
         }
-        let mut through = self.same_users_through.max(self.state.index);
+        let mut through = self.auth_unchanged_through.max(self.state.index);
         while through < self.raft.commit() && !self.changes_users(through + 1) {
             through += 1;
         }
-        self.same_users_through = through;
+        self.auth_unchanged_through = through;
         for id in self.requests.take_auth_reads(through) {
             if let Some((_, timeline)) = self.finish_request(id, RequestOutcome::Read) {
                 self.outbox.push(Action::ReplyToRead(id, Ok(ReadResult::Confirmed), timeline));

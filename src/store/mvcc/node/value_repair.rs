@@ -44,8 +44,8 @@ impl Node {
     }
 
     fn should_begin_fetch(&self, backlog: DamageSummary) -> bool {
-        let has_work = backlog.has_awaited
-            || (backlog.has_background && !self.must_save_repaired_values(backlog));
+        let has_work = backlog.has_awaited_repairs
+            || (backlog.has_background_repairs && !self.must_save_repaired_values(backlog));
         has_work && !self.repairs.has_round() && !self.repairs.has_given_up()
     }
 
@@ -69,9 +69,9 @@ impl Node {
         self.start_repair_job(backlog);
 
         // Wait for the missing copies, so that one snapshot can store all values of a damaged file.
-        let lacks_values = backlog.has_awaited || backlog.has_background;
+        let lacks_values = backlog.has_awaited_repairs || backlog.has_background_repairs;
         let expects_copies = lacks_values && !self.repairs.has_given_up();
-        let expects_more = expects_copies || backlog.has_unchecked;
+        let expects_more = expects_copies || backlog.has_unchecked_files;
         let is_settled = !expects_more && !self.repairs.is_job_running();
         let has_unsaved = backlog.repaired_bytes > 0 || backlog.has_bad_files;
         if (has_unsaved && is_settled) || self.must_save_repaired_values(backlog) {
@@ -108,7 +108,7 @@ impl Node {
         let can_start_job = !self.repairs.is_job_running();
         let has_work = backlog.has_findings
             || self.should_begin_fetch(backlog)
-            || (backlog.has_unchecked && can_start_job);
+            || (backlog.has_unchecked_files && can_start_job);
         if has_work {
             return self.now;
         }
@@ -208,7 +208,7 @@ impl Node {
             self.take_copies_from_memory();
         }
         // A member that is cut off has learnt nothing, and asks again.
-        if round.answers.is_empty() && !round.awaited_members.is_empty() {
+        if round.applied_indexes.is_empty() && !round.awaited_members.is_empty() {
             return;
         }
         for version in &round.versions {
@@ -231,7 +231,7 @@ impl Node {
     /// brought no copy of it.
     fn resolve_blocked_entry(&mut self, version: &Version, round: &FetchRound) {
         let blocked: Index = self.state.index + 1;
-        let past = round.answers.iter().filter(|(_, applied)| *applied >= blocked);
+        let past = round.applied_indexes.iter().filter(|(_, applied)| *applied >= blocked);
         // Prefer the leader, because only a leader's snapshot may also be ahead of this member's
         // log.
         let best = past.max_by_key(|(member, _)| Some(*member) == self.raft.leader());
@@ -239,7 +239,7 @@ impl Node {
             return self.send(member, Body::StateRequest(blocked));
         }
         // A member that is silent or behind may yet apply the entry with the value.
-        let are_all_here = round.answers.iter().all(|(_, applied)| *applied + 1 == blocked);
+        let are_all_here = round.applied_indexes.iter().all(|(_, applied)| *applied + 1 == blocked);
         if round.awaited_members.is_empty() && are_all_here {
             self.applier.skip_lost_values();
             let event =
@@ -263,7 +263,7 @@ impl Node {
         }
         let task = if let Some((member, fetch)) = self.repairs.take_fetch() {
             RepairJobKind::ServeCopies(member, fetch)
-        } else if backlog.has_unchecked {
+        } else if backlog.has_unchecked_files {
             RepairJobKind::CheckFiles(self.damage().take_unchecked())
         } else if let Some(step) = self.scrub.take_step(self.now, &self.state.keys) {
             RepairJobKind::Scrub(step)
@@ -280,8 +280,10 @@ impl Node {
         self.now = now;
         self.repairs.end_job();
         match result.0 {
-            TaskResult::Served(member, copies) => self.send(member, Body::FetchResponse(copies)),
-            TaskResult::Checked => {}
+            TaskResult::CopiesServed(member, copies) => {
+                self.send(member, Body::FetchResponse(copies))
+            }
+            TaskResult::FilesChecked => {}
             TaskResult::Scrubbed(next) => self.scrub.continue_at(next),
         }
     }

@@ -15,18 +15,18 @@ pub(super) struct ValueLoader {
     /// How many versions the response has so far.
     count: usize,
     /// The versions whose values are left for later. `None` if values are read at once.
-    pub missing: Option<MissingValues>,
+    pub deferred_values: Option<MissingValues>,
 }
 
 impl ValueLoader {
     /// A loader that reads from the disk.
     pub const fn eager(limit: ReadLimit) -> ValueLoader {
-        ValueLoader { limit, count: 0, missing: None }
+        ValueLoader { limit, count: 0, deferred_values: None }
     }
 
     /// A loader that takes only the values that are in memory.
     pub const fn lazy(limit: ReadLimit) -> ValueLoader {
-        ValueLoader { limit, count: 0, missing: Some(Vec::new()) }
+        ValueLoader { limit, count: 0, deferred_values: Some(Vec::new()) }
     }
 
     /// Counts the next version of the response with its value, and returns its position.
@@ -39,7 +39,7 @@ impl ValueLoader {
     /// The next version of the response.
     pub fn load(&mut self, keys: &Keys, version: &Version) -> Result<KeyValue, Error> {
         let position = self.admit(version)?;
-        let Some(missing) = &mut self.missing else { return keys.load(version) };
+        let Some(missing) = &mut self.deferred_values else { return keys.load(version) };
         let value = keys.values().in_memory(version);
         if value.is_none() {
             missing.push((position, version.clone()));
@@ -51,7 +51,7 @@ impl ValueLoader {
     pub fn load_all(&mut self, keys: &Keys, versions: &[&Version]) -> Result<Vec<KeyValue>, Error> {
         let mut loaded = Vec::with_capacity(versions.len());
         while let rest @ [next, ..] = &versions[loaded.len()..] {
-            let is_eager = self.missing.is_none();
+            let is_eager = self.deferred_values.is_none();
             let run = if is_eager { keys.values().read_run(rest) } else { Vec::new() };
             if run.is_empty() {
                 loaded.push(self.load(keys, next)?);

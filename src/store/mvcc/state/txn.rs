@@ -54,13 +54,13 @@ enum ResponseProgress {
 pub(super) struct Txn<'a> {
     keys: &'a mut Keys,
     /// The keys before the request, if it needs them after a write.
-    before: Option<&'a Keys>,
+    prior_keys: Option<&'a Keys>,
     leases: &'a Leases,
     response_progress: ResponseProgress,
     lost_value_policy: LostValuePolicy,
     /// How many ranges the response has so far, and those that are left to the client's thread.
-    ranges: usize,
-    deferred: Vec<DeferredRange>,
+    range_count: usize,
+    deferred_ranges: Vec<DeferredRange>,
     /// How many puts, ranges and deletions have run, and how many of them were puts that changed
     /// neither value nor lease.
     operations: usize,
@@ -87,11 +87,11 @@ fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Request> {
 }
 
 impl<'a> Txn<'a> {
-    /// A request that writes and [`needs_prior_state`] needs a clone of `keys` as `before`. Without
-    /// a `loader`, no response is built.
+    /// A request that writes and [`needs_prior_state`] needs a clone of `keys` as `prior_keys`.
+    /// Without a `loader`, no response is built.
     pub fn new(
         keys: &'a mut Keys,
-        before: Option<&'a Keys>,
+        prior_keys: Option<&'a Keys>,
         leases: &'a Leases,
         loader: Option<ValueLoader>,
         on_loss: LostValuePolicy,
@@ -99,24 +99,25 @@ impl<'a> Txn<'a> {
         let responding = loader.map_or(ResponseProgress::NotNeeded, ResponseProgress::Building);
         Txn {
             keys,
-            before,
+            prior_keys,
             leases,
             response_progress: responding,
             lost_value_policy: on_loss,
-            ranges: 0,
-            deferred: Vec::new(),
+            range_count: 0,
+            deferred_ranges: Vec::new(),
             operations: 0,
             no_op_puts: 0,
         }
     }
 
-    /// Runs a request. After an error, the caller must go back to `before`, if that is set.
+    /// Runs a request. After an error, the caller must go back to `prior_keys`, if that is set.
     pub fn run(mut self, request: &Request) -> Result<ResponseStatus, ApplyError> {
         self.check(request)?;
         let response = self.execute(request)?;
         Ok(match self.response_progress {
             ResponseProgress::Building(loader) => {
-                let mut draft = DraftResponse::new(response, self.keys, loader, self.deferred);
+                let mut draft =
+                    DraftResponse::new(response, self.keys, loader, self.deferred_ranges);
                 draft.is_no_op = self.operations > 0 && self.no_op_puts == self.operations;
                 ResponseStatus::Built(draft)
             }
@@ -126,8 +127,8 @@ impl<'a> Txn<'a> {
     }
 
     /// The keys before the request. Without a clone, this is called only before the first write.
-    fn before(&self) -> &Keys {
-        self.before.unwrap_or(self.keys)
+    fn prior_keys(&self) -> &Keys {
+        self.prior_keys.unwrap_or(self.keys)
     }
 
     /// Builds a part of the response, unless that is unwanted or has failed.
@@ -148,7 +149,7 @@ impl<'a> Txn<'a> {
     /// Whether all comparisons of `txn` hold.
     fn comparisons_hold(&self, txn: &TxnRequest) -> Result<bool, BlockedOnValue> {
         for compare in &txn.compare {
-            if !comparison_holds(self.before(), compare)? {
+            if !comparison_holds(self.prior_keys(), compare)? {
                 return Ok(false);
             }
         }
@@ -160,7 +161,7 @@ impl<'a> Txn<'a> {
     fn check(&self, request: &Request) -> Result<(), ApplyError> {
         match request {
             Request::Range(range) => {
-                self.before().resolve_revision(range.revision)?;
+                self.prior_keys().resolve_revision(range.revision)?;
             }
             Request::Put(put) => self.check_put(put)?,
             Request::DeleteRange(_) => {}
@@ -178,7 +179,7 @@ impl<'a> Txn<'a> {
             return Err(Error::LeaseNotFound);
         }
         let needs_old_version = put.ignore_value || put.ignore_lease;
-        if needs_old_version && self.before().get(&put.key).is_none() {
+        if needs_old_version && self.prior_keys().get(&put.key).is_none() {
             return Err(Error::KeyNotFound);
         }
         Ok(())
@@ -211,17 +212,17 @@ impl<'a> Txn<'a> {
     }
 
     fn range(&mut self, request: &RangeRequest) -> RangeResponse {
-        let position = self.ranges;
-        self.ranges += 1;
+        let position = self.range_count;
+        self.range_count += 1;
         let may_be_slow =
             !request.range_end.is_empty() || request.sort_target == sort_target::VALUE;
         let is_lazy = matches!(
             &self.response_progress,
-            ResponseProgress::Building(it) if it.missing.is_some()
+            ResponseProgress::Building(it) if it.deferred_values.is_some()
         );
         if may_be_slow && is_lazy {
             let keys = self.keys.clone();
-            self.deferred.push(DeferredRange { position, keys, request: request.clone() });
+            self.deferred_ranges.push(DeferredRange { position, keys, request: request.clone() });
             return RangeResponse::default();
         }
         self.respond(|keys, loader| range::read(keys, request, loader)).unwrap_or_default()

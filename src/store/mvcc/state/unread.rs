@@ -24,7 +24,7 @@ struct UnloadedValues {
     missing: MissingValues,
     /// The storage keeps the files of those values. It is `None` only if none is missing.
     storage: Option<ValueStorage>,
-    deferred: Vec<DeferredRange>,
+    deferred_ranges: Vec<DeferredRange>,
     /// The remaining read limit for the deferred ranges.
     limit: ReadLimit,
 }
@@ -33,7 +33,7 @@ struct UnloadedValues {
 #[derive(Clone, Debug)]
 pub struct DraftResponse {
     response: Response,
-    unread: Option<Box<UnloadedValues>>,
+    unloaded_values: Option<Box<UnloadedValues>>,
     pub(super) is_no_op: bool,
 }
 
@@ -68,7 +68,7 @@ impl UnloadedValues {
     /// The position and the bytes of the missing value, if a single value is all that the response
     /// lacks, and the operating system has that in memory.
     fn only_value_if_cached(&self) -> Option<(usize, Bytes)> {
-        let lacks_one_value = self.missing.len() == 1 && self.deferred.is_empty();
+        let lacks_one_value = self.missing.len() == 1 && self.deferred_ranges.is_empty();
         if !lacks_one_value {
             return None;
         }
@@ -99,31 +99,31 @@ impl UnloadedValues {
     fn run_ranges(&mut self, response: &mut Response) -> Result<(), Error> {
         let mut all = Vec::new();
         collect_ranges(response, &mut all);
-        while let Some(DeferredRange { position, keys, request }) = self.deferred.last() {
+        while let Some(DeferredRange { position, keys, request }) = self.deferred_ranges.last() {
             let mut loader = ValueLoader::eager(self.limit);
             *all[*position] = range::read(keys, request, &mut loader)?;
             self.limit = loader.limit;
-            self.deferred.pop();
+            self.deferred_ranges.pop();
         }
         Ok(())
     }
 }
 
 impl DraftResponse {
-    /// The `response` that `loader` has built from `keys`. It lacks the `deferred` ranges.
+    /// The `response` that `loader` has built from `keys`. It lacks the `deferred_ranges`.
     pub(super) fn new(
         response: Response,
         keys: &Keys,
         loader: ValueLoader,
-        deferred: Vec<DeferredRange>,
+        deferred_ranges: Vec<DeferredRange>,
     ) -> DraftResponse {
-        let missing = loader.missing.unwrap_or_default();
-        if missing.is_empty() && deferred.is_empty() {
+        let missing = loader.deferred_values.unwrap_or_default();
+        if missing.is_empty() && deferred_ranges.is_empty() {
             return response.into();
         }
         let storage = keys.values().storage().cloned();
-        let unread = UnloadedValues { missing, storage, deferred, limit: loader.limit };
-        DraftResponse { response, unread: Some(Box::new(unread)), is_no_op: false }
+        let unread = UnloadedValues { missing, storage, deferred_ranges, limit: loader.limit };
+        DraftResponse { response, unloaded_values: Some(Box::new(unread)), is_no_op: false }
     }
 
     /// Whether the request has only put the values and leases that its keys had already.
@@ -135,23 +135,23 @@ impl DraftResponse {
     pub fn value_bytes(&self) -> u64 {
         let Response::Range(range) = &self.response else { return 0 };
         let loaded = range.kvs.iter().map(|version| version.value.len() as u64);
-        let missing = self.unread.iter().flat_map(|unread| &unread.missing);
+        let missing = self.unloaded_values.iter().flat_map(|unread| &unread.missing);
         loaded.chain(missing.map(|(_, version)| version.metadata().value_bytes)).sum()
     }
 
     /// Whether the response lacks nothing.
     pub const fn is_complete(&self) -> bool {
-        self.unread.is_none()
+        self.unloaded_values.is_none()
     }
 
     /// Takes a single missing value from the operating system's cache. This never waits.
     pub fn read_cached(&mut self) {
-        let Some(unread) = &self.unread else { return };
+        let Some(unread) = &self.unloaded_values else { return };
         let Some((position, value)) = unread.only_value_if_cached() else { return };
         let mut all = Vec::new();
         collect(&mut self.response, &mut all);
         all[position].value = value;
-        self.unread = None;
+        self.unloaded_values = None;
     }
 
     /// Loads the missing values and runs the deferred ranges. That may take long, and may wait for
@@ -161,11 +161,11 @@ impl DraftResponse {
     /// If the request reads too much, or a value is damaged. After [`Error::Repairing`], another
     /// call continues where this one stopped.
     pub fn read(&mut self) -> Result<(), Error> {
-        if let Some(unread) = &mut self.unread {
+        if let Some(unread) = &mut self.unloaded_values {
             unread.read_values(&mut self.response)?;
             unread.run_ranges(&mut self.response)?;
         }
-        self.unread = None;
+        self.unloaded_values = None;
         Ok(())
     }
 
@@ -178,7 +178,7 @@ impl DraftResponse {
 
 impl From<Response> for DraftResponse {
     fn from(response: Response) -> DraftResponse {
-        DraftResponse { response, unread: None, is_no_op: false }
+        DraftResponse { response, unloaded_values: None, is_no_op: false }
     }
 }
 

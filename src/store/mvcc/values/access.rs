@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use laconic_raft::{Index, Term};
 
-use super::damage::Unavailable;
+use super::damage::UnavailableReason;
 use super::files::ValueFiles;
 use super::positions::LogPositions;
 use super::storage::ValueStorage;
@@ -110,15 +110,15 @@ impl CachedRevision {
 
 /// The values of one state. By default it has no files, and all values stay in memory.
 ///
-/// A value passes from `in_progress` to `recent`. When it leaves that cache, it is either in a
-/// file or in `memory_only`. So every value can always be read.
+/// A value passes from `open_revision_values` to `recent_revisions`. When it leaves that cache, it
+/// is either in a file or in `memory_only`. So every value can always be read.
 #[derive(Clone, Debug, Default)]
 pub struct Values {
     storage: Option<ValueStorage>,
     /// The values of the revision in progress.
-    in_progress: Vec<CachedValue>,
+    open_revision_values: Vec<CachedValue>,
     /// The latest revisions, oldest first.
-    recent: List<Arc<CachedRevision>>,
+    recent_revisions: List<Arc<CachedRevision>>,
     /// How many of the recent revisions no longer wait for the log. Only they may be evicted.
     located_revisions: usize,
     /// The memory of the recent revisions whose values have file locations.
@@ -148,7 +148,7 @@ impl Values {
 
     /// The total size of the values in memory. This visits each of them.
     pub fn memory_bytes(&self) -> usize {
-        let recent = self.recent.iter().flat_map(|revision| &revision.values);
+        let recent = self.recent_revisions.iter().flat_map(|revision| &revision.values);
         recent.chain(self.memory_only.iter()).map(|cached| cached.value.len()).sum()
     }
 
@@ -161,7 +161,7 @@ impl Values {
     pub fn add(&mut self, version: &Version, value: Bytes) {
         // An empty value needs neither memory nor a location.
         if !value.is_empty() {
-            self.in_progress.push(CachedValue { version: version.clone(), value });
+            self.open_revision_values.push(CachedValue { version: version.clone(), value });
         }
     }
 
@@ -177,13 +177,13 @@ impl Values {
 
     /// Ends the revision in progress. Its values were decoded from `source`.
     pub fn close_revision(&mut self, revision: Revision, source: SourceEntry) {
-        let mut values = std::mem::take(&mut self.in_progress);
+        let mut values = std::mem::take(&mut self.open_revision_values);
         if values.is_empty() {
             return;
         }
         values.shrink_to_fit();
         values.sort_by(|one, other| one.version.key().cmp(other.version.key()));
-        self.recent.push(Arc::new(CachedRevision { revision, source, values }));
+        self.recent_revisions.push(Arc::new(CachedRevision { revision, source, values }));
     }
 
     /// Keeps a value that no entry has, until a snapshot copies it to a file.
@@ -197,11 +197,11 @@ impl Values {
     /// the values that still have none, which the snapshot must copy.
     pub fn locate_all(&self) -> Vec<(Version, Bytes)> {
         if let Some(storage) = &self.storage {
-            for revision in self.recent.iter() {
+            for revision in self.recent_revisions.iter() {
                 revision.locate(storage.positions());
             }
         }
-        let recent = self.recent.iter().flat_map(|revision| &revision.values);
+        let recent = self.recent_revisions.iter().flat_map(|revision| &revision.values);
         let memory_only =
             self.memory_only.iter().chain(recent).filter(|cached| !cached.has_location());
         memory_only.map(|cached| (cached.version.clone(), cached.value.clone())).collect()
@@ -210,12 +210,12 @@ impl Values {
     /// Gives new values their locations, and frees the memory of the oldest. Call this between two
     /// entries, when all up to `applied` are applied.
     pub fn locate_and_evict(&mut self, applied: Index) {
-        assert!(self.in_progress.is_empty(), "a revision is still in progress");
+        assert!(self.open_revision_values.is_empty(), "a revision is still in progress");
         let Some(storage) = &self.storage else { return };
 
         // The log writes in order, so the first entry that it lacks ends the search.
         let mut first_awaited = applied + 1;
-        for revision in self.recent.iter_from(self.located_revisions) {
+        for revision in self.recent_revisions.iter_from(self.located_revisions) {
             if !revision.locate(storage.positions()) {
                 first_awaited = revision.source.index;
                 break;
@@ -238,7 +238,7 @@ impl Values {
 
     fn evict_oldest_revision(&mut self) {
         assert!(self.located_revisions > 0, "a value leaves memory before the log has it");
-        let oldest = self.recent.remove(0);
+        let oldest = self.recent_revisions.remove(0);
         self.located_revisions -= 1;
         self.located_bytes -= oldest.bytes();
         for cached in &oldest.values {
@@ -268,10 +268,10 @@ impl Values {
     }
 
     /// The value of `version`. This may wait for the disk.
-    pub fn read(&self, version: &Version) -> Result<Bytes, Unavailable> {
+    pub fn read(&self, version: &Version) -> Result<Bytes, UnavailableReason> {
         match self.in_memory(version) {
             Some(value) => Ok(value),
-            None => self.storage.as_ref().ok_or(Unavailable::Lost)?.read(version),
+            None => self.storage.as_ref().ok_or(UnavailableReason::Lost)?.read(version),
         }
     }
 
@@ -287,7 +287,7 @@ impl Values {
     }
 
     fn may_be_recent(&self, version: &Version) -> bool {
-        self.recent.first().is_some_and(|oldest| oldest.revision <= version.revision())
+        self.recent_revisions.first().is_some_and(|oldest| oldest.revision <= version.revision())
     }
 
     fn find_recent(&self, version: &Version) -> Option<&CachedValue> {
@@ -296,7 +296,7 @@ impl Values {
             return None;
         }
         let revision = version.revision();
-        let (_, found) = self.recent.search(|recent| recent.revision < revision);
+        let (_, found) = self.recent_revisions.search(|recent| recent.revision < revision);
         let values = &found?.values;
         let at = values.partition_point(|cached| cached.is_before(version));
         values.get(at).filter(|cached| cached.belongs_to(version))
@@ -308,9 +308,9 @@ impl Values {
     }
 
     fn find_in_progress(&self, version: &Version) -> Option<&CachedValue> {
-        if self.in_progress.first()?.version.revision() != version.revision() {
+        if self.open_revision_values.first()?.version.revision() != version.revision() {
             return None;
         }
-        self.in_progress.iter().find(|cached| cached.belongs_to(version))
+        self.open_revision_values.iter().find(|cached| cached.belongs_to(version))
     }
 }

@@ -22,7 +22,7 @@ const WRITE_BYTES: usize = 256 << 10;
 struct UnsyncedFile {
     id: FileId,
     /// How many bytes have been written to the file.
-    written: usize,
+    written_bytes: usize,
     /// The bytes that are not written to the file yet.
     buffer: Vec<u8>,
     /// The versions that will point into this file once it is synced.
@@ -31,20 +31,20 @@ struct UnsyncedFile {
 
 impl UnsyncedFile {
     const fn new(id: FileId) -> UnsyncedFile {
-        UnsyncedFile { id, written: 0, buffer: Vec::new(), moves: Vec::new() }
+        UnsyncedFile { id, written_bytes: 0, buffer: Vec::new(), moves: Vec::new() }
     }
 
     const fn bytes(&self) -> usize {
-        self.written + self.buffer.len()
+        self.written_bytes + self.buffer.len()
     }
 
     fn write_buffer(&mut self, directory: &mut dyn Files) -> io::Result<()> {
         let name = self.id.name();
-        if self.written == 0 {
+        if self.written_bytes == 0 {
             directory.create(&name, 0)?;
         }
-        directory.write(&name, self.written, &self.buffer)?;
-        self.written += self.buffer.len();
+        directory.write(&name, self.written_bytes, &self.buffer)?;
+        self.written_bytes += self.buffer.len();
         self.buffer.clear();
         Ok(())
     }
@@ -55,14 +55,19 @@ impl UnsyncedFile {
 pub struct ValueCopier {
     files: Arc<ValueFiles>,
     directory: Box<dyn Files>,
-    unfinished: Option<UnsyncedFile>,
-    finished: Vec<FileId>,
+    current_file: Option<UnsyncedFile>,
+    synced_files: Vec<FileId>,
 }
 
 impl ValueCopier {
     pub fn new(files: &Arc<ValueFiles>) -> io::Result<ValueCopier> {
         let directory = files.volume().files()?;
-        Ok(ValueCopier { files: files.clone(), directory, unfinished: None, finished: Vec::new() })
+        Ok(ValueCopier {
+            files: files.clone(),
+            directory,
+            current_file: None,
+            synced_files: Vec::new(),
+        })
     }
 
     /// Adds the `value` that these `versions` share. They point to the copy when its file is
@@ -72,9 +77,9 @@ impl ValueCopier {
         versions: impl IntoIterator<Item = &'a Version>,
         value: &[u8],
     ) -> io::Result<()> {
-        let file = match &mut self.unfinished {
+        let file = match &mut self.current_file {
             Some(file) => file,
-            None => self.unfinished.insert(UnsyncedFile::new(self.files.next_copy_file()?)),
+            None => self.current_file.insert(UnsyncedFile::new(self.files.next_copy_file()?)),
         };
         let location = ValueLocation::new(file.id, file.bytes());
         file.moves.extend(versions.into_iter().map(|version| (version.clone(), location)));
@@ -91,7 +96,7 @@ impl ValueCopier {
     /// Syncs the file in progress. Only then do its versions point to it, so that no state file
     /// can name a copy that a power loss would destroy (rule R60).
     pub fn finish_file(&mut self) -> io::Result<()> {
-        let Some(file) = &mut self.unfinished else { return Ok(()) };
+        let Some(file) = &mut self.current_file else { return Ok(()) };
         file.write_buffer(&mut *self.directory)?;
         self.directory.sync(&file.id.name())?;
         self.directory.sync_folder()?;
@@ -100,20 +105,20 @@ impl ValueCopier {
         for (version, location) in &file.moves {
             version.move_to(*location);
         }
-        self.files.space().count_added(file.written as u64);
-        self.finished.push(file.id);
-        self.unfinished = None;
+        self.files.space().count_added(file.written_bytes as u64);
+        self.synced_files.push(file.id);
+        self.current_file = None;
         Ok(())
     }
 
     /// The files that are synced.
-    pub fn finished(&self) -> &[FileId] {
-        &self.finished
+    pub fn synced_files(&self) -> &[FileId] {
+        &self.synced_files
     }
 
     /// Deletes the finished files too. The versions that point to them must not be used any more.
     pub fn discard(self) {
-        for file in &self.finished {
+        for file in &self.synced_files {
             // After a failure the file is unused, so the next snapshot or start deletes it.
             let _ = self.files.remove(*file);
         }
@@ -123,7 +128,7 @@ impl ValueCopier {
 impl Drop for ValueCopier {
     fn drop(&mut self) {
         // The copying may have failed for lack of space, which the log needs too.
-        if let Some(file) = &self.unfinished {
+        if let Some(file) = &self.current_file {
             let _ = self.files.remove(file.id);
         }
     }

@@ -15,7 +15,7 @@ pub struct OlderFiles {
     /// The number of the log's first segment.
     pub first_segment: u64,
     /// The files with the values of the state file.
-    pub with_values: BTreeSet<FileId>,
+    pub value_files: BTreeSet<FileId>,
 }
 
 /// The files that the next start needs.
@@ -23,9 +23,9 @@ pub struct OlderFiles {
 pub struct CurrentFiles {
     saved_index: Mutex<Option<Index>>,
     last_segment: Mutex<Option<FileId>>,
-    older: Mutex<Arc<OlderFiles>>,
+    older_files: Mutex<Arc<OlderFiles>>,
     /// The state file and the log snapshot, by name.
-    open: Mutex<BTreeMap<String, OpenFile>>,
+    open_files: Mutex<BTreeMap<String, OpenFile>>,
 }
 
 impl CurrentFiles {
@@ -38,14 +38,14 @@ impl CurrentFiles {
         *locked(&self.saved_index) = index;
     }
 
-    pub fn older(&self) -> Arc<OlderFiles> {
-        locked(&self.older).clone()
+    pub fn older_files(&self) -> Arc<OlderFiles> {
+        locked(&self.older_files).clone()
     }
 
     /// Sets the older files that the next start needs. Call this before the files that are no
     /// longer among them can be removed.
-    pub fn set_older(&self, first_segment: u64, with_values: BTreeSet<FileId>) {
-        *locked(&self.older) = Arc::new(OlderFiles { first_segment, with_values });
+    pub fn set_older_files(&self, first_segment: u64, value_files: BTreeSet<FileId>) {
+        *locked(&self.older_files) = Arc::new(OlderFiles { first_segment, value_files });
     }
 
     /// The segment that the log writes to; `None` until the log is open.
@@ -58,17 +58,17 @@ impl CurrentFiles {
     }
 
     pub fn if_open(&self, name: &str) -> Option<OpenFile> {
-        locked(&self.open).get(name).cloned()
+        locked(&self.open_files).get(name).cloned()
     }
 
     pub fn set_open(&self, name: &str, file: OpenFile) {
-        locked(&self.open).insert(name.to_owned(), file);
+        locked(&self.open_files).insert(name.to_owned(), file);
     }
 
     /// Closes the state file and the log snapshot, because a new snapshot replaces them and needs
     /// their space.
     pub fn close(&self) {
         // Closing may wait for the disk, so it happens after the lock is released.
-        let _closed = std::mem::take(&mut *locked(&self.open));
+        let _closed = std::mem::take(&mut *locked(&self.open_files));
     }
 }

@@ -13,7 +13,7 @@ use crate::lock::locked;
 
 /// The reason why a value cannot be read now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unavailable {
+pub enum UnavailableReason {
     /// The other members are being asked for the value. Try again soon.
     Repairing,
     /// The other members were asked, and none that answered has the value.
@@ -92,19 +92,19 @@ impl DamageTracker {
         version: &Version,
         finding: Option<(FileId, String)>,
         urgency: Urgency,
-    ) -> Result<Bytes, Unavailable> {
+    ) -> Result<Bytes, UnavailableReason> {
         let name = id_of(version);
         let mut cases = locked(&self.0);
         if let Some((_, value)) = cases.repaired.get(&name) {
             return Ok(value.clone());
         }
         if cases.lost.contains_key(&name) {
-            return Err(Unavailable::Lost);
+            return Err(UnavailableReason::Lost);
         }
         // A snapshot may have stored the repaired value elsewhere since the read failed.
         let failed_file = finding.as_ref().map(|(file, _)| *file);
         if version.location().map(|location| location.file()) != failed_file {
-            return Err(Unavailable::Repairing);
+            return Err(UnavailableReason::Repairing);
         }
         let was_awaited = cases.awaited.contains_key(&name);
         let was_known = cases.take_unrepaired(&name).is_some();
@@ -116,7 +116,7 @@ impl DamageTracker {
         } else {
             cases.background.insert(name, version.clone());
         }
-        Err(Unavailable::Repairing)
+        Err(UnavailableReason::Repairing)
     }
 
     /// Reports that `file` is missing, short or damaged, as the `finding` says.
@@ -252,9 +252,9 @@ impl DamageTracker {
         let cases = locked(&self.0);
         DamageSummary {
             has_findings: !cases.findings.is_empty(),
-            has_unchecked: !cases.unchecked_files.is_empty(),
-            has_awaited: !cases.awaited.is_empty(),
-            has_background: !cases.background.is_empty(),
+            has_unchecked_files: !cases.unchecked_files.is_empty(),
+            has_awaited_repairs: !cases.awaited.is_empty(),
+            has_background_repairs: !cases.background.is_empty(),
             has_bad_files: !cases.bad_files.is_empty(),
             repaired_bytes: cases.repaired_bytes,
         }
@@ -265,9 +265,9 @@ impl DamageTracker {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DamageSummary {
     pub has_findings: bool,
-    pub has_unchecked: bool,
-    pub has_awaited: bool,
-    pub has_background: bool,
+    pub has_unchecked_files: bool,
+    pub has_awaited_repairs: bool,
+    pub has_background_repairs: bool,
     pub has_bad_files: bool,
     pub repaired_bytes: usize,
 }

@@ -25,7 +25,7 @@ pub struct ValueFiles {
     /// The highest number of a file of copies. A number is not used twice in one run.
     last_copy_file_number: AtomicU64,
     /// The files that are open for reading.
-    open: Mutex<BTreeMap<FileId, OpenFile>>,
+    open_files: Mutex<BTreeMap<FileId, OpenFile>>,
     retention: Mutex<Retention>,
     /// Held while unused files are listed or deleted, so that no list becomes outdated.
     gc_lock: Mutex<()>,
@@ -74,7 +74,7 @@ impl ValueFiles {
             volume,
             segment_bytes,
             last_copy_file_number: AtomicU64::new(last_copies),
-            open: Mutex::default(),
+            open_files: Mutex::default(),
             retention: Mutex::default(),
             gc_lock: Mutex::default(),
             space,
@@ -121,7 +121,7 @@ impl ValueFiles {
     /// clone of the state.
     pub(crate) fn list_needed(&self) -> io::Result<BTreeSet<FileId>> {
         let mut files = self.list()?;
-        for unused in locked(&self.retention).unused() {
+        for unused in locked(&self.retention).unused_files() {
             files.remove(unused);
         }
         Ok(files)
@@ -163,12 +163,12 @@ impl ValueFiles {
 
     /// Whether there are unused files that clones of the state still retain.
     pub fn has_unused(&self) -> bool {
-        !locked(&self.retention).unused().is_empty()
+        !locked(&self.retention).unused_files().is_empty()
     }
 
     /// The size of the unused files that clones of the state still retain.
     fn unused_bytes(&self) -> u64 {
-        let unused = locked(&self.retention).unused().to_vec();
+        let unused = locked(&self.retention).unused_files().to_vec();
         unused.into_iter().filter_map(|file| self.volume.size(&file.name()).ok()).sum()
     }
 
@@ -203,16 +203,16 @@ impl ValueFiles {
 
     /// The files that are open. Somebody may have deleted some of them.
     pub(crate) fn list_open(&self) -> Vec<FileId> {
-        locked(&self.open).keys().copied().collect()
+        locked(&self.open_files).keys().copied().collect()
     }
 
     pub(crate) fn get_if_open(&self, id: FileId) -> Option<OpenFile> {
-        locked(&self.open).get(&id).cloned()
+        locked(&self.open_files).get(&id).cloned()
     }
 
     /// Reads the values of `id` from `file` from now on.
     pub(crate) fn set_open(&self, id: FileId, file: OpenFile) {
-        let mut open = locked(&self.open);
+        let mut open = locked(&self.open_files);
         // The lowest number is an old file, which is the least likely to be read again.
         let is_full = open.len() >= self.volume.max_open() && !open.contains_key(&id);
         let oldest = if is_full { open.pop_first() } else { None };
@@ -269,7 +269,7 @@ impl ValueFiles {
             return Ok(RemovalResult::Pinned { bytes: self.unused_bytes() });
         }
         let Some(unused) = retention.take_unused() else { return Ok(RemovalResult::Done) };
-        let pinned = retention.pinned();
+        let pinned = retention.pinned_views();
         // Release the lock, because the rest takes time and the freeing of compacted versions needs
         // it.
         drop(retention);
@@ -303,7 +303,7 @@ impl ValueFiles {
     pub(crate) fn remove(&self, file: FileId) -> io::Result<()> {
         let removed = self.volume.files()?.remove(&file.name());
         // Closing frees the space, which takes time. So it happens after the lock is released.
-        let handle = locked(&self.open).remove(&file);
+        let handle = locked(&self.open_files).remove(&file);
         drop(handle);
         match removed {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -68,7 +68,7 @@ mod version;
 
 pub(crate) use access::{SourceEntry, Values};
 pub(crate) use copier::ValueCopier;
-pub use damage::Unavailable;
+pub use damage::UnavailableReason;
 pub(crate) use damage::{DamageSummary, DamageTracker};
 pub use files::{RemovalResult, ValueFiles};
 pub(crate) use location::{FileId, ValueLocation};

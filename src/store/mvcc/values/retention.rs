@@ -40,7 +40,7 @@ pub trait PinnedView: Debug + Send + Sync {
 #[derive(Debug)]
 pub struct UnusedFiles {
     /// The generation of the saved snapshot.
-    pub saved: Generation,
+    pub snapshot_generation: Generation,
     pub files: Vec<FileId>,
     /// The pinned views that were found to need all of these files; empty if none was asked.
     pub pinning_views: Vec<Weak<dyn PinnedView>>,
@@ -53,11 +53,11 @@ pub struct Retention {
     /// The generations that were handed out. A view holds its generation in an `Arc`, so a
     /// generation is in use while its `Weak` can be upgraded.
     generations: Vec<Weak<Generation>>,
-    pinned: Vec<Weak<dyn PinnedView>>,
+    pinned_views: Vec<Weak<dyn PinnedView>>,
     /// The files in which a new version has taken over the location of an old one, each with the
     /// latest such revision. An earlier snapshot does not know that they are in use.
     shared_files: BTreeMap<FileId, Revision>,
-    unused: Option<UnusedFiles>,
+    unused_files: Option<UnusedFiles>,
 }
 
 impl Retention {
@@ -80,12 +80,12 @@ impl Retention {
     }
 
     pub fn pin(&mut self, view: Weak<dyn PinnedView>) {
-        self.pinned.retain(|held| held.strong_count() > 0);
-        self.pinned.push(view);
+        self.pinned_views.retain(|held| held.strong_count() > 0);
+        self.pinned_views.push(view);
     }
 
-    pub fn pinned(&self) -> Vec<Arc<dyn PinnedView>> {
-        self.pinned.iter().filter_map(Weak::upgrade).collect()
+    pub fn pinned_views(&self) -> Vec<Arc<dyn PinnedView>> {
+        self.pinned_views.iter().filter_map(Weak::upgrade).collect()
     }
 
     /// The location of `old`, for a version of `revision` that has the same value.
@@ -96,50 +96,63 @@ impl Retention {
         Some(location)
     }
 
-    /// A state of the generation `saved` at `revision` is on disk, and needs none of these `files`.
+    /// A state of `snapshot_generation` at `revision` is on disk, and needs none of these `files`.
     /// These files replace the earlier list: each snapshot lists all unused files again.
-    pub fn set_unused(&mut self, saved: Generation, revision: Revision, mut files: Vec<FileId>) {
+    pub fn set_unused(
+        &mut self,
+        snapshot_generation: Generation,
+        revision: Revision,
+        mut files: Vec<FileId>,
+    ) {
         self.shared_files.retain(|_, latest| *latest > revision);
         // Keep the files that newer versions share. The snapshot has moved all its values out of
         // the other files, so no version can share those any more.
         files.retain(|file| !self.shared_files.contains_key(file));
-        self.unused =
-            (!files.is_empty()).then_some(UnusedFiles { saved, files, pinning_views: Vec::new() });
+        self.unused_files = (!files.is_empty()).then_some(UnusedFiles {
+            snapshot_generation,
+            files,
+            pinning_views: Vec::new(),
+        });
     }
 
     /// Forgets the unused files, until the next snapshot lists them again.
     pub fn clear_unused(&mut self) {
-        self.unused = None;
+        self.unused_files = None;
     }
 
     /// The unused files that are still there.
-    pub fn unused(&self) -> &[FileId] {
-        self.unused.as_ref().map_or(&[], |unused| &unused.files)
+    pub fn unused_files(&self) -> &[FileId] {
+        self.unused_files.as_ref().map_or(&[], |unused| &unused.files)
     }
 
     /// Whether there are unused files that a view without a pin may still read.
     pub fn is_retained_by_view(&self) -> bool {
-        let Some(unused) = &self.unused else { return false };
+        let Some(unused) = &self.unused_files else { return false };
         let mut in_use = self.generations.iter().filter_map(Weak::upgrade);
-        in_use.any(|generation| generation.may_need_more_than(unused.saved))
+        in_use.any(|generation| generation.may_need_more_than(unused.snapshot_generation))
     }
 
     /// Whether all unused files are known to be needed by pinned views that still exist.
     pub fn is_pinned(&self) -> bool {
-        let Some(UnusedFiles { pinning_views: holders, .. }) = &self.unused else { return false };
+        let Some(UnusedFiles { pinning_views: holders, .. }) = &self.unused_files else {
+            return false;
+        };
         !holders.is_empty() && holders.iter().all(|view| view.strong_count() > 0)
     }
 
     /// Takes the unused files. Only pinned views may need them.
     pub fn take_unused(&mut self) -> Option<UnusedFiles> {
         assert!(!self.is_retained_by_view(), "a file would be deleted under its reader");
-        self.unused.take()
+        self.unused_files.take()
     }
 
     /// Puts back the files that pinned views need.
     pub fn keep_unused(&mut self, unused: UnusedFiles) {
-        assert!(self.unused.is_none(), "an outdated list of unused files replaces a newer one");
-        self.unused = Some(unused);
+        assert!(
+            self.unused_files.is_none(),
+            "an outdated list of unused files replaces a newer one"
+        );
+        self.unused_files = Some(unused);
     }
 }
 
@@ -187,8 +200,8 @@ mod tests {
         );
         retention.share_location(&old, 8);
         retention.set_unused(*saved, 7, FILES.into());
-        assert_eq!(retention.unused(), [FILES[1]]);
+        assert_eq!(retention.unused_files(), [FILES[1]]);
         retention.set_unused(*saved, 8, FILES.into());
-        assert_eq!(retention.unused(), FILES);
+        assert_eq!(retention.unused_files(), FILES);
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 
-use super::damage::{DamageTracker, Unavailable, Urgency};
+use super::damage::{DamageTracker, UnavailableReason, Urgency};
 use super::files::ValueFiles;
 use super::location::{FileId, ValueLocation};
 use super::positions::LogPositions;
@@ -98,7 +98,7 @@ impl ValueStorage {
     }
 
     /// Reads the value of `version` for a waiting request. A failure starts the value's repair.
-    pub fn read(&self, version: &Version) -> Result<Bytes, Unavailable> {
+    pub fn read(&self, version: &Version) -> Result<Bytes, UnavailableReason> {
         self.read_checked(version, ValueFiles::read)
             .or_else(|finding| self.damage.report(version, finding, Urgency::Awaited))
     }

@@ -24,7 +24,7 @@ use crate::telemetry::sensors::meters::Meters;
 
 /// How long a stopping member lets an open-ended call run. Many are short, such as a Lock call for
 /// a free lock.
-const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
+const OPEN_ENDED_CALL_GRACE_PERIOD: Duration = Duration::from_millis(500);
 
 /// The state that all client calls share. The public fields are immutable or have their own locks.
 pub struct Api {
@@ -77,7 +77,7 @@ impl Api {
     /// Waits until this member is stopping, and the calls that could run for ever must end.
     pub async fn until_open_calls_end(&self) {
         self.stopping.cancelled().await;
-        tokio::time::sleep(OPEN_ENDED_GRACE).await;
+        tokio::time::sleep(OPEN_ENDED_CALL_GRACE_PERIOD).await;
     }
 
     /// Starts to count the resources of this `resource_kind` that the current call's client holds.
@@ -100,10 +100,10 @@ impl Api {
         read: impl FnOnce(&State) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let mut ticket = self.admission.scan();
-        let was_behind_others = ticket.must_wait();
+        let was_queued = ticket.must_wait();
         let asked_at = self.profiler.clock.now();
         ticket.wait().await?;
-        let wait = ScanWait { asked_at, admitted_at: self.profiler.clock.now(), was_behind_others };
+        let wait = ScanWait { asked_at, admitted_at: self.profiler.clock.now(), was_queued };
         let view = self.node.view();
         let account = account::current();
         let scan = move || {

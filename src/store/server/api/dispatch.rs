@@ -34,7 +34,7 @@ use crate::connections::cork::Corked;
 use crate::connections::keep_alive::KeepAlive;
 use crate::connections::limit::IdleConnections;
 use crate::connections::listen::{
-    Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream, reject,
+    Connection, ConnectionHandler, ConnectionInfo, HANDSHAKE_TIMEOUT, Stream, reject,
 };
 use crate::member::contact::Availability;
 use crate::member::view::View;
@@ -86,7 +86,7 @@ enum GoAwayState {
 pub struct ClientService {
     api: Arc<Api>,
     kind: PortKind,
-    idle: Arc<IdleConnections>,
+    idle_connections: Arc<IdleConnections>,
     /// By this time a member that has just started should know a leader.
     leader_expected_by: Instant,
 }
@@ -111,10 +111,10 @@ impl ClientService {
     pub fn for_port(
         api: Arc<Api>,
         kind: PortKind,
-        idle: Arc<IdleConnections>,
+        idle_connections: Arc<IdleConnections>,
         elected_by: Instant,
-    ) -> Serve {
-        let service = ClientService { api, kind, idle, leader_expected_by: elected_by };
+    ) -> ConnectionHandler {
+        let service = ClientService { api, kind, idle_connections, leader_expected_by: elected_by };
         Arc::new(move |connection, info| Box::pin(service.clone().serve(connection, info)))
     }
 
@@ -135,7 +135,7 @@ impl ClientService {
         let (input, output) = tokio::io::split(connection);
         let input = Cursor::new(first).chain(input);
         let user = info.common_name().filter(|_| self.api.flags.client_cert_auth);
-        let memory_account = self.api.subscribers.unauthenticated.admit();
+        let memory_account = self.api.subscribers.unauthenticated_limit.admit();
         let credentials = Credentials::new(info.address, user);
         let name = Arc::from(info.name());
         let _counted = self.has_grpc().then(|| self.count_connection(&name, &info));
@@ -255,7 +255,7 @@ impl Session {
         tokio::select! {
             biased;
             result = serve => result.map_err(io::Error::other),
-            () = keep_alive.until_overdue(&self.service.idle, &self.graceful_close) => {
+            () = keep_alive.until_overdue(&self.service.idle_connections, &self.graceful_close) => {
                 Err(io::Error::other("the headers of a request have not arrived in time"))
             }
         }

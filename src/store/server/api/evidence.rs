@@ -35,8 +35,8 @@ pub const QUORUM_PATH: &str = "/laconic/quorum";
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the links are probed for a profiler: about 300 round trips of each link, unless the
 /// profiler ends its observation earlier.
-const LONGEST_PROBING: Micros = Micros::from_seconds(60);
-const SAVE_EVERY: Duration = Duration::from_secs(10);
+const MAX_PROBING_TIME: Micros = Micros::from_seconds(60);
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Collects all statistics that this member has counted since its start.
 async fn observe(api: &Api, detail: ObservationDetail) -> Result<Observation, Error> {
@@ -101,7 +101,7 @@ async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
     }
     let detail = if has("details") { ObservationDetail::Full } else { ObservationDetail::Summary };
     if has("probe") {
-        api.meters.profile_until(api.profiler.clock.now() + LONGEST_PROBING);
+        api.meters.profile_until(api.profiler.clock.now() + MAX_PROBING_TIME);
     } else if detail == ObservationDetail::Full {
         api.meters.profile_until(Micros(0));
     }
@@ -188,6 +188,6 @@ pub async fn save_periodically(api: Arc<Api>) {
             }
             saved = progress;
         }
-        tokio::time::sleep(SAVE_EVERY).await;
+        tokio::time::sleep(SAVE_INTERVAL).await;
     }
 }

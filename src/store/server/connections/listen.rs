@@ -28,13 +28,13 @@ use crate::telemetry::sensors::client_links::{MeasuredStream, OpenStreams};
 /// How long a new connection may take for its first byte and its handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of a TLS handshake.
-const TLS_HANDSHAKE: u8 = 22;
+const TLS_HANDSHAKE_BYTE: u8 = 22;
 const OVER_LIMIT_TIMEOUT: Duration = Duration::from_millis(100);
 const MAX_OVER_LIMIT_TIME: Duration = Duration::from_secs(10);
 const SPARE_CONNECTIONS: usize = 16;
-const TOO_MANY: &str = "too many connections";
+const TOO_MANY_CONNECTIONS: &str = "too many connections";
 /// How many pairs of reason and address are logged at most.
-const MAX_LOGGED: usize = 1_000;
+const MAX_LOGGED_REJECTIONS: usize = 1_000;
 /// The most rejections that are recorded in the history per second.
 const MAX_RECORDED_REJECTIONS: usize = 16;
 
@@ -65,11 +65,11 @@ impl ConnectionInfo {
 
 /// The rejected connections that the history has not taken yet: the address, the reason, and the
 /// count.
-static REJECTED: Mutex<Vec<(IpAddr, RequestError, u64)>> = Mutex::new(Vec::new());
+static RECORDED_REJECTIONS: Mutex<Vec<(IpAddr, RequestError, u64)>> = Mutex::new(Vec::new());
 
 /// The connections that were rejected since the last call.
 pub fn take_rejections() -> Vec<(IpAddr, RequestError, u64)> {
-    std::mem::take(&mut locked(&REJECTED))
+    std::mem::take(&mut locked(&RECORDED_REJECTIONS))
 }
 
 fn record_rejection(reason: Rejection, from: IpAddr, detail: &impl Display) {
@@ -80,7 +80,7 @@ fn record_rejection(reason: Rejection, from: IpAddr, detail: &impl Display) {
         Rejection::Unauthenticated => laconic_history::ErrorKind::TooManyGuests,
     };
     let error = RequestError::new(kind, detail.to_string());
-    let mut rejected = locked(&REJECTED);
+    let mut rejected = locked(&RECORDED_REJECTIONS);
     // Beyond the limit, a connection counts for another address.
     let is_full = rejected.len() >= MAX_RECORDED_REJECTIONS;
     let is_like = |(at, known, _): &&mut (IpAddr, RequestError, u64)| {
@@ -96,11 +96,11 @@ fn record_rejection(reason: Rejection, from: IpAddr, detail: &impl Display) {
 /// Counts a rejected connection. Only the first from each address is logged, so that a scanner or
 /// a client that retries cannot fill the log.
 pub fn reject(reason: Rejection, from: IpAddr, detail: impl Display) {
-    static LOGGED: Mutex<BTreeSet<(Rejection, IpAddr)>> = Mutex::new(BTreeSet::new());
+    static LOGGED_REJECTIONS: Mutex<BTreeSet<(Rejection, IpAddr)>> = Mutex::new(BTreeSet::new());
     reason.counter().increment(1);
     record_rejection(reason, from, &detail);
-    let mut logged = locked(&LOGGED);
-    if logged.len() >= MAX_LOGGED {
+    let mut logged = locked(&LOGGED_REJECTIONS);
+    if logged.len() >= MAX_LOGGED_REJECTIONS {
         return;
     }
     let is_new = logged.insert((reason, from));
@@ -136,7 +136,7 @@ fn limit_unsent_bytes(stream: &TcpStream) {
 }
 
 /// Serves one accepted connection.
-pub type Serve = Arc<dyn Fn(Connection, ConnectionInfo) -> BoxFuture<()> + Send + Sync>;
+pub type ConnectionHandler = Arc<dyn Fn(Connection, ConnectionInfo) -> BoxFuture<()> + Send + Sync>;
 
 /// A socket that listens.
 pub struct Port {
@@ -230,12 +230,12 @@ fn resolve(url: &Url) -> io::Result<SocketAddr> {
 impl Port {
     /// Runs `serve` for each connection, with at most as many at a time as `limit` allows. A few
     /// more may be short diagnostic connections.
-    pub async fn accept(self, limit: Arc<ConnectionLimit>, serve: Serve) {
-        static SPARE: Semaphore = Semaphore::const_new(SPARE_CONNECTIONS);
+    pub async fn accept(self, limit: Arc<ConnectionLimit>, serve: ConnectionHandler) {
+        static SPARE_PERMITS: Semaphore = Semaphore::const_new(SPARE_CONNECTIONS);
         loop {
             let (stream, from) = self.next().await;
             let Some(permit) = limit.acquire().await else {
-                match SPARE.try_acquire() {
+                match SPARE_PERMITS.try_acquire() {
                     Ok(spare) => drop(tasks::spawn(serve_over_limit(
                         stream,
                         from,
@@ -243,7 +243,7 @@ impl Port {
                         serve.clone(),
                         spare,
                     ))),
-                    Err(_) => reject(Rejection::Limit, from, TOO_MANY),
+                    Err(_) => reject(Rejection::Limit, from, TOO_MANY_CONNECTIONS),
                 }
                 continue;
             };
@@ -257,7 +257,7 @@ impl Port {
 
     /// Runs `serve` for each connection, and closes the oldest beyond `max`. Idle connections
     /// therefore cannot lock out a health check.
-    pub async fn accept_newest(self, max: usize, serve: Serve) {
+    pub async fn accept_newest(self, max: usize, serve: ConnectionHandler) {
         let mut open = VecDeque::<JoinHandle<()>>::new();
         loop {
             let (stream, from) = self.next().await;
@@ -290,18 +290,18 @@ async fn serve_over_limit(
     mut stream: TcpStream,
     from: IpAddr,
     config: PortConfig,
-    serve: Serve,
+    serve: ConnectionHandler,
     _spare: SemaphorePermit<'static>,
 ) {
     match timeout(OVER_LIMIT_TIMEOUT, stream.read_u8()).await {
         Ok(Ok(DIAGNOSTIC_CONNECTION)) => {
             drop(timeout(MAX_OVER_LIMIT_TIME, run(stream, from, config, serve)).await)
         }
-        _ => reject(Rejection::Limit, from, TOO_MANY),
+        _ => reject(Rejection::Limit, from, TOO_MANY_CONNECTIONS),
     }
 }
 
-async fn run(stream: TcpStream, address: IpAddr, config: PortConfig, serve: Serve) {
+async fn run(stream: TcpStream, address: IpAddr, config: PortConfig, serve: ConnectionHandler) {
     let is_tls = config.tls.is_some();
     let streams = OpenStreams::default();
     let secured =
@@ -331,7 +331,7 @@ async fn tls_handshake(
         return None;
     }
     let stream = MeasuredStream::new(stream, is_measured.then_some(from), streams);
-    let uses_tls = first == [TLS_HANDSHAKE];
+    let uses_tls = first == [TLS_HANDSHAKE_BYTE];
     let Some(tls) = tls else {
         if uses_tls {
             reject(Rejection::Tls, from, "it uses TLS on a plaintext port");

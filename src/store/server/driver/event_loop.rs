@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use laconic_common::Failure;
-use laconic_common::failure::{FORKED, REPLACE};
+use laconic_common::failure::{FORKED_MESSAGE, REPLACE_MEMBER_ADVICE};
 use laconic_history::counts::{NotableEvent, adjustment_words, explain};
 use laconic_history::{Event, NodeReading};
 use laconic_mvcc::disk::Disk;
@@ -41,7 +41,7 @@ const MAX_EVENTS_PER_TURN: usize = 256;
 /// The driver wakes this often, so that it notices when the process has not run.
 const LONGEST_SLEEP: Micros = Micros::from_millis(250);
 /// A shorter delay is ordinary scheduling, and not a pause of the process.
-const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
+const MIN_PROCESS_PAUSE: Micros = Micros::from_millis(200);
 /// The interval at which the node's statistics are passed to the history.
 const STATS_INTERVAL: Micros = Micros::from_millis(100);
 /// How many records stay in memory for `laconic trace`.
@@ -76,7 +76,7 @@ pub struct Dependencies {
     pub telemetry: Telemetry,
     pub subscribers: Arc<Subscribers>,
     pub peers: Arc<Peers>,
-    pub waiting: WaitingClients,
+    pub waiting_clients: WaitingClients,
 }
 
 /// Owns a member's node. Nothing on its thread may block, or heartbeats would be late.
@@ -93,11 +93,11 @@ pub struct Driver {
     instruments: Instruments,
     tracer: Box<Tracer>,
     publisher: ViewPublisher,
-    waiting: WaitingClients,
+    waiting_clients: WaitingClients,
     /// The latest records, for `laconic trace`.
     recent_records: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
-    own_results: Vec<DriverEvent>,
+    inline_job_results: Vec<DriverEvent>,
     /// The requested exit. The driver first handles the events that arrived with that request.
     exit: Option<Exit>,
     /// The time of the exit, if this member was removed.
@@ -118,7 +118,8 @@ impl Driver {
         channels: DriverChannels,
         dependencies: Dependencies,
     ) -> Result<Driver, Failure> {
-        let Dependencies { handle, flags, telemetry, subscribers, peers, waiting } = dependencies;
+        let Dependencies { handle, flags, telemetry, subscribers, peers, waiting_clients } =
+            dependencies;
         let profiler = telemetry.profiler.clone();
         let clock = profiler.clock;
         let instruments = Instruments::open(&handle, &flags, clock);
@@ -143,9 +144,9 @@ impl Driver {
             telemetry,
             subscribers,
             peers,
-            waiting,
+            waiting_clients,
             recent_records: VecDeque::with_capacity(RECENT_RECORDS),
-            own_results: Vec::new(),
+            inline_job_results: Vec::new(),
             exit: None,
             exit_at: None,
             awake_at: clock.now(),
@@ -201,7 +202,7 @@ impl Driver {
         raised.transpose().map_err(|error| self.failure(error))?;
 
         if flag == Flag::Forked {
-            return Err(self.failure(format!("{FORKED}: {REPLACE}")));
+            return Err(self.failure(format!("{FORKED_MESSAGE}: {REPLACE_MEMBER_ADVICE}")));
         }
         Ok(Exit::Restart)
     }
@@ -240,7 +241,7 @@ impl Driver {
         self.awake_at = deadline.clamp(now, now + LONGEST_SLEEP);
         let wait = Duration::from_micros(self.awake_at.since(now).0);
 
-        if !self.own_results.is_empty() || !self.events.is_empty() {
+        if !self.inline_job_results.is_empty() || !self.events.is_empty() {
             // The peers' connections run on this thread too, and must not starve.
             tokio::task::coop::consume_budget().await;
         } else if wait.is_zero() {
@@ -250,7 +251,7 @@ impl Driver {
             let _ = timeout(wait, self.handle.inbox.wait_until_nonempty(&self.events)).await;
         }
 
-        arrived.append(&mut self.own_results);
+        arrived.append(&mut self.inline_job_results);
         for _ in 0..MAX_EVENTS_PER_TURN {
             let Ok(event) = self.events.try_recv() else { break };
             arrived.push(event);
@@ -264,7 +265,7 @@ impl Driver {
         self.awake_at = now;
         self.longest_turn = self.longest_turn.max(pause);
 
-        if pause >= SHORTEST_PAUSE {
+        if pause >= MIN_PROCESS_PAUSE {
             self.node.on_pause(now, pause);
             self.telemetry.profiler.record_notable_event(NotableEvent::Paused(pause));
             tracing::warn!(
@@ -277,7 +278,7 @@ impl Driver {
     }
 
     fn turn(&mut self) {
-        self.node.withdraw_abandoned_writes(|id| self.waiting.is_abandoned(id));
+        self.node.withdraw_abandoned_writes(|id| self.waiting_clients.is_abandoned(id));
         if self.publisher.redirects_clients() {
             self.node.fail_retryable_requests();
         }
@@ -291,11 +292,13 @@ impl Driver {
         }
 
         self.tracer.after_turn(&self.node);
-        self.waiting.flush();
+        self.waiting_clients.flush();
         self.instruments.flush();
         self.telemetry.meters.set_oldest_request(self.node.oldest_request_at());
 
-        if self.awake_at >= self.stats_read_at + STATS_INTERVAL && !self.telemetry.profiler.is_off {
+        if self.awake_at >= self.stats_read_at + STATS_INTERVAL
+            && !self.telemetry.profiler.is_disabled
+        {
             self.read_node_stats(self.awake_at);
         }
     }
@@ -379,7 +382,7 @@ impl Driver {
     async fn run_until_synced(&mut self) -> Result<(), Failure> {
         while !self.node.flush() {
             self.turn();
-            for event in std::mem::take(&mut self.own_results) {
+            for event in std::mem::take(&mut self.inline_job_results) {
                 self.handle(event)?;
             }
 
@@ -396,7 +399,7 @@ impl Driver {
             DriverEvent::Write(write, caller, waiter) => {
                 let id = self.node.write_as(now, write, caller);
                 self.tracer.on_request(&self.node, id, OperationKind::Put, waiter.span());
-                self.waiting.add_write(id, waiter);
+                self.waiting_clients.add_write(id, waiter);
             }
             DriverEvent::Read(waiter) => {
                 let id = self.node.read(now);
@@ -427,7 +430,8 @@ impl Driver {
             DriverEvent::ReadNode(reply) => reply.send(Ok(self.read_node_stats(now).observation)),
             DriverEvent::Removed => self.on_removed(),
             DriverEvent::ReportStatus(reply) => {
-                let status = self.instruments.publish(now, &self.node, self.waiting.write_count());
+                let status =
+                    self.instruments.publish(now, &self.node, self.waiting_clients.write_count());
                 reply.send(Ok(status));
             }
             DriverEvent::RecentRecords(reply) => {
@@ -445,7 +449,7 @@ impl Driver {
 
     fn add_read(&mut self, id: RequestId, waiter: Waiter<ReadResult>) {
         self.tracer.on_request(&self.node, id, OperationKind::Get, waiter.span());
-        self.waiting.add_read(id, waiter);
+        self.waiting_clients.add_read(id, waiter);
     }
 
     fn on_link(&mut self, now: Micros, member: Member, state: LinkState) {
@@ -465,7 +469,7 @@ impl Driver {
     fn apply(&mut self, mut job: Box<ApplyJob>) {
         let began = Instant::now();
         if job.can_run_inline() {
-            self.own_results.push(workers::apply_finished_event(job.run(), began));
+            self.inline_job_results.push(workers::apply_finished_event(job.run(), began));
         } else {
             self.workers.apply(job);
         }
@@ -493,12 +497,14 @@ impl Driver {
             }
             Action::Apply(job) => self.apply(job),
             Action::ReplyToWrite(id, result, timeline) => {
-                self.waiting.on_written(id, result, timeline, self.node.batch_time());
+                self.waiting_clients.on_written(id, result, timeline, self.node.batch_time());
             }
-            Action::ReplyToRead(id, result, timeline) => self.waiting.on_read(id, result, timeline),
-            Action::Record(_) if self.telemetry.profiler.is_off => {}
+            Action::ReplyToRead(id, result, timeline) => {
+                self.waiting_clients.on_read(id, result, timeline)
+            }
+            Action::Record(_) if self.telemetry.profiler.is_disabled => {}
             Action::Record(record) => self.record(record),
-            Action::TuningChanged(adjustment) => self.on_adjusted(adjustment),
+            Action::TuningChanged(adjustment) => self.on_tuning_changed(adjustment),
             Action::Budget(news) => budget::report_budget_event(*news, &self.telemetry.profiler),
             Action::Placement(news) => placement::report_placement_event(news, &self.node),
             Action::LeaderChanged(change) => {
@@ -519,7 +525,7 @@ impl Driver {
         self.instruments.record(&record, &self.node);
     }
 
-    fn on_adjusted(&self, adjustment: TuningChange) {
+    fn on_tuning_changed(&self, adjustment: TuningChange) {
         let goals = self.node.goals();
         let words = adjustment_words(&adjustment, &goals);
         match adjustment {

@@ -29,14 +29,14 @@ use crate::telemetry::sensors::kernel::count_disk_writes;
 
 /// The black box, the record file and the metrics of one member. The driver owns them.
 pub struct Instruments {
-    ranks: Membership,
+    membership: Membership,
     sinks: Sinks<MetricsSink>,
     flags: Arc<Flags>,
     views: watch::Receiver<Arc<View>>,
     lags: FollowerLags,
     cost: RecordingCost,
     /// When the member's clock showed 0, in seconds since 1970.
-    started: f64,
+    start_unix_seconds: f64,
 }
 
 const PURPOSES: [(Purpose, &str); 8] = [
@@ -101,7 +101,7 @@ fn log(record: &Record, node: &Node) {
 }
 
 /// Moves the file of the previous start to `previous/`, because it may show a crash.
-fn keep_previous(directory: &Path, source: Member, extension: &str) {
+fn archive_previous_file(directory: &Path, source: Member, extension: &str) {
     let previous = directory.join("previous");
     let name = &format!("{source}.{extension}");
     if fs::create_dir_all(&previous).is_ok() {
@@ -118,37 +118,37 @@ impl Instruments {
         let out = flags.out.as_deref();
         let boxes = flags.black_box.as_deref();
         if let Some(out) = out {
-            keep_previous(&out.join("records"), source, "bin");
+            archive_previous_file(&out.join("records"), source, "bin");
         }
         if let Some(boxes) = boxes {
-            keep_previous(boxes, source, "box");
+            archive_previous_file(boxes, source, "box");
         }
-        let ranks = Membership::of_ranks(source, handle.identity.known_members.slots.len());
+        let membership = Membership::of_ranks(source, handle.identity.known_members.slots.len());
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
         let started = started - clock.now().as_seconds();
-        let metrics = new_sink(&ranks, flags, started);
-        let sinks = Sinks::open(out, boxes, &ranks, clock.start_us(), metrics, |_, error| {
+        let metrics = new_sink(&membership, flags, started);
+        let sinks = Sinks::open(out, boxes, &membership, clock.start_us(), metrics, |_, error| {
             tracing::warn!("{error}; continuing without this file");
         });
         Instruments {
-            ranks,
+            membership,
             sinks,
             flags: flags.clone(),
             views: handle.subscribe_to_views(),
             lags: FollowerLags::default(),
             cost: RecordingCost::default(),
-            started,
+            start_unix_seconds: started,
         }
     }
 
     /// Adds the metric series for new members.
     fn add_member_series(&mut self, ranks: usize, node: &Node) {
-        if ranks <= self.ranks.count() {
+        if ranks <= self.membership.count() {
             return;
         }
-        let source = self.ranks.me();
-        self.ranks = Membership::of_ranks(source, ranks);
-        self.sinks.metrics = new_sink(&self.ranks, &self.flags, self.started);
+        let source = self.membership.me();
+        self.membership = Membership::of_ranks(source, ranks);
+        self.sinks.metrics = new_sink(&self.membership, &self.flags, self.start_unix_seconds);
         self.cost = RecordingCost::default();
         // The new sink has missed the election, and would count all time as leaderless.
         let Some(leader) = node.raft().leader() else { return };
@@ -217,7 +217,7 @@ impl Instruments {
         sink.publish_names(ranks.map(|rank| (rank, name_of(&state.members, rank))));
         sink.process_gauges().publish();
         let disk = DiskFigures::get();
-        if let Some(room) = disk.room {
+        if let Some(room) = disk.space {
             sink.publish_room(room.free, room.size);
         }
         sink.publish_measured(&family::DAMAGED_FILES, &[], disk.damaged_files);
@@ -234,8 +234,8 @@ impl Instruments {
     /// The text of `/status`.
     fn status_json(&self, now: Micros, node: &Node) -> String {
         let state = node.state();
-        let mut status = core_status_json(now, node.raft(), &self.ranks, state.index);
-        status["name"] = name_of(&state.members, self.ranks.me()).into();
+        let mut status = core_status_json(now, node.raft(), &self.membership, state.index);
+        status["name"] = name_of(&state.members, self.membership.me()).into();
         // Both lists follow the order of the core's followers.
         for (place, (peer, lag)) in self.lags.of(node.raft()).enumerate() {
             let follower = &mut status["followers"][place];

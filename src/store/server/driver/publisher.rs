@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use laconic_common::failure::CLOSED;
+use laconic_common::failure::CLOSED_FOR_MIGRATION_MESSAGE;
 use laconic_history::Event;
 use laconic_history::counts::member_name;
 use laconic_mvcc::api::alarm;
@@ -47,7 +47,7 @@ impl ViewPublisher {
         let latest = views.subscribe();
         let first = views.borrow().clone();
         subscribers.watch_index.advance(&first.state.keys);
-        subscribers.unauthenticated.set_auth_enabled(first.state.auth.is_enabled);
+        subscribers.unauthenticated_limit.set_auth_enabled(first.state.auth.is_enabled);
         tasks::in_background(move || wake_streams(&own, &latest, first, &wakeups));
         ViewPublisher { views, subscribers, profiler, peers, contact, wakeup }
     }
@@ -114,7 +114,7 @@ impl ViewPublisher {
             return;
         }
         self.views.send_replace(Arc::new(View { leader, availability, ..old.updated(node) }));
-        self.subscribers.unauthenticated.set_auth_enabled(state.auth.is_enabled);
+        self.subscribers.unauthenticated_limit.set_auth_enabled(state.auth.is_enabled);
 
         let has_woken_watchers = self.subscribers.watch_index.advance_if_quick(&state.keys);
         let has_same_users = Arc::ptr_eq(&old.state.auth, &state.auth);
@@ -185,7 +185,7 @@ fn log_availability_change(old: Availability, new: Availability, node: &Node) {
 
 fn log_new_alarms(old: &State, new: &State) {
     match (old.alarms.is_closed(), new.alarms.is_closed()) {
-        (false, true) => return tracing::warn!("{CLOSED}"),
+        (false, true) => return tracing::warn!("{CLOSED_FOR_MIGRATION_MESSAGE}"),
         (true, false) => tracing::info!("the store is open again"),
         _ => {}
     }

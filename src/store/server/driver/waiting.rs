@@ -86,7 +86,7 @@ impl WaitingClients {
 
     /// Whether the write `id` had a client, and that client has stopped waiting.
     pub fn is_abandoned(&self, id: RequestId) -> bool {
-        self.writes.get(&id).is_some_and(Waiter::has_left)
+        self.writes.get(&id).is_some_and(Waiter::is_abandoned)
     }
 
     pub fn on_written(

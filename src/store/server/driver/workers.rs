@@ -408,7 +408,7 @@ fn run_applier(jobs: Receiver<Box<ApplyJob>>, handle: &NodeHandle, telemetry: &T
     for job in jobs {
         let began = Instant::now();
         let result =
-            run_metered(telemetry.profiler.clock, &telemetry.meters.applying, || job.run());
+            run_metered(telemetry.profiler.clock, &telemetry.meters.apply_jobs, || job.run());
         handle.inbox.blocking_send(apply_finished_event(result, began));
     }
 }

@@ -16,7 +16,7 @@ use super::unsupported;
 pub(super) struct Setting {
     pub value: String,
     /// The flag, the variable, or the file and its key that gave the value. Error messages name it.
-    place: String,
+    source: String,
 }
 
 /// Settings by the name of their flag, without dashes.
@@ -94,8 +94,8 @@ pub(super) fn effective_settings(
     // Our systemd unit sets `--marker-file`, so a configuration file does not replace it.
     let marker = settings.remove_entry("marker-file");
     if let Some(file) = settings.remove("config-file").filter(|file| !file.value.is_empty()) {
-        for Setting { place, .. } in settings.values() {
-            warnings.push(format!("{place} is ignored: --config-file replaces it"));
+        for Setting { source, .. } in settings.values() {
+            warnings.push(format!("{source} is ignored: --config-file replaces it"));
         }
         settings = from_file(&base.join(file.value))?;
     }
@@ -113,7 +113,7 @@ fn supported_arguments(
     warnings: &mut Vec<String>,
 ) -> Result<Vec<String>, Failure> {
     let mut arguments = Vec::new();
-    for (name, Setting { value, place }) in settings {
+    for (name, Setting { value, source }) in settings {
         // Templates leave the values empty that should keep their default.
         if value.is_empty() {
             continue;
@@ -129,15 +129,15 @@ fn supported_arguments(
         } else if let Some(alternative) = unsupported::alternative(name) {
             let is_off = ["false", "off", "0"].contains(&value.to_lowercase().as_str());
             if !is_off {
-                return Err(Failure::Input(format!("{place} is not supported: {alternative}")));
+                return Err(Failure::Input(format!("{source} is not supported: {alternative}")));
             }
         } else if let Some(reason) = unsupported::ignored_because(name) {
-            warnings.push(format!("{place} is ignored: {reason}"));
-        } else if place.starts_with("--") {
-            return Err(Failure::input(place, "unknown flag; `laconic serve --help` lists all"));
+            warnings.push(format!("{source} is ignored: {reason}"));
+        } else if source.starts_with("--") {
+            return Err(Failure::input(source, "unknown flag; `laconic serve --help` lists all"));
         } else {
             // Container platforms set variables of their own, and etcd skips unknown keys.
-            warnings.push(format!("{place} is ignored: there is no such flag"));
+            warnings.push(format!("{source} is ignored: there is no such flag"));
         }
     }
     Ok(arguments)
@@ -179,7 +179,7 @@ pub(super) fn from_arguments(arguments: &[String], command: &Command) -> Result<
         } else {
             (flag, "true")
         };
-        let setting = Setting { value: value.to_owned(), place: format!("--{name}") };
+        let setting = Setting { value: value.to_owned(), source: format!("--{name}") };
         settings.insert(name.to_owned(), setting);
     }
     Ok(settings)
@@ -188,7 +188,7 @@ pub(super) fn from_arguments(arguments: &[String], command: &Command) -> Result<
 fn from_environment(environment: &Environment) -> Settings {
     let settings = environment.iter().filter_map(|(variable, value)| {
         let name = variable.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-");
-        Some((name, Setting { value: value.clone(), place: variable.clone() }))
+        Some((name, Setting { value: value.clone(), source: variable.clone() }))
     });
     settings.collect()
 }
@@ -214,11 +214,11 @@ fn from_file(path: &Path) -> Result<Settings, Failure> {
     }
     let mut settings = Settings::new();
     for (name, value) in entries {
-        let place = format!("{file}: {name}");
+        let source = format!("{file}: {name}");
         let Some(value) = text(value) else {
-            return Err(Failure::input(place, "must be a value or a list"));
+            return Err(Failure::input(source, "must be a value or a list"));
         };
-        settings.insert(name, Setting { value, place });
+        settings.insert(name, Setting { value, source });
     }
     Ok(settings)
 }

@@ -15,12 +15,12 @@ pub struct LoadedHistory {
     pub(super) history: History,
     /// The size of the file; `None` if the file must be rewritten.
     pub(super) file_bytes: Option<u64>,
-    pub(super) start: Start,
+    pub(super) start: StartRecord,
 }
 
 /// The record of this start, which must be in the history file before the member serves.
 #[derive(Clone)]
-pub(super) struct Start {
+pub(super) struct StartRecord {
     pub event: Event,
     /// The member's state before it has applied its log.
     pub state: Observation,
@@ -60,7 +60,7 @@ impl LoadedHistory {
         telemetry.profiler.with_usage(|usage| usage.record(Micros(0), started.clone()));
 
         let observation = NodeReading::of(node, Micros(0)).observation.without_counts();
-        let start = Start { event: started, state: Observation { cluster, ..observation } };
+        let start = StartRecord { event: started, state: Observation { cluster, ..observation } };
         let may_append = is_own && !was_ahead;
         LoadedHistory { history, file_bytes: stored.intact_bytes.filter(|_| may_append), start }
     }

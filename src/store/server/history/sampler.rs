@@ -18,7 +18,7 @@ use laconic_raft::Micros;
 use metrics::gauge;
 use rustix::process::{Resource, getrlimit};
 
-use super::past::{LoadedHistory, Start};
+use super::past::{LoadedHistory, StartRecord};
 use super::writer::{FinishedJob, HistoryWriter, Job};
 use crate::connections::listen::take_rejections;
 use crate::flags::Flags;
@@ -40,7 +40,7 @@ const SHORTEST_TICK: Micros = Micros::from_millis(20);
 const BUSY_TICK: Micros = Micros::from_millis(50);
 const IDLE_TICK: Micros = Micros::from_millis(200);
 /// A thread that wakes less late than this was not paused.
-const SHORTEST_PAUSE: Micros = Micros::from_millis(15);
+const MIN_PROCESS_PAUSE: Micros = Micros::from_millis(15);
 /// A request for the history ends the current slice early, but waits until that slice is this long.
 const SHORTEST_SLICE: Micros = Micros::from_millis(50);
 /// How long a member waits for its first write of the history file, and for each of its last two.
@@ -76,20 +76,20 @@ struct Sampler {
     history: History,
     schedule: SaveSchedule,
     writer: HistoryWriter,
-    kernel: ProcessStatsReader,
+    process_stats: ProcessStatsReader,
     lease_ages: LeaseAges,
     /// The Unix time at which the member's clock showed 0.
     started_at: Micros,
     /// When the last slice ended, on the member's clock.
     sampled_at: Micros,
     /// The node's figures at the end of the last slice.
-    reading: NodeReading,
+    last_node_reading: NodeReading,
     /// The pauses since the last slice.
     pauses: Processor,
     /// Whether the sampler has looked for the locks from before the start.
     has_adopted_locks: bool,
     /// The time of the last backup that the schedule for saving the history knows of.
-    known_backup: Option<Micros>,
+    last_known_backup_at: Option<Micros>,
     /// How long the thread sleeps.
     tick: Micros,
     /// The requests that wait for the current slice, because it has what happened just before they
@@ -127,16 +127,16 @@ impl Sampler {
             schedule: SaveSchedule::new(file_bytes),
             history,
             writer,
-            kernel: ProcessStatsReader::new(),
+            process_stats: ProcessStatsReader::new(),
             lease_ages: LeaseAges::default(),
             peers: sources.peers,
             max_connections: sources.max_connections,
             max_compaction_delay: sources.max_compaction_delay,
             sampled_at: Micros(0),
-            reading: NodeReading::default(),
+            last_node_reading: NodeReading::default(),
             pauses: Processor::default(),
             has_adopted_locks: false,
-            known_backup: sources.telemetry.meters.last_backup(),
+            last_known_backup_at: sources.telemetry.meters.last_backup(),
             tick: BUSY_TICK,
             waiting_requests: Vec::new(),
             handle: sources.handle,
@@ -207,7 +207,7 @@ impl Sampler {
         let request = requests.recv_timeout(Duration::from_micros(due.since(now).0));
 
         let late = self.now().since(due);
-        if late >= SHORTEST_PAUSE {
+        if late >= MIN_PROCESS_PAUSE {
             let pause =
                 Processor { paused_us: late.0, longest_pause_us: late.0, ..Processor::default() };
             self.pauses.merge(&pause);
@@ -225,8 +225,8 @@ impl Sampler {
         self.history.push(CompressedSlice::of(&slice));
         self.schedule.add(slice);
         let backup = self.telemetry.meters.last_backup();
-        if self.known_backup != backup {
-            self.known_backup = backup;
+        if self.last_known_backup_at != backup {
+            self.last_known_backup_at = backup;
             self.schedule.on_backup();
         }
 
@@ -275,20 +275,20 @@ impl Sampler {
         meters.add_round_trips(now, &self.peers.take_round_trips());
         let (mut reading, longest_turn) = meters.take_node();
         count_disk_writes(&mut reading.observation.spent);
-        reading.fill(&self.reading, flags.quota(), &mut slice);
-        self.reading = reading;
+        reading.fill(&self.last_node_reading, flags.quota(), &mut slice);
+        self.last_node_reading = reading;
         slice.budget =
             Some(StatedBudget { kept: flags.budget(), reported: flags.profile().limits() });
         (slice.syncs, slice.applying) = meters.take_work(now);
 
-        let (processor, memory) = self.kernel.take();
+        let (processor, memory) = self.process_stats.take();
         slice.processor = Processor { longest_turn_us: longest_turn.0, ..processor };
         slice.processor.merge(&std::mem::take(&mut self.pauses));
         slice.levels.insert(ResourceKind::Memory, memory);
         measure_disk(&mut slice);
 
         self.adopt_locks();
-        self.measure_holdings(now, &mut slice);
+        self.measure_client_resources(now, &mut slice);
         let state = self.handle.view().state.clone();
         self.lease_ages.measure(&state, now, &mut slice.standing);
         mark_covering_keys(&state.keys, &mut slice);
@@ -303,7 +303,7 @@ impl Sampler {
         }
     }
 
-    fn measure_holdings(&self, now: Micros, slice: &mut Slice) {
+    fn measure_client_resources(&self, now: Micros, slice: &mut Slice) {
         let meters = &self.telemetry.meters;
         let flags = &self.flags;
 
@@ -322,11 +322,11 @@ impl Sampler {
             slice.levels.entry(resource_kind).or_default().limit = limit;
         }
 
-        let streams = snapshot.most_streams.amount;
+        let streams = snapshot.busiest_connection.amount;
         let limit = flags.max_concurrent_streams.into();
         if limit > 0 && 2 * streams >= limit {
             let level =
-                Level { holders: vec![snapshot.most_streams], ..Level::new(streams, limit) };
+                Level { holders: vec![snapshot.busiest_connection], ..Level::new(streams, limit) };
             slice.levels.insert(ResourceKind::Streams, level);
         }
 
@@ -338,7 +338,7 @@ impl Sampler {
     /// The member's description for its history, without the slices.
     fn state(&self) -> MemberHistory {
         let now = self.started_at + self.now();
-        let mut state = self.reading.observation.without_counts();
+        let mut state = self.last_node_reading.observation.without_counts();
         state.cluster = format!("{:x}", self.handle.identity.cluster_id);
         state.limits = self.flags.profile().limits();
         state.profile_failover = self.flags.profile_failover();
@@ -387,7 +387,7 @@ impl Sampler {
 
     /// Records in the file that this process runs. Otherwise the next process could not tell an
     /// early crash from an orderly stop, or from an upgrade of a version that kept no history.
-    fn save_start(&mut self, start: Start) {
+    fn save_start(&mut self, start: StartRecord) {
         let marker = CompressedSlice::of(&Slice::start_marker(self.started_at, start.event));
         let job = match self.schedule.save_at_start(marker.clone()) {
             // The log is not applied yet, so the state in the file is the newer one.
@@ -470,7 +470,7 @@ fn measure_disk(slice: &mut Slice) {
         lacks_directory: figures.lacks_directory.into(),
     };
 
-    if let Some(room) = figures.room {
+    if let Some(room) = figures.space {
         let used = room.size.saturating_sub(room.free);
         slice.levels.insert(ResourceKind::Disk, Level::new(used, room.size));
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use laconic_common::Failure;
-use laconic_common::failure::REPLACE;
+use laconic_common::failure::REPLACE_MEMBER_ADVICE;
 use laconic_common::url::sorted;
 use laconic_mvcc::disk::{self, Disk, IntactPrefix, RecoveredState};
 use laconic_mvcc::recovery;
@@ -58,7 +58,7 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<OpenedMember, Fail
 
     check_owner(flags, &identity)?;
     check_restored_before(flags, &identity)?;
-    write_etcd_blocker(&mut lock.outer, &path).map_err(failed)?;
+    write_etcd_blocker(&mut lock.root, &path).map_err(failed)?;
     let rebuild::ReopenedFiles { mut disk, mut recovered, has_own_term } =
         rebuild::open(flags, tls, &identity, &directory, &values).await?;
     if let Some((file, at)) = &recovered.torn_write {
@@ -89,7 +89,10 @@ fn check_owner(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
         return Ok(());
     }
     let cause = format!("belongs to member {:x}, and not to {}", identity.member_id, flags.name);
-    Err(Failure::environment(flags.directory().display(), format!("{cause}: {REPLACE}")))
+    Err(Failure::environment(
+        flags.directory().display(),
+        format!("{cause}: {REPLACE_MEMBER_ADVICE}"),
+    ))
 }
 
 /// Checks that an existing data directory was restored from the file of `--restore`, because a
@@ -159,7 +162,7 @@ fn store_initial_state(
     let path = flags.directory();
     let failed = |error| Failure::environment(path.display(), error);
     let has_log = !SEGMENT.numbers(&directory.names().map_err(failed)?).is_empty();
-    write_etcd_blocker(&mut lock.outer, &path).map_err(failed)?;
+    write_etcd_blocker(&mut lock.root, &path).map_err(failed)?;
     if let Some(state) = backup.filter(|_| !has_log) {
         disk::save(&recovery::snapshot_from_backup(state, &identity.initial_members))?;
     }
@@ -167,7 +170,7 @@ fn store_initial_state(
     let (mut disk, recovered) =
         Disk::open(directory, values, identity.me(), since, initial, random())?;
     if !is_first_start(flags, &identity, &recovered) {
-        let cause = format!("the file {IDENTITY} is missing: {REPLACE}");
+        let cause = format!("the file {IDENTITY} is missing: {REPLACE_MEMBER_ADVICE}");
         return Err(Failure::environment(disk.files().name(), cause));
     }
     identity.write(disk.files()).map_err(failed)?;
@@ -177,11 +180,11 @@ fn store_initial_state(
 /// Whether a directory without an identity can be new. An interrupted first start leaves nothing
 /// but the state that it starts from.
 fn is_first_start(flags: &Flags, identity: &Identity, recovered: &RecoveredState) -> bool {
-    let RecoveredState { stored, state, .. } = recovered;
+    let RecoveredState { raft_state, state, .. } = recovered;
     if flags.restore.is_none() {
-        return stored.term == 0;
+        return raft_state.term == 0;
     }
-    let has_no_entries = stored.log.last_index() == state.index;
+    let has_no_entries = raft_state.log.last_index() == state.index;
     has_no_entries && origin_of(Some(state)) == identity.origin
 }
 
@@ -202,26 +205,26 @@ async fn force_new_cluster(
     tls: Option<&Tls>,
 ) -> Result<(), Failure> {
     let refused = |cause: &str| Failure::input("--force-new-cluster", cause);
-    let RecoveredState { state, stored, loss, .. } = &*recovered;
-    let intact = loss.as_ref().map(|loss| IntactPrefix::of(state.clone(), &stored.log, loss));
+    let RecoveredState { state, raft_state, loss, .. } = &*recovered;
+    let intact = loss.as_ref().map(|loss| IntactPrefix::of(state.clone(), &raft_state.log, loss));
     if intact.is_some_and(|intact| intact.index == 0) {
-        let advice = format!("use another member, or {}", rebuild::RESTORE);
+        let advice = format!("use another member, or {}", rebuild::RESTORE_ADVICE);
         return Err(refused(&format!(
             "the files are damaged. {}: {advice}",
-            rebuild::NOTHING_LEFT
+            rebuild::EMPTY_STORE_MESSAGE
         )));
     }
-    let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
+    let whole = recovery::with_whole_log(recovered.state.clone(), recovered.raft_state.log.clone());
     let alone = recovery::single_member_snapshot(
         whole,
         identity.member_id,
-        recovered.stored.term + FORCED_TERM_INCREASE,
+        recovered.raft_state.term + FORCED_TERM_INCREASE,
     )
     .ok_or_else(|| refused("this member has not received the log: use another member"))?;
     let index = alone.state.index;
     let slots = alone.state.members.slots.iter();
     let others = Vec::from_iter(slots.filter(|slot| slot.removed_at == index));
-    let configured = recovered.stored.log.members();
+    let configured = recovered.raft_state.log.members();
     let is_only_voter = configured.is_none_or(|all| all.voters.len() == 1);
     if others.is_empty() && is_only_voter && recovered.loss.is_none() {
         tracing::warn!("--force-new-cluster has nothing to do: remove it before you add members");

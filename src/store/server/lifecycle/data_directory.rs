@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
 use laconic_common::Failure;
-use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity, may_be_old_data_file};
+use laconic_mvcc::disk::conversion::{Layout, MARKER_TEXT, is_identity, may_be_old_data_file};
 use laconic_wal::names::{
     ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBDIRECTORY, UNFINISHED_MARKER,
 };
@@ -22,7 +22,7 @@ const CONVERSION_BYTES: usize = 256 << 10;
 pub struct DataDirectory {
     path: PathBuf,
     /// The directory itself, in which the operator may have files too.
-    pub outer: Directory,
+    pub root: Directory,
 }
 
 /// The first bytes of the file at `path`; none if that is no plain file, or cannot be read.
@@ -30,14 +30,14 @@ fn start_of(path: &Path) -> Vec<u8> {
     let mut start = Vec::new();
     if path.is_file() {
         // The start reports a file that it needs and cannot read.
-        let _ =
-            File::open(path).and_then(|it| it.take(MARKER.len() as u64).read_to_end(&mut start));
+        let _ = File::open(path)
+            .and_then(|it| it.take(MARKER_TEXT.len() as u64).read_to_end(&mut start));
     }
     start
 }
 
 fn has_marker(path: &Path) -> bool {
-    start_of(&path.join(IDENTITY)) == MARKER.as_bytes()
+    start_of(&path.join(IDENTITY)) == MARKER_TEXT.as_bytes()
 }
 
 /// Whether `directory` itself has a member's identity, as a subdirectory does, or a data directory
@@ -77,7 +77,7 @@ impl DataDirectory {
     pub fn take(path: &Path) -> Result<DataDirectory, Failure> {
         check_path(path)?;
         let directory =
-            DataDirectory { outer: Directory::take_shared(path)?, path: path.to_owned() };
+            DataDirectory { root: Directory::take_shared(path)?, path: path.to_owned() };
         check_writable(path)?;
         Ok(directory)
     }
@@ -94,11 +94,11 @@ impl DataDirectory {
                 "is a file, but the member needs this name for its directory: rename the file";
             return Err(Failure::environment(subdirectory.display(), cause));
         }
-        let layout = Layout::of(&self.outer).map_err(|error| self.failed(error))?;
+        let layout = Layout::of(&self.root).map_err(|error| self.failed(error))?;
         let doubtful = match layout {
             Layout::OldLayout(_) | Layout::MoveInterrupted(_) => self.upgrade(layout)?,
             Layout::Unmarked | Layout::Marked => {
-                layout.convert(&self.outer).map_err(|error| self.failed(error))?
+                layout.convert(&self.root).map_err(|error| self.failed(error))?
             }
         };
         if !doubtful.is_empty() {
@@ -127,7 +127,7 @@ impl DataDirectory {
             }
         }
 
-        let converted = layout.convert(&self.outer);
+        let converted = layout.convert(&self.root);
         self.chown_to_owner();
         let doubtful = converted.map_err(|error| self.upgrade_failed(&error))?;
         tracing::info!(
@@ -141,7 +141,7 @@ impl DataDirectory {
     /// up in the middle. This allocates the space as a test, because a quota and the blocks kept
     /// for root do not show in the free space.
     fn check_free_space(&self) -> io::Result<()> {
-        let mut files = self.outer.files()?;
+        let mut files = self.root.files()?;
         // That name is usually free. If it were a link, the trial would change another file.
         let _ = files.remove(UNFINISHED_MARKER);
         let created = files.create(UNFINISHED_MARKER, CONVERSION_BYTES);
@@ -258,10 +258,10 @@ pub fn move_member_files(from: &Path, to: &Path) -> Result<(), Failure> {
     let failed = |error| directory.failed(error);
     let mut moved = Vec::new();
     let mut linked = Vec::new();
-    match Layout::of(&directory.outer).map_err(failed)? {
+    match Layout::of(&directory.root).map_err(failed)? {
         Layout::OldLayout(claims) => (moved, linked) = (claims.certain, claims.possible),
         interrupted @ Layout::MoveInterrupted(_) => {
-            interrupted.convert(&directory.outer).map_err(failed)?;
+            interrupted.convert(&directory.root).map_err(failed)?;
         }
         Layout::Unmarked | Layout::Marked => {}
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use laconic_common::Failure;
-use laconic_common::failure::REPLACE;
+use laconic_common::failure::REPLACE_MEMBER_ADVICE;
 use laconic_common::url::sorted;
 use laconic_mvcc::api::MemberInfo;
 use laconic_mvcc::state::{MAX_MEMBERS, Members};
@@ -181,7 +181,8 @@ impl<'a> NewMember<'a> {
         // A member publishes its client URLs at its first start.
         if !member.client_urls.is_empty() {
             return Err(format!(
-                "member {:x} has already been bootstrapped, but its directory is empty: {REPLACE}",
+                "member {:x} has already been bootstrapped, but its directory is empty: \
+                 {REPLACE_MEMBER_ADVICE}",
                 member.id
             ));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use laconic_common::Failure;
-use laconic_common::failure::{FORKED, REPLACE};
+use laconic_common::failure::{FORKED_MESSAGE, REPLACE_MEMBER_ADVICE};
 use laconic_mvcc::disk::{
     Disk, IntactPrefix, RecoveredState, RecoveryStep, Repair, Restart, StartupFailure, TermBound,
     readable_end,
@@ -24,15 +24,15 @@ use crate::peers::{DialledConnection, Hello, dial};
 use crate::security::tls::Tls;
 use crate::telemetry::metrics::{DiskFigures, families};
 
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A recovery that takes this long may need the operator.
 const WARN_AFTER: Duration = Duration::from_secs(15);
 
-const OUTDATED: &str = "another member knows a later state of this directory";
+const OUTDATED_MESSAGE: &str = "another member knows a later state of this directory";
 /// Why `--force-new-cluster` is of no use.
-pub const NOTHING_LEFT: &str = "Without the lost part, this store would be empty";
+pub const EMPTY_STORE_MESSAGE: &str = "Without the lost part, this store would be empty";
 /// The advice for an operator who wants to keep all files.
-pub const RESTORE: &str = "keep this directory and --restore a backup into an empty one";
+pub const RESTORE_ADVICE: &str = "keep this directory and --restore a backup into an empty one";
 
 /// The files of a member that has run before.
 pub struct ReopenedFiles {
@@ -74,7 +74,7 @@ pub async fn open(
                 |slot: &&MemberSlot| !slot.is_removed() && slot.member.id != identity.member_id;
             check_majority_is_down(identity, &Vec::from_iter(slots.filter(is_other)), false, tls)
                 .await?;
-            Some(TermBound::ALONE)
+            Some(TermBound::FOR_SOLE_MEMBER)
         }
         RecoveryStep::AskOthers => {
             log_term_recovery(&cause, &directory.name());
@@ -97,8 +97,8 @@ fn log_term_recovery(cause: &StartupFailure, directory: &str) {
         );
     } else {
         tracing::warn!(
-            "{directory}: {OUTDATED}. It is an old copy, or its disk is not mounted. Asking all \
-             other members for their terms, to catch up without a vote"
+            "{directory}: {OUTDATED_MESSAGE}. It is an old copy, or its disk is not mounted. \
+             Asking all other members for their terms, to catch up without a vote"
         );
     }
 }
@@ -139,18 +139,21 @@ fn explain_startup_failure(unusable: StartupFailure, directory: &str) -> Failure
     Failure::Environment(match unusable {
         StartupFailure::Failed(error) => return error.into(),
         StartupFailure::LostOnlyCopy { cause, intact } if intact.index == 0 => {
-            format!("{cause}, and {alone}. {NOTHING_LEFT}: {RESTORE}")
+            format!("{cause}, and {alone}. {EMPTY_STORE_MESSAGE}: {RESTORE_ADVICE}")
         }
         StartupFailure::LostOnlyCopy { cause, intact } => format!(
-            "{cause}, and {alone}: {RESTORE}, or start once with --force-new-cluster, which {}",
+            "{cause}, and {alone}: {RESTORE_ADVICE}, or start once with --force-new-cluster, \
+             which {}",
             describe(intact)
         ),
         StartupFailure::TermLost(cause) => format!(
-            "{cause}, and so is this member's term, and {alone}: {RESTORE}, or start once with \
-             --force-new-cluster, which gives up the end of the log and keeps the old files"
+            "{cause}, and so is this member's term, and {alone}: {RESTORE_ADVICE}, or start once \
+             with --force-new-cluster, which gives up the end of the log and keeps the old files"
         ),
-        StartupFailure::Outdated => format!("{directory}: {OUTDATED}: {REPLACE}"),
-        StartupFailure::Forked => format!("{directory}: {FORKED}: {REPLACE}"),
+        StartupFailure::Outdated => {
+            format!("{directory}: {OUTDATED_MESSAGE}: {REPLACE_MEMBER_ADVICE}")
+        }
+        StartupFailure::Forked => format!("{directory}: {FORKED_MESSAGE}: {REPLACE_MEMBER_ADVICE}"),
     })
 }
 
@@ -205,6 +208,6 @@ pub async fn report_recovery(handle: Arc<NodeHandle>, readable: Index) {
                  highest index, or --restore a backup"
             );
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -19,7 +19,7 @@ use crate::flags::Flags;
 
 /// A snapshot is a multiple of this size, followed by its SHA-256.
 const BLOCK_BYTES: u64 = 512;
-const LACKS_WRITES: &str =
+const COPIED_DB_WARNING: &str =
     "a member/snap/db that was copied from a member can lack its latest writes";
 
 /// Fails if the flags of a restore do not fit together.
@@ -124,7 +124,7 @@ impl Reader<'_> {
             return Err(io::Error::other("is not a file from `etcdctl snapshot save`"));
         }
         if self.skips_hash {
-            tracing::warn!("the file's hash is not checked; {LACKS_WRITES}");
+            tracing::warn!("the file's hash is not checked; {COPIED_DB_WARNING}");
         } else {
             check_hash(&mut file)?;
         }
@@ -171,8 +171,8 @@ fn check_hash(file: &mut File) -> io::Result<()> {
     let length = file.metadata()?.len();
     if length % BLOCK_BYTES != SHA256_OUTPUT_LEN as u64 {
         return Err(io::Error::other(format!(
-            "has no hash, so it is truncated or not from `etcdctl snapshot save`; {LACKS_WRITES}, \
-             and needs --skip-hash-check"
+            "has no hash, so it is truncated or not from `etcdctl snapshot save`; \
+             {COPIED_DB_WARNING}, and needs --skip-hash-check"
         )));
     }
     let mut hash = Context::new(&SHA256);

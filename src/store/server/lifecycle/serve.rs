@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_common::Failure;
-use laconic_common::failure::CLOSED;
+use laconic_common::failure::CLOSED_FOR_MIGRATION_MESSAGE;
 use laconic_common::url::sorted;
 use laconic_history::{Event, directory};
 use laconic_mvcc::Error;
@@ -205,7 +205,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
     let election_timeout = Duration::from_micros(settings.tuning.election_timeout_min_us);
     let elected_by = Instant::now() + 2 * election_timeout;
-    let loss_after = recovered.loss.is_some().then(|| recovered.stored.log.last_index());
+    let loss_after = recovered.loss.is_some().then(|| recovered.raft_state.log.last_index());
     let repairs = Vec::from_iter(recovered.repairs.iter().map(ToString::to_string));
     let node = Node::new(me, settings, random(), clock.now(), recovered);
     let (handle, channels) = NodeHandle::new(identity, &node, request_timeout);
@@ -222,7 +222,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         telemetry: telemetry.clone(),
         subscribers: api.subscribers.clone(),
         peers: peers.clone(),
-        waiting: WaitingClients::new(client_threads),
+        waiting_clients: WaitingClients::new(client_threads),
     };
     let driver = Driver::new(node, disk, channels, dependencies)?;
     for path in flags.out.iter().chain(&flags.black_box) {
@@ -284,7 +284,7 @@ fn log_start(identity: &Identity, flags: &Flags) {
 /// Warns if the member refuses every put although it is ready.
 fn warn_of_refusals(state: &State, flags: &Flags) {
     if state.alarms.is_closed() {
-        tracing::warn!("{CLOSED}");
+        tracing::warn!("{CLOSED_FOR_MIGRATION_MESSAGE}");
     }
     if state.size() > flags.quota() {
         tracing::warn!(

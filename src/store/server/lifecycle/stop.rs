@@ -91,7 +91,7 @@ async fn transfer_leadership(api: &Api) {
     if !api.node.is_leader() || connected.len() == 1 {
         return;
     }
-    api.node.tell_node(move |node, now| node.hand_over(now, connected)).await;
+    api.node.post_to_node(move |node, now| node.hand_over(now, connected)).await;
     let replaced = api.node.wait_for_view(|view| {
         let is_alone = view.connected.len() == 1;
         is_alone || view.leader.is_some_and(|leader| leader != api.node.identity.me())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use laconic_common::failure::REPLACE;
+use laconic_common::failure::REPLACE_MEMBER_ADVICE;
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{MemberSlot, Members};
 
@@ -13,7 +13,7 @@ use crate::peers::stalemate::{self, LogEnd, MemberLog, PeerStatus};
 use crate::peers::{DialledConnection, Hello, dial, failed_start_notice};
 use crate::security::tls::Tls;
 
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A wait of this length may need the operator. The other members are reminded this often.
 const WARN_AFTER: Duration = Duration::from_secs(15);
 
@@ -81,15 +81,15 @@ impl TermReplies<'_> {
         let peer_statuses = || self.peer_statuses.values().flatten();
         let id = self.identity.member_id;
         let mut parties =
-            vec![MemberLog { name: own_name.into(), id, end: own_end, is_waiting: true }];
+            vec![MemberLog { name: own_name.into(), id, log_end: own_end, is_waiting: true }];
         for (rank, MemberSlot { member, .. }) in self.other_members() {
-            let (end, is_waiting) = match self.peer_statuses.get(&member.id) {
+            let (log_end, is_waiting) = match self.peer_statuses.get(&member.id) {
                 Some(peer_status) => (peer_status.as_ref()?.end, false),
                 None => {
                     (*peer_statuses().find_map(|peer_status| peer_status.waiting.get(&rank))?, true)
                 }
             };
-            parties.push(MemberLog { name: member.name, id: member.id, end, is_waiting });
+            parties.push(MemberLog { name: member.name, id: member.id, log_end, is_waiting });
         }
         // Sort, so that all members give the same advice.
         parties.sort_by(|one, other| one.name.cmp(&other.name));
@@ -135,14 +135,14 @@ pub async fn ask_all_for_terms(
             logged = Some(line);
             remind_at = Instant::now() + WARN_AFTER;
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 fn still_waiting(missing: &[String], end: LogEnd) -> String {
     format!(
         "still waiting for {}: start and upgrade them, or remove those that are gone. If they wait \
-         in the same way, {REPLACE}. This member's log ends at {end}",
+         in the same way, {REPLACE_MEMBER_ADVICE}. This member's log ends at {end}",
         missing.join(", ")
     )
 }

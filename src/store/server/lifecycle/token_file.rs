@@ -32,8 +32,8 @@ pub fn start(api: Arc<Api>) {
 
 /// Writes the file, unless no token was used since the last time.
 pub async fn save(api: Arc<Api>) {
-    static SAVED: Mutex<Vec<u8>> = Mutex::const_new(Vec::new());
-    let mut saved = SAVED.lock().await;
+    static LAST_SAVED_CONTENT: Mutex<Vec<u8>> = Mutex::const_new(Vec::new());
+    let mut saved = LAST_SAVED_CONTENT.lock().await;
     let write = move || {
         let Some(simple) = api.tokens.simple() else { return };
         let uses = simple.encode_uses();

@@ -10,9 +10,9 @@ use laconic_raft::{Member, MemberSet, Micros, Term};
 const MIN_WAIT_BEFORE_CHECK: Micros = Micros::from_millis(250);
 /// The longest time that a member asks for receipts before it gives up. A missing receipt closes a
 /// connection after 3 s, and that must not come first.
-const RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
+const MAX_RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
 /// The receipts of a working connection are at most this far apart while they are asked for.
-const RECEIPT_GAP: Micros = Micros::from_seconds(1);
+const MAX_RECEIPT_INTERVAL: Micros = Micros::from_seconds(1);
 /// The driver checks the contact with the leader at least this often. A longer gap is a pause of
 /// the process.
 const CHECK_INTERVAL: Micros = Micros::from_millis(250);
@@ -181,12 +181,12 @@ impl LeaderContact {
             None => return now,
         };
         if now.since(doubted_since)
-            >= leaderless_limit(node).since(RECEIPT_WAIT).max(MIN_WAIT_BEFORE_CHECK)
+            >= leaderless_limit(node).since(MAX_RECEIPT_WAIT).max(MIN_WAIT_BEFORE_CHECK)
         {
             links.check(leader);
         }
         let receipt_at = Micros(links.liveness(leader).receipt_at.load(Ordering::Relaxed));
-        doubted_since.max(receipt_at + RECEIPT_GAP)
+        doubted_since.max(receipt_at + MAX_RECEIPT_INTERVAL)
     }
 }
 

@@ -19,13 +19,13 @@ use laconic_mvcc::values::ValueFiles;
 use laconic_wal::names::{HISTORY, IDENTITY, IDENTITY_COPY, SEGMENT};
 
 use super::identity::Identity;
-use super::recent_file::{RecentFile, Stamp};
+use super::recent_file::{FileIdentity, RecentFile};
 use crate::tasks::locked;
 
 /// A deletion has ended when no file has disappeared for this long.
 const DELETION_PAUSE: Duration = Duration::from_secs(1);
 /// Both copies of the identity fit into this space.
-const IDENTITY_ROOM_BYTES: u64 = 64 << 10;
+const IDENTITY_SPACE_BYTES: u64 = 64 << 10;
 
 /// The way in which a data directory was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ impl OwnDirectory {
         // Take these stamps first, because a file that is created after the deletion proves
         // nothing.
         let recent_names = [SEGMENT.name(self.values.last_segment()), HISTORY.to_owned()];
-        let stamps = recent_names.map(|name| Stamp::of(self.path.join(name)));
+        let stamps = recent_names.map(|name| FileIdentity::of(self.path.join(name)));
         let deleted = [IDENTITY, IDENTITY_COPY].into_iter().find(|it| is_missing(&self.path, it));
         let Some(deleted) = deleted else {
             for (file, stamp) in locked(&self.recent_files).iter_mut().zip(stamps) {
@@ -154,7 +154,7 @@ impl OwnDirectory {
         }
 
         let identity = locked(&self.identity);
-        self.values.space().make_room(IDENTITY_ROOM_BYTES)?;
+        self.values.space().make_room(IDENTITY_SPACE_BYTES)?;
         identity.write(&mut self.values.volume().files()?)?;
 
         // The reserve is as old as the identity, so the same job has probably deleted it.

@@ -73,7 +73,7 @@ impl<T> Waiter<T> {
         Some(account.span()).filter(|span| !span.is_disabled())
     }
 
-    pub fn has_left(&self) -> bool {
+    pub fn is_abandoned(&self) -> bool {
         self.reply.is_closed()
     }
 

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use crate::tasks::locked;
 
 /// The time origin for the gates' concurrency limits.
-static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+static CLOCK_ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// An admission gate for one resource, at which tasks wait. Clones share the gate. Requests are
 /// woken under its lock, so each is always either in the queue or answered.
@@ -31,7 +31,7 @@ fn wake(request: oneshot::Sender<()>) {
 pub struct AdmissionTicket {
     gate: Gate,
     cost: u64,
-    stage: TicketState,
+    state: TicketState,
 }
 
 enum TicketState {
@@ -65,7 +65,7 @@ impl Gate {
             let (sender, receiver) = oneshot::channel();
             TicketState::Waiting(state.enqueue(flow, cost, bytes, sender), receiver)
         };
-        AdmissionTicket { gate: self.clone(), cost, stage }
+        AdmissionTicket { gate: self.clone(), cost, state: stage }
     }
 
     /// The ticket for a request of this `cost`, unless that request would have to wait.
@@ -81,14 +81,14 @@ impl Gate {
     }
 
     fn admitted(&self, cost: u64) -> AdmissionTicket {
-        let stage = TicketState::Admitted { at: Instant::now() };
-        AdmissionTicket { gate: self.clone(), cost, stage }
+        let state = TicketState::Admitted { at: Instant::now() };
+        AdmissionTicket { gate: self.clone(), cost, state }
     }
 }
 
 impl AdmissionTicket {
     pub const fn must_wait(&self) -> bool {
-        matches!(self.stage, TicketState::Waiting(..))
+        matches!(self.state, TicketState::Waiting(..))
     }
 
     /// Waits until the request is admitted.
@@ -98,20 +98,20 @@ impl AdmissionTicket {
 
     /// Whether the request's turn has come, or a full queue has refused it.
     pub fn poll_admission(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
-        if let TicketState::Waiting(_, receiver) = &mut self.stage {
-            self.stage = match ready!(Pin::new(receiver).poll(context)) {
+        if let TicketState::Waiting(_, receiver) = &mut self.state {
+            self.state = match ready!(Pin::new(receiver).poll(context)) {
                 Ok(()) => TicketState::Admitted { at: Instant::now() },
                 Err(_) => TicketState::Ended,
             };
         }
-        let is_refused = matches!(self.stage, TicketState::Ended);
+        let is_refused = matches!(self.state, TicketState::Ended);
         Poll::Ready(if is_refused { Err(Error::TooManyRequests) } else { Ok(()) })
     }
 
     /// Replaces the estimated cost with which the request was admitted by the real `cost`.
     pub fn set_cost(&mut self, cost: u64) {
         assert!(
-            matches!(self.stage, TicketState::Admitted { .. }),
+            matches!(self.state, TicketState::Admitted { .. }),
             "a waiting request has a result"
         );
         let mut state = locked(&self.gate.0);
@@ -122,7 +122,7 @@ impl AdmissionTicket {
     /// Reports that the request's write has succeeded. The gate adapts its concurrency limit to the
     /// write's latency and the node's `batch_time`.
     pub fn finish(mut self, batch_time: Micros) {
-        let TicketState::Admitted { at } = std::mem::replace(&mut self.stage, TicketState::Ended)
+        let TicketState::Admitted { at } = std::mem::replace(&mut self.state, TicketState::Ended)
         else {
             unreachable!("a request has run before its turn")
         };
@@ -131,7 +131,7 @@ impl AdmissionTicket {
         let took = micros(now - at);
         let mut state = locked(&self.gate.0);
         state.on_write_completed(
-            micros(now - *ORIGIN),
+            micros(now - *CLOCK_ORIGIN),
             CompletedWrite { cost: self.cost, latency: took, batch_time },
         );
         state.release(self.cost, wake);
@@ -140,7 +140,7 @@ impl AdmissionTicket {
 
 impl Drop for AdmissionTicket {
     fn drop(&mut self) {
-        match &mut self.stage {
+        match &mut self.state {
             TicketState::Ended => {}
             TicketState::Admitted { .. } => locked(&self.gate.0).release(self.cost, wake),
             TicketState::Waiting(place, receiver) => {

@@ -129,7 +129,7 @@ impl NodeHandle {
     }
 
     /// Has the driver run `call`, which must be quick, without waiting for the call's end.
-    pub fn tell_node(
+    pub fn post_to_node(
         &self,
         call: impl FnOnce(&mut Node, Micros) + Send + 'static,
     ) -> impl Future<Output = ()> {

@@ -4,7 +4,7 @@
 use std::io::{self, ErrorKind};
 
 use laconic_common::Failure;
-use laconic_common::failure::REPLACE;
+use laconic_common::failure::REPLACE_MEMBER_ADVICE;
 use laconic_mvcc::disk::Repair;
 use laconic_mvcc::state::{MemberSlot, Members};
 use laconic_raft::Member;
@@ -99,7 +99,7 @@ impl Identity {
             }
             return Err(Failure::environment(
                 directory.path(IDENTITY),
-                format!("damaged: {REPLACE}"),
+                format!("damaged: {REPLACE_MEMBER_ADVICE}"),
             ));
         };
         // Earlier versions wrote neither the copy nor the term file.
@@ -172,7 +172,7 @@ enum IdentityFile {
 
 impl IdentityFile {
     /// The largest file that is searched for a flipped bit. A larger one would take seconds.
-    const MAX_TRIED_BYTES: usize = 8 << 10;
+    const MAX_BIT_FLIP_SEARCH_BYTES: usize = 8 << 10;
 
     fn in_file(directory: &mut Directory, name: &str) -> Result<IdentityFile, Failure> {
         match directory.read(name) {
@@ -188,7 +188,9 @@ impl IdentityFile {
     fn identity(&self) -> Option<Identity> {
         match self {
             IdentityFile::Intact(identity) => Some(identity.clone()),
-            IdentityFile::Damaged(content) if content.len() <= IdentityFile::MAX_TRIED_BYTES => {
+            IdentityFile::Damaged(content)
+                if content.len() <= IdentityFile::MAX_BIT_FLIP_SEARCH_BYTES =>
+            {
                 let mut content = content.clone();
                 let flips = bit_flips(0..content.len());
                 let is_whole = |content: &[u8]| Identity::from_file(content).is_some();

@@ -12,17 +12,17 @@ const MAX_RESET_TIME: Duration = Duration::from_secs(30);
 /// Identifies a file, and distinguishes it from a later file of the same name, which may even get
 /// the same inode.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Stamp {
+pub struct FileIdentity {
     path: PathBuf,
     inode: u64,
     created_at: Option<SystemTime>,
 }
 
-impl Stamp {
+impl FileIdentity {
     /// The stamp of the file at `path`, if there is such a file.
-    pub fn of(path: PathBuf) -> Option<Stamp> {
+    pub fn of(path: PathBuf) -> Option<FileIdentity> {
         let file = path.metadata().ok()?;
-        Some(Stamp { path, inode: file.ino(), created_at: file.created().ok() })
+        Some(FileIdentity { path, inode: file.ino(), created_at: file.created().ok() })
     }
 }
 
@@ -30,19 +30,19 @@ impl Stamp {
 #[derive(Clone)]
 pub enum RecentFile {
     NotSeen,
-    Seen(Stamp),
+    Seen(FileIdentity),
     Gone { since: Instant },
 }
 
 impl RecentFile {
     pub fn has_survived(&self) -> bool {
         let RecentFile::Seen(seen) = self else { return false };
-        Stamp::of(seen.path.clone()).as_ref() == Some(seen)
+        FileIdentity::of(seen.path.clone()).as_ref() == Some(seen)
     }
 
     /// The file to follow from now on: the `current` file, unless a reset of the machine may be in
     /// progress.
-    pub fn next_state(self, current: Option<Stamp>) -> RecentFile {
+    pub fn next_state(self, current: Option<FileIdentity>) -> RecentFile {
         match self {
             RecentFile::Seen(_) if !self.has_survived() => {
                 RecentFile::Gone { since: Instant::now() }

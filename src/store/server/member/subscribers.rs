@@ -11,7 +11,7 @@ use crate::security::unauthenticated::UnauthenticatedLimit;
 #[derive(Default)]
 pub struct Subscribers {
     pub watch_index: WatchIndex,
-    pub unauthenticated: Arc<UnauthenticatedLimit>,
+    pub unauthenticated_limit: Arc<UnauthenticatedLimit>,
     rare_changes: watch::Sender<()>,
 }
 

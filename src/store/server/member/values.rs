@@ -12,16 +12,16 @@ use super::events::DriverEvent;
 use super::handle::NodeHandle;
 use crate::tasks;
 
-/// The pause before a read is retried. It doubles each time, up to `LONGEST_PAUSE`.
-const FIRST_PAUSE: Duration = Duration::from_millis(2);
-const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+/// The pause before a read is retried. It doubles each time, up to `MAX_RETRY_DELAY`.
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(2);
+const MAX_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The threads that read the values of responses.
-static READERS: Semaphore = Semaphore::const_new(64);
+static READER_PERMITS: Semaphore = Semaphore::const_new(64);
 /// The most values on disk that this member's writes in progress may depend on. Every member reads
 /// them while it applies those writes, and all other requests wait for that.
-const MAX_DEPENDENCIES: usize = 64;
-static DEPENDENCIES: Semaphore = Semaphore::const_new(MAX_DEPENDENCIES);
+const MAX_DISK_DEPENDENCIES: usize = 64;
+static DISK_DEPENDENCY_PERMITS: Semaphore = Semaphore::const_new(MAX_DISK_DEPENDENCIES);
 
 /// Tracks how much longer one request may wait for the repair of a value.
 pub struct RepairWait<'a> {
@@ -33,7 +33,7 @@ pub struct RepairWait<'a> {
 
 impl RepairWait<'_> {
     pub const fn new(handle: &NodeHandle) -> RepairWait<'_> {
-        RepairWait { handle, deadline: None, pause: FIRST_PAUSE }
+        RepairWait { handle, deadline: None, pause: INITIAL_RETRY_DELAY }
     }
 
     /// The pause before the attempt with this `error` is retried. `None` if there is no retry.
@@ -46,7 +46,7 @@ impl RepairWait<'_> {
         // The node finds the damage in its next turn.
         self.handle.inbox.try_send(DriverEvent::call(|_, _| {}));
         let pause = self.pause;
-        self.pause = (2 * pause).min(LONGEST_PAUSE);
+        self.pause = (2 * pause).min(MAX_RETRY_DELAY);
         (now < until).then_some(pause)
     }
 
@@ -78,7 +78,7 @@ async fn with_retries<T: Send + 'static>(
 ) -> Result<T, Error> {
     let mut repair_wait = RepairWait::new(handle);
     loop {
-        let permit = READERS.acquire().await;
+        let permit = READER_PERMITS.acquire().await;
         let attempt = tasks::blocking(move || {
             // The thread keeps the permit, so a client that leaves cannot start more of them.
             let _permit = permit;
@@ -138,7 +138,7 @@ async fn read_dependencies(
     if versions.is_empty() {
         return Ok(None);
     }
-    let weight = versions.len().min(MAX_DEPENDENCIES) as u32;
+    let weight = versions.len().min(MAX_DISK_DEPENDENCIES) as u32;
     let work = (view.state.keys.clone(), versions);
     drop(view);
     let read = with_retries(handle, work, |(keys, versions)| {
@@ -149,5 +149,5 @@ async fn read_dependencies(
         Ok(())
     });
     read.await?;
-    Ok(DEPENDENCIES.acquire_many(weight).await.ok())
+    Ok(DISK_DEPENDENCY_PERMITS.acquire_many(weight).await.ok())
 }

@@ -25,10 +25,10 @@ pub struct Callbacks {
     /// callbacks.
     requests: watch::Sender<Option<mpsc::Sender<TrafficKind>>>,
     /// The tasks that wait for a callback.
-    waiting: Mutex<[Option<oneshot::Sender<OutgoingConnection>>; 2]>,
+    waiters: Mutex<[Option<oneshot::Sender<OutgoingConnection>>; 2]>,
     /// Signalled when the other member has asked for a callback. Repeated requests start only one
     /// connection.
-    requested: [Notify; 2],
+    request_signals: [Notify; 2],
 }
 
 fn is_open(requests: &Option<mpsc::Sender<TrafficKind>>) -> bool {
@@ -52,7 +52,7 @@ impl Callbacks {
     pub async fn ask(&self, traffic: TrafficKind) -> OutgoingConnection {
         loop {
             let (waiter, callback) = oneshot::channel();
-            locked(&self.waiting)[traffic as usize] = Some(waiter);
+            locked(&self.waiters)[traffic as usize] = Some(waiter);
             tokio::select! {
                 callback = callback => match callback {
                     Ok(outgoing) => return outgoing,
@@ -78,17 +78,17 @@ impl Callbacks {
 
     /// The task that waits for the callback which has just come, if it still does.
     pub fn take_waiter(&self, traffic: TrafficKind) -> Option<oneshot::Sender<OutgoingConnection>> {
-        locked(&self.waiting)[traffic as usize].take().filter(|waiter| !waiter.is_closed())
+        locked(&self.waiters)[traffic as usize].take().filter(|waiter| !waiter.is_closed())
     }
 
     /// The other member has asked for a callback.
     pub fn on_request(&self, traffic: TrafficKind) {
         // A request that arrives while this member is dialling is dropped, and comes again if that
         // attempt fails.
-        self.requested[traffic as usize].notify_waiters();
+        self.request_signals[traffic as usize].notify_waiters();
     }
 
     pub async fn until_requested(&self, traffic: TrafficKind) {
-        self.requested[traffic as usize].notified().await;
+        self.request_signals[traffic as usize].notified().await;
     }
 }

@@ -10,7 +10,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::time::{Duration, Instant};
 
 use laconic_common::Url;
-use laconic_common::net::{Connected, FailedAttempt, Race};
+use laconic_common::net::{FailedAttempt, OpenConnection, Race};
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{MemberSlot, Members};
 use prost::Message;
@@ -227,7 +227,7 @@ pub async fn dial_again(
 }
 
 async fn handshake(
-    Connected { stream, address, .. }: Connected,
+    OpenConnection { stream, address, .. }: OpenConnection,
     url: &Url,
     tls: Option<&Tls>,
     hello: &Hello,

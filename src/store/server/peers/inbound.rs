@@ -27,7 +27,9 @@ use super::outbound::Peers;
 use super::snapshot_input::{Activity, SnapshotInput, report_stalls};
 use super::stalemate::PeerStatus;
 use super::wire::Receiver;
-use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
+use crate::connections::listen::{
+    Connection, ConnectionHandler, ConnectionInfo, HANDSHAKE_TIMEOUT, reject,
+};
 use crate::member::contact::Links;
 use crate::member::events::DriverEvent;
 use crate::tasks;
@@ -59,7 +61,7 @@ enum HandshakeOutcome {
 
 impl Peers {
     /// The handler for each connection on a peer port.
-    pub fn service(self: &Arc<Peers>) -> Serve {
+    pub fn service(self: &Arc<Peers>) -> ConnectionHandler {
         let peers = self.clone();
         Arc::new(move |connection, caller| Box::pin(peers.clone().serve(connection, caller)))
     }
@@ -150,15 +152,16 @@ impl Peers {
         }
 
         // Version 1 does not say which connections carry a snapshot, so none replaces another.
-        let ReplacementTokens { replaced, predecessor } = if has_frames && version > 1 {
-            incoming.replace(opener)
-        } else {
-            ReplacementTokens::default()
-        };
+        let ReplacementTokens { this_connection, previous_connection } =
+            if has_frames && version > 1 {
+                incoming.replace(opener)
+            } else {
+                ReplacementTokens::default()
+            };
         let ended = tokio::select! {
-            ended = self.receive_frames(input, from, slot, predecessor) => ended,
+            ended = self.receive_frames(input, from, slot, previous_connection) => ended,
             () = self.until_removed(from, slot) => Ok(()),
-            () = replaced.cancelled() => Ok(()),
+            () = this_connection.cancelled() => Ok(()),
             () = self.until_too_old(version) => Ok(()),
         };
 
@@ -363,7 +366,7 @@ impl Peers {
         let (snapshot, mut stream) = decoded.map_err(io::Error::other)?;
         tracing::info!(peer, index = snapshot.state.index, "received a snapshot");
         self.handle
-            .tell_node(move |node, now| node.receive(now, from, frame, Some(snapshot)))
+            .post_to_node(move |node, now| node.receive(now, from, frame, Some(snapshot)))
             .await;
 
         // The sender waits for this byte before it reports the snapshot as sent.

@@ -22,16 +22,16 @@ pub enum Opener {
 /// before its own.
 #[derive(Default)]
 pub struct ReplacementTokens {
-    pub replaced: CancellationToken,
+    pub this_connection: CancellationToken,
     /// The last connection of the other opener. The sender may still be finishing it, so it stays
     /// until the first frame of the new one.
-    pub predecessor: CancellationToken,
+    pub previous_connection: CancellationToken,
 }
 
 #[derive(Default)]
 pub struct IncomingConnections {
     /// By [`Opener`], the token that closes the latest connection.
-    latest: Mutex<[CancellationToken; 2]>,
+    close_tokens: Mutex<[CancellationToken; 2]>,
     /// The number of open connections. The lock is held while the node is notified, which keeps the
     /// reports in order.
     open_count: tokio::sync::Mutex<usize>,
@@ -40,13 +40,13 @@ pub struct IncomingConnections {
 impl IncomingConnections {
     /// Closes the last connection of `opener`, because that has opened a new one.
     pub fn replace(&self, opener: Opener) -> ReplacementTokens {
-        let [accepted, callback] = &mut *locked(&self.latest);
+        let [accepted, callback] = &mut *locked(&self.close_tokens);
         let (own, other) = match opener {
             Opener::Sender => (accepted, callback),
             Opener::ThisMember => (callback, accepted),
         };
         std::mem::take(own).cancel();
-        ReplacementTokens { replaced: own.clone(), predecessor: other.clone() }
+        ReplacementTokens { this_connection: own.clone(), previous_connection: other.clone() }
     }
 
     /// Counts a connection from `member`. The node learns of the first one (rule R91).
@@ -54,7 +54,9 @@ impl IncomingConnections {
         let mut open = self.open_count.lock().await;
         *open += 1;
         if *open == 1 {
-            handle.tell_node(move |node, now| node.on_incoming_connection(now, member, true)).await;
+            handle
+                .post_to_node(move |node, now| node.on_incoming_connection(now, member, true))
+                .await;
         }
     }
 
@@ -64,7 +66,7 @@ impl IncomingConnections {
         *open -= 1;
         if *open == 0 {
             handle
-                .tell_node(move |node, now| node.on_incoming_connection(now, member, false))
+                .post_to_node(move |node, now| node.on_incoming_connection(now, member, false))
                 .await;
         }
     }

@@ -26,11 +26,11 @@ use crate::security::tls::Tls;
 const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_millis(300);
 const MAX_NOTICE_BYTES: usize = 4 << 10;
 
-const MAX_FAILURE_LETTERS: usize = 400;
+const MAX_FAILURE_CHARS: usize = 400;
 
 /// The words of `failure` that the history keeps.
 pub fn exit_reason(flags: &Flags, failure: &Failure) -> String {
-    let words = String::from_iter(failure.to_string().chars().take(MAX_FAILURE_LETTERS));
+    let words = String::from_iter(failure.to_string().chars().take(MAX_FAILURE_CHARS));
     // The error is the same as for a full disk. Some file systems count no inodes.
     let lacks_inodes = ErrorCause::of(&words) == Some(ErrorCause::NoSpace)
         && statvfs(flags.directory()).is_ok_and(|it| it.f_files > 0 && it.f_favail == 0);
@@ -94,7 +94,7 @@ impl Peers {
             return;
         }
         if let Some(end) = hello.waits_at {
-            self.waiting_members.on_call(from.0.into(), end, failure.as_deref());
+            self.waiting_members.on_hello(from.0.into(), end, failure.as_deref());
         }
         if let Some(failure) = failure {
             let event = Event::FailedToStart { failure }.into();

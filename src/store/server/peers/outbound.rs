@@ -51,7 +51,7 @@ pub(super) struct QueuedFrame {
     pub bytes: Vec<u8>,
     pub at: Instant,
     pub span: Span,
-    pub _room: OwnedSemaphorePermit,
+    pub _queue_permit: OwnedSemaphorePermit,
 }
 
 /// This member's side of its connections with one rank.
@@ -61,7 +61,7 @@ pub(super) struct PeerLink {
     queue: mpsc::Sender<QueuedFrame>,
     queue_permits: Arc<Semaphore>,
     /// Signalled when that member has connected to this one, so it is up.
-    pub is_up: Notify,
+    pub peer_came_up: Notify,
     /// Signalled when an answer is missing, so the connection may be dead.
     pub check_requested: Notify,
     pub incoming: IncomingConnections,
@@ -78,7 +78,7 @@ impl PeerLink {
             slot: watch::Sender::new(None),
             queue,
             queue_permits: Arc::new(Semaphore::new(QUEUE_BYTES as usize)),
-            is_up: Notify::new(),
+            peer_came_up: Notify::new(),
             check_requested: Notify::new(),
             incoming: IncomingConnections::default(),
             callbacks: Callbacks::default(),
@@ -160,7 +160,7 @@ impl Peers {
         } else if may_have_moved {
             self.add_urls(rank, slot);
         }
-        link.is_up.notify_one();
+        link.peer_came_up.notify_one();
     }
 
     pub(super) fn link(&self, rank: Member) -> &PeerLink {
@@ -244,8 +244,11 @@ impl Peers {
     /// Queues a frame. If the queue is full, the frame is lost, as on any network.
     pub fn send(&self, to: Member, bytes: Vec<u8>, span: Span) {
         let link = &self.links[to.rank()];
-        if let Ok(_room) = link.queue_permits.clone().try_acquire_many_owned(bytes.len() as u32) {
-            let _ = link.queue.try_send(QueuedFrame { bytes, at: Instant::now(), span, _room });
+        if let Ok(_queue_permit) =
+            link.queue_permits.clone().try_acquire_many_owned(bytes.len() as u32)
+        {
+            let _ =
+                link.queue.try_send(QueuedFrame { bytes, at: Instant::now(), span, _queue_permit });
         }
     }
 
@@ -395,6 +398,6 @@ impl Peers {
         }
         let failure = failure.unwrap_or_default();
         self.telemetry.profiler.record(Event::SnapshotSent { to: to.0, failure });
-        self.handle.tell_node(move |node, now| node.on_snapshot_sent(now, to, index)).await;
+        self.handle.post_to_node(move |node, now| node.on_snapshot_sent(now, to, index)).await;
     }
 }

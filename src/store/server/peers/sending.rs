@@ -106,7 +106,7 @@ impl Dialler<'_> {
 
     /// Dials until the member answers, and tells the driver of the failures.
     async fn until_connected(&mut self) -> OutgoingConnection {
-        let is_up = &self.peers.link(self.rank).is_up;
+        let is_up = &self.peers.link(self.rank).peer_came_up;
         self.last_error = None;
         loop {
             let slot = self.needed_slot().await;
@@ -279,7 +279,7 @@ async fn send_queue(
     let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.to_owned());
     let opened = Instant::now();
     while let Some(Some(frame)) = finish.run_until_cancelled(queued.recv()).await {
-        let QueuedFrame { bytes, at, span, _room } = frame;
+        let QueuedFrame { bytes, at, span, _queue_permit } = frame;
         let is_stale = at + STALE_AFTER <= opened;
         let write = async {
             if !is_stale && let Some(bytes) = frame_for_version(bytes, version) {

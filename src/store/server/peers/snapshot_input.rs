@@ -50,7 +50,7 @@ pub async fn report_stalls(
         if was_storing && !has_moved_on {
             stalled += CHECK_INTERVAL;
             let stalled = Micros(stalled.as_micros() as u64);
-            handle.tell_node(move |node, _| node.on_snapshot_stalled(stalled)).await;
+            handle.post_to_node(move |node, _| node.on_snapshot_stalled(stalled)).await;
         } else {
             stalled = Duration::ZERO;
         }

@@ -54,34 +54,34 @@ pub struct PeerStatus {
 }
 
 /// The last call of a member that has lost its term.
-struct LastCall {
+struct LastHello {
     at: Instant,
-    end: LogEnd,
+    log_end: LogEnd,
     /// The advice that the member has last given the operator.
     advice: String,
 }
 
 /// The members that wait for their terms, as a running member knows them.
 #[derive(Default)]
-pub struct WaitingMembers(Mutex<BTreeMap<u32, LastCall>>);
+pub struct WaitingMembers(Mutex<BTreeMap<u32, LastHello>>);
 
 impl WaitingMembers {
     /// The member with this `rank` has called. Its `advice` is logged if that is new.
-    pub fn on_call(&self, rank: u32, end: LogEnd, advice: Option<&str>) {
+    pub fn on_hello(&self, rank: u32, log_end: LogEnd, advice: Option<&str>) {
         let mut calls = locked(&self.0);
         let earlier = calls.remove(&rank).map(|call| call.advice).unwrap_or_default();
         let advice = advice.map_or(earlier.clone(), |text| printable_in_full(text.as_bytes()));
         if advice != earlier {
             tracing::error!("{advice}");
         }
-        calls.insert(rank, LastCall { at: Instant::now(), end, advice });
+        calls.insert(rank, LastHello { at: Instant::now(), log_end, advice });
     }
 
     /// The log ends of the waiting members that still call, by rank.
     pub fn log_ends(&self) -> BTreeMap<u32, LogEnd> {
         let mut calls = locked(&self.0);
         calls.retain(|_, call| call.at.elapsed() < WAITING_MEMBER_TIMEOUT);
-        calls.iter().map(|(rank, call)| (*rank, call.end)).collect()
+        calls.iter().map(|(rank, call)| (*rank, call.log_end)).collect()
     }
 }
 
@@ -89,7 +89,7 @@ impl WaitingMembers {
 pub struct MemberLog {
     pub name: String,
     pub id: u64,
-    pub end: LogEnd,
+    pub log_end: LogEnd,
     pub is_waiting: bool,
 }
 
@@ -108,11 +108,11 @@ pub fn advice(members: &[MemberLog], has_leader: bool) -> String {
         );
     }
     // Among equal logs, an intact directory is the better one.
-    let best = members.iter().max_by_key(|party| (party.end, !party.is_waiting));
-    let MemberLog { name, end, .. } = best.expect("several members wait");
+    let best = members.iter().max_by_key(|party| (party.log_end, !party.is_waiting));
+    let MemberLog { name, log_end, .. } = best.expect("several members wait");
     format!(
         "{cause}. Start {name} once with --force-new-cluster, because its log is the most \
-         complete, up to {end}. Then add the other members again, as \
+         complete, up to {log_end}. Then add the other members again, as \
          docs/guides/back-up-and-recover.md shows"
     )
 }
@@ -126,7 +126,7 @@ mod tests {
         let party = |(id, (term, index))| MemberLog {
             name: format!("m{id}"),
             id,
-            end: LogEnd { term, index },
+            log_end: LogEnd { term, index },
             is_waiting: id < 3,
         };
         (1..).zip(ends).map(party).collect()

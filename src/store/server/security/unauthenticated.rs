@@ -73,11 +73,11 @@ struct MemoryUses {
     /// The total memory of all unauthenticated connections.
     bytes: usize,
     /// The token that closes each connection that still has its buffers.
-    open: BTreeMap<u64, CancellationToken>,
+    open_connections: BTreeMap<u64, CancellationToken>,
     /// The open connections that were told to close.
-    closing: BTreeSet<u64>,
+    closing_connections: BTreeSet<u64>,
     /// The connections that wait until none is closing.
-    waiting: Vec<Waker>,
+    wakers: Vec<Waker>,
 }
 
 impl MemoryUses {
@@ -114,17 +114,17 @@ impl MemoryUses {
             let (_, heaviest) = candidates.pop().expect("the spared ones hold at most half");
             let usage = self.remove(heaviest).expect("a listed holding exists");
             usage.evicted.cancel();
-            if self.open.get(&heaviest).is_some_and(CancellationToken::is_cancelled) {
-                self.closing.insert(heaviest);
+            if self.open_connections.get(&heaviest).is_some_and(CancellationToken::is_cancelled) {
+                self.closing_connections.insert(heaviest);
             }
         }
     }
 
     fn on_closed(&mut self, connection: u64) {
-        self.open.remove(&connection);
-        self.closing.remove(&connection);
-        if self.closing.is_empty() {
-            self.waiting.drain(..).for_each(Waker::wake);
+        self.open_connections.remove(&connection);
+        self.closing_connections.remove(&connection);
+        if self.closing_connections.is_empty() {
+            self.wakers.drain(..).for_each(Waker::wake);
         }
     }
 }
@@ -147,7 +147,7 @@ impl UnauthenticatedLimit {
     /// The account of a new connection.
     pub fn admit(self: &Arc<UnauthenticatedLimit>) -> Arc<ConnectionAccount> {
         Arc::new(ConnectionAccount {
-            unauthenticated: self.clone(),
+            unauthenticated_limit: self.clone(),
             id: self.next_serial(),
             has_user: AtomicBool::new(false),
             closed: CancellationToken::new(),
@@ -161,7 +161,7 @@ impl UnauthenticatedLimit {
 
 /// The account of one connection.
 pub struct ConnectionAccount {
-    unauthenticated: Arc<UnauthenticatedLimit>,
+    unauthenticated_limit: Arc<UnauthenticatedLimit>,
     id: u64,
     has_user: AtomicBool,
     /// Cancelled if the connection must be closed at once.
@@ -171,22 +171,22 @@ pub struct ConnectionAccount {
 impl ConnectionAccount {
     /// Whether all that this connection sends counts towards the bound.
     pub fn is_unauthenticated(&self) -> bool {
-        self.unauthenticated.is_auth_enabled.load(Ordering::Relaxed)
+        self.unauthenticated_limit.is_auth_enabled.load(Ordering::Relaxed)
             && !self.has_user.load(Ordering::Relaxed)
     }
 
     /// A call on this connection has named a user.
     pub fn on_authenticated(&self) {
         if !self.has_user.swap(true, Ordering::Relaxed) {
-            locked(&self.unauthenticated.usages).remove(self.id);
+            locked(&self.unauthenticated_limit.usages).remove(self.id);
         }
     }
 
     /// Changes the record of this connection's memory, and creates the record if necessary.
     fn update_usage(&self, change: impl FnOnce(&mut MemoryUse)) {
-        let mut usages = locked(&self.unauthenticated.usages);
+        let mut usages = locked(&self.unauthenticated_limit.usages);
         usages.by_connection.entry(self.id).or_insert_with(|| MemoryUse {
-            serial: self.unauthenticated.next_serial(),
+            serial: self.unauthenticated_limit.next_serial(),
             since: Instant::now(),
             bytes: 0,
             unsent_bytes: 0,
@@ -213,11 +213,11 @@ impl ConnectionAccount {
         if !self.is_unauthenticated() {
             return Poll::Ready(());
         }
-        let mut usages = locked(&self.unauthenticated.usages);
-        if usages.closing.is_empty() {
+        let mut usages = locked(&self.unauthenticated_limit.usages);
+        if usages.closing_connections.is_empty() {
             return Poll::Ready(());
         }
-        usages.waiting.push(context.waker().clone());
+        usages.wakers.push(context.waker().clone());
         Poll::Pending
     }
 
@@ -238,7 +238,7 @@ impl ConnectionAccount {
         if !self.is_unauthenticated() {
             return;
         }
-        locked(&self.unauthenticated.usages).change(self.id, |usage| {
+        locked(&self.unauthenticated_limit.usages).change(self.id, |usage| {
             if usage.calls == 0 && usage.has_answered {
                 usage.buffer_bytes = usage.buffer_bytes.max(usage.bytes).min(MAX_BUFFER_BYTES);
                 usage.bytes = 0;
@@ -261,7 +261,7 @@ impl ConnectionAccount {
 
 impl Drop for ConnectionAccount {
     fn drop(&mut self) {
-        locked(&self.unauthenticated.usages).remove(self.id);
+        locked(&self.unauthenticated_limit.usages).remove(self.id);
     }
 }
 
@@ -275,7 +275,7 @@ pub struct UnauthenticatedCall {
 
 impl UnauthenticatedCall {
     fn change(&self, change: impl FnOnce(&mut MemoryUse)) {
-        locked(&self.memory_account.unauthenticated.usages).change(
+        locked(&self.memory_account.unauthenticated_limit.usages).change(
             self.memory_account.id,
             |usage| {
                 if usage.serial == self.serial {
@@ -337,8 +337,8 @@ impl<S> CountedStream<S> {
         protocol: Protocol,
         memory_account: Arc<ConnectionAccount>,
     ) -> CountedStream<S> {
-        locked(&memory_account.unauthenticated.usages)
-            .open
+        locked(&memory_account.unauthenticated_limit.usages)
+            .open_connections
             .insert(memory_account.id, memory_account.closed.clone());
         CountedStream { stream, protocol, memory_account }
     }
@@ -346,7 +346,7 @@ impl<S> CountedStream<S> {
 
 impl<S> Drop for CountedStream<S> {
     fn drop(&mut self) {
-        locked(&self.memory_account.unauthenticated.usages).on_closed(self.memory_account.id);
+        locked(&self.memory_account.unauthenticated_limit.usages).on_closed(self.memory_account.id);
     }
 }
 
@@ -432,7 +432,7 @@ mod tests {
 
     /// Makes it seem that this connection has held its bytes for a second.
     fn age(memory_account: &ConnectionAccount) {
-        locked(&memory_account.unauthenticated.usages)
+        locked(&memory_account.unauthenticated_limit.usages)
             .change(memory_account.id, |it| it.since -= Duration::from_secs(1));
     }
 

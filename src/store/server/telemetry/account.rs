@@ -90,10 +90,10 @@ pub struct Profiler {
     pub clock: MonotonicClock,
     pub controllers: Controllers,
     /// Whether calls count nowhere, as `--no-instruments` asks.
-    pub is_off: bool,
+    pub is_disabled: bool,
     slow_after: Micros,
     latency_goal: Micros,
-    spans_every: u64,
+    span_sample_one_in: u64,
     hides_prefixes: bool,
     /// How many of a million requests begin an exported trace; `None` if no span is exported.
     exported_per_million: Option<u64>,
@@ -117,7 +117,7 @@ struct SlowLog {
     /// When the next line may be logged.
     next_at: Micros,
     /// The slow requests since the last line.
-    skipped: u64,
+    skipped_requests: u64,
 }
 
 impl SlowLog {
@@ -125,12 +125,12 @@ impl SlowLog {
     /// not logged.
     fn admit(&mut self, now: Micros) -> Option<u64> {
         if now < self.next_at {
-            self.skipped += 1;
+            self.skipped_requests += 1;
             return None;
         }
 
         self.next_at = now + SLOW_LOG_INTERVAL;
-        Some(std::mem::take(&mut self.skipped))
+        Some(std::mem::take(&mut self.skipped_requests))
     }
 }
 
@@ -145,10 +145,10 @@ impl Profiler {
         Profiler {
             clock,
             controllers: Controllers::default(),
-            is_off: flags.no_instruments,
+            is_disabled: flags.no_instruments,
             slow_after,
             latency_goal: flags.latency_goal(),
-            spans_every: flags.spans,
+            span_sample_one_in: flags.spans,
             hides_prefixes: flags.hide_prefixes,
             exported_per_million: flags
                 .enable_distributed_tracing
@@ -207,7 +207,7 @@ impl Profiler {
         match caller {
             Some(caller) if caller.is_exported() => Some(caller),
             None if self.exported_per_million.is_some_and(is_drawn) => Some(Parent::Root),
-            _ => count.is_multiple_of(self.spans_every).then_some(Parent::Local),
+            _ => count.is_multiple_of(self.span_sample_one_in).then_some(Parent::Local),
         }
     }
 
@@ -219,7 +219,7 @@ impl Profiler {
         served: &mut ServedRequest,
         span: &tracing::Span,
     ) -> Option<String> {
-        let took = now.since(served.began);
+        let took = now.since(served.arrived_at);
         served.tally.busy_us = took.0;
         let state = &mut *locked(&self.state);
         state.usage.add(served);
@@ -236,7 +236,7 @@ impl Profiler {
             let stages = served.stages.iter().map(|(stage, time)| (stage.words(name), *time));
             state.usage.keep_span(Span {
                 name: served.words(),
-                began: served.began,
+                began: served.arrived_at,
                 took,
                 stages: stages.collect(),
                 runs: spans::take_runs(span),
@@ -321,7 +321,7 @@ fn complete(span: &tracing::Span, served: &ServedRequest, hides_prefixes: bool) 
 pub struct ScanWait {
     pub asked_at: Micros,
     pub admitted_at: Micros,
-    pub was_behind_others: bool,
+    pub was_queued: bool,
 }
 
 /// The statistics of one call. The driver and the response hold the account too, so it outlives a
@@ -351,13 +351,13 @@ impl Account {
         let mut served = ServedRequest {
             client: client.clone(),
             operation,
-            began: profiler.clock.now(),
+            arrived_at: profiler.clock.now(),
             timing,
             ..ServedRequest::default()
         };
         served.tally.requests = 1;
 
-        let is_timed = timing == Timing::Timed && !profiler.is_off;
+        let is_timed = timing == Timing::Timed && !profiler.is_disabled;
         let parent =
             if is_timed { profiler.sample(caller) } else { caller.filter(Parent::is_exported) };
         let span = parent.map_or_else(tracing::Span::none, |it| request_span(&it, operation));
@@ -375,12 +375,12 @@ impl Account {
 
     /// Runs a read on a thread of its own, after this `wait`, and adds the time of both.
     pub fn run_scan<T>(&self, wait: ScanWait, read: impl FnOnce() -> T) -> T {
-        let behind = if wait.was_behind_others { self.profiler.last_scan() } else { None };
+        let behind = if wait.was_queued { self.profiler.last_scan() } else { None };
         let result = self.span.in_scope(|| stage_of!(self.span, "read").in_scope(read));
         let took = self.profiler.clock.now().since(wait.admitted_at);
 
         let mut served = self.served();
-        served.behind_read = behind;
+        served.blocking_read = behind;
         served.add_stage_time(Stage::Queue, wait.admitted_at.since(wait.asked_at));
         served.add_stage_time(Stage::Read, took);
         served.tally.read_us += took.0;
@@ -446,7 +446,7 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
-        if self.profiler.is_off {
+        if self.profiler.is_disabled {
             return;
         }
 
@@ -455,7 +455,7 @@ impl Drop for Account {
         if let Some(at) = *locked(&self.answered_at) {
             served.add_stage_time(Stage::Send, now.since(at));
         } else if served.error.is_none() && served.timing == Timing::Timed {
-            served.error = self.missed_deadline(now.since(served.began));
+            served.error = self.missed_deadline(now.since(served.arrived_at));
         }
 
         if let Some(line) = self.profiler.finish(now, &mut served, &self.span) {

@@ -19,7 +19,7 @@ struct Sampling {
     period_ends: Micros,
     bytes_read: usize,
     /// The prefix and the controller of the last JSON object that was read.
-    last: Option<(Box<[u8]>, Arc<str>)>,
+    last_controller: Option<(Box<[u8]>, Arc<str>)>,
 }
 
 /// Samples the objects that Kubernetes writes.
@@ -51,7 +51,7 @@ impl Controllers {
         }
         if sampling.bytes_read >= MAX_JSON_BYTES_PER_PERIOD {
             return sampling
-                .last
+                .last_controller
                 .as_ref()
                 .filter(|(of, _)| **of == *prefix)
                 .map(|(_, it)| it.clone());
@@ -60,7 +60,7 @@ impl Controllers {
         drop(sampling);
 
         let name = Arc::<str>::from(controller_of(&put.value)?);
-        locked(&self.0).last = Some((prefix.into(), name.clone()));
+        locked(&self.0).last_controller = Some((prefix.into(), name.clone()));
         Some(name)
     }
 }

@@ -14,14 +14,14 @@ const MAX_QUEUED_BYTES: usize = 4 << 20;
 const WRITE_TIMEOUT: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
-struct Queued {
+struct QueueState {
     lines: Vec<u8>,
     /// Whether the thread is writing earlier lines.
     is_writing: bool,
-    dropped: u64,
+    dropped_lines: u64,
 }
 
-impl Queued {
+impl QueueState {
     fn is_idle(&self) -> bool {
         self.lines.is_empty() && !self.is_writing
     }
@@ -29,7 +29,7 @@ impl Queued {
 
 #[derive(Default)]
 struct Shared {
-    queued: Mutex<Queued>,
+    queued: Mutex<QueueState>,
     changed: Condvar,
 }
 
@@ -50,7 +50,7 @@ impl LogQueue {
         let Shared { queued, changed } = &*self.0;
         let mut queued = locked(queued);
         if queued.lines.len() >= MAX_QUEUED_BYTES {
-            queued.dropped += 1;
+            queued.dropped_lines += 1;
             return;
         }
         // A log that is behind may be stuck, so only the first line waits.
@@ -68,7 +68,7 @@ fn run_writer(shared: &Shared, mut write: impl FnMut(&[u8])) {
         let waited = shared.changed.wait_while(locked(&shared.queued), |it| it.lines.is_empty());
         let mut queued = waited.unwrap_or_else(PoisonError::into_inner);
         let lines = std::mem::take(&mut queued.lines);
-        let dropped = std::mem::take(&mut queued.dropped);
+        let dropped = std::mem::take(&mut queued.dropped_lines);
         queued.is_writing = true;
         drop(queued);
 

@@ -26,7 +26,7 @@ fn r85_writes_wait_only_while_the_budget_needs_that() {
     let (mut cluster, leader) = with_syncs(60);
     let busy = cluster.settle_on(leader, Writers::Independent(80));
     assert!((51.0..=66.0).contains(&busy.spent[Resource::Syncs as usize]), "{busy:?}");
-    let savings = cluster.budget_news.iter().find_map(|news| match news {
+    let savings = cluster.budget_events.iter().find_map(|news| match news {
         BudgetEvent::Decision(it) => Some((it.predicted_saving, it.measured_saving?)),
         BudgetEvent::Compliance(_) => None,
     });
@@ -34,14 +34,14 @@ fn r85_writes_wait_only_while_the_budget_needs_that() {
     assert!((0.7..1.3).contains(&(measured / predicted)), "{predicted} and {measured}");
 
     cluster.settle_on(leader, Writers::Independent(10));
-    assert!(cluster.waited.longest_queue < Micros(200));
+    assert!(cluster.latency_stats.longest_queue < Micros(200));
 }
 
 #[test]
 fn r85_a_budget_that_cannot_be_met_names_one_that_can() {
     let (mut cluster, leader) = with_syncs(5);
     cluster.write_for(leader, Writers::Independent(60), seconds(25));
-    assert!(cluster.waited.longest <= Goals::LATENCY);
+    assert!(cluster.latency_stats.longest <= Goals::LATENCY);
     let shortfall = cluster.first_limit_compliance().shortfall.unwrap();
     assert_eq!(shortfall.obstacle, Obstacle::LongestWait(Micros::from_millis(50)));
     for (share, can_be_met) in [(1.0, true), (0.75, false)] {
@@ -55,11 +55,11 @@ fn r85_a_budget_that_cannot_be_met_names_one_that_can() {
 fn r85_a_serial_client_stops_waiting_when_the_others_have_left() {
     let (mut cluster, leader) = with_syncs(50);
     cluster.write_for(leader, Writers::Independent(80), seconds(8));
-    assert!(cluster.waited.longest_queue > Micros::from_millis(20));
+    assert!(cluster.latency_stats.longest_queue > Micros::from_millis(20));
     cluster.write_for(leader, Writers::Serial(1), seconds(5));
-    cluster.waited = Default::default();
+    cluster.latency_stats = Default::default();
     cluster.write_for(leader, Writers::Serial(1), seconds(14));
-    assert!(cluster.waited.longest_queue < Micros(200));
+    assert!(cluster.latency_stats.longest_queue < Micros(200));
     assert_eq!(
         cluster.first_limit_compliance().shortfall.unwrap().obstacle,
         Obstacle::SerialWrites
@@ -78,7 +78,7 @@ fn r85_evenly_spaced_writes_share_after_one_overlap() {
         cluster.ask(leader, put());
         cluster.run_for(Micros::from_millis(10));
     }
-    assert!(cluster.counted("syncs") <= 5 * 66, "{}", cluster.counted("syncs"));
+    assert!(cluster.count_of("syncs") <= 5 * 66, "{}", cluster.count_of("syncs"));
 }
 
 #[test]
@@ -89,11 +89,11 @@ fn r85_a_job_that_comes_back_finds_its_gap_and_a_lone_client_between_does_not() 
         cluster.counts.clear();
         cluster.write_for(leader, Writers::Independent(100), seconds(8));
     }
-    assert!(cluster.counted("syncs") <= 8 * 55, "{}", cluster.counted("syncs"));
+    assert!(cluster.count_of("syncs") <= 8 * 55, "{}", cluster.count_of("syncs"));
     cluster.run_for(seconds(12));
-    cluster.waited = Default::default();
+    cluster.latency_stats = Default::default();
     cluster.write_for(leader, Writers::Serial(1), seconds(1));
-    assert!(cluster.waited.longest_queue < Micros(200));
+    assert!(cluster.latency_stats.longest_queue < Micros(200));
     cluster.run_for(seconds(80));
     assert_eq!(cluster.node(leader).budget_controller().unwrap().max_batch_wait(), Micros(0));
 }
@@ -106,7 +106,7 @@ fn r85_a_new_leader_keeps_the_budget_from_its_first_second() {
     assert!(cluster.run_until(seconds(10), |it| it.leader().is_some_and(|new| new != old)));
     cluster.counts.clear();
     cluster.write_for(cluster.leader().unwrap(), Writers::Independent(200), seconds(4));
-    assert!(cluster.counted("syncs") <= 4 * 55, "{}", cluster.counted("syncs"));
+    assert!(cluster.count_of("syncs") <= 4 * 55, "{}", cluster.count_of("syncs"));
 }
 
 #[test]

@@ -65,8 +65,8 @@ impl Cell {
             });
         }
         cluster.counts.clear();
-        cluster.waited = Default::default();
+        cluster.latency_stats = Default::default();
         cluster.run_for(self.span);
-        Spent { messages: cluster.counted("messages"), syncs: cluster.counted("syncs") }
+        Spent { messages: cluster.count_of("messages"), syncs: cluster.count_of("syncs") }
     }
 }

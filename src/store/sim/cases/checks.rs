@@ -68,7 +68,7 @@ fn the_bound_on_a_request_follows_the_machines() {
     let (mut cluster, _) = started::<3>();
     cluster.setup.set_delays(Micros(10), Micros(10));
     cluster.setup.apply = Micros(10);
-    cluster.patience = checks::max_request_latency(&cluster.setup);
+    cluster.max_allowed_latency = checks::max_request_latency(&cluster.setup);
     Condition::SlowApply.check(&mut cluster);
 }
 

@@ -1,7 +1,7 @@
 //! What the conversion of a flat data directory moves, and what it leaves behind (rule R88).
 
 use laconic_campaign::SharedFiles;
-use laconic_mvcc::disk::conversion::{Layout, MARKER};
+use laconic_mvcc::disk::conversion::{Layout, MARKER_TEXT};
 use laconic_wal::Files;
 use laconic_wal::names::{IDENTITY, SEGMENT, SNAPSHOT, STATE, UNFINISHED_MARKER};
 
@@ -12,7 +12,7 @@ use crate::conversion::store;
 fn flat_directory() -> SharedFiles {
     let (mut cluster, [only]) = started_with(0, short_log);
     cluster.puts(only, 30);
-    cluster.switch_off(&[only]);
+    cluster.cut_power_of(&[only]);
     cluster.hosts[only].files.clone()
 }
 
@@ -53,7 +53,7 @@ fn r88_a_conversion_takes_no_copy_of_a_segment_for_a_snapshot() {
 fn r88_an_interrupted_conversion_leaves_no_file_behind() {
     let mut files = SharedFiles::new(0);
     for name in [IDENTITY, UNFINISHED_MARKER] {
-        store(&mut files, name, MARKER.as_bytes());
+        store(&mut files, name, MARKER_TEXT.as_bytes());
     }
     Layout::of(&files).unwrap().convert(&files).unwrap();
     assert_eq!(files.list(""), [IDENTITY]);

@@ -15,7 +15,7 @@ use crate::workload::{get, put};
 fn cost<T>(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster) -> T) -> [u64; 2] {
     cluster.counts.clear();
     work(cluster);
-    ["messages", "syncs"].map(|name| cluster.counted(name))
+    ["messages", "syncs"].map(|name| cluster.count_of(name))
 }
 
 #[test]

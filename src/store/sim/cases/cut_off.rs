@@ -28,7 +28,7 @@ fn r15_answers_to_inquiries_leave_a_quorum_time_to_answer() {
 #[test]
 fn r71_a_read_of_users_waits_only_for_entries_that_change_them() {
     let (mut cluster, [leader, slow, _]) = started();
-    cluster.hosts[slow].applies_from = cluster.now + seconds(2);
+    cluster.hosts[slow].apply_stalled_until = cluster.now + seconds(2);
     let new_role = Call::Write(AuthChange::AddRole("new".into()).into());
     for (write, must_wait) in [(put(), false), (new_role, true)] {
         cluster.call(leader, write).unwrap();
@@ -102,7 +102,7 @@ fn slow_r72_a_slow_disk_or_a_heavy_entry_leaves_no_member_behind() {
     assert!(!cluster.is_left_behind_under_load(slow, leader, 6));
 
     let (mut cluster, [leader, busy, _]) = started();
-    cluster.hosts[busy].applies_from = cluster.now + seconds(6);
+    cluster.hosts[busy].apply_stalled_until = cluster.now + seconds(6);
     assert!(!cluster.is_left_behind_under_load(busy, leader, 6));
 }
 

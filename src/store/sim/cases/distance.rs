@@ -71,7 +71,7 @@ fn r90_a_far_follower_and_a_pause_of_all_need_no_spare() {
     cluster.longest_wait(leader, put, 50, 3);
     assert_eq!(cluster.node(leader).costs().spare_messages, 0);
 
-    cluster.hosts[far].distance = Micros::from_millis(40);
+    cluster.hosts[far].extra_network_delay = Micros::from_millis(40);
     cluster.longest_wait(leader, get, 100, 12);
     assert_eq!(spares(&cluster, leader), 0);
 }
@@ -137,7 +137,7 @@ fn r91_a_refusal_counts_once_the_leaders_own_connection_has_closed_too() {
 #[test]
 fn r16_a_leader_that_has_handed_over_hears_of_its_successor_at_once() {
     let (mut cluster, [leader, follower, other]) = apart(0, 2);
-    cluster.hosts[leader].distance = Micros::from_millis(40);
+    cluster.hosts[leader].extra_network_delay = Micros::from_millis(40);
     // The successor's pre-vote overtakes the leader's last append.
     cluster.paths.insert((leader, other), Path { delay: Micros::from_millis(15), ..Path::IDEAL });
     let successor = cluster.hosts[follower].rank;
@@ -193,7 +193,7 @@ fn r38_a_transfer_under_load_is_quick_although_its_pre_votes_overtake_it() {
 #[test]
 fn r26_a_follower_that_is_half_as_far_again_delays_no_client() {
     let (mut cluster, [leader, _, far]) = apart(0, 30);
-    cluster.hosts[far].distance += Micros::from_millis(8);
+    cluster.hosts[far].extra_network_delay += Micros::from_millis(8);
     cluster.longest_wait(leader, get, 20, 3);
     let longest = cluster.longest_wait(leader, get, 20, 3);
     assert!(longest < 40, "{longest} ms");
@@ -237,12 +237,12 @@ fn r93_a_put_at_a_follower_takes_one_round_trip_one_sync_and_six_messages() {
     let time = time_of(&mut cluster, follower, put());
     assert!((71..=73).contains(&time), "{time} ms");
     cluster.run_for(Micros::from_millis(100));
-    assert_eq!(cluster.counted("messages"), 6);
+    assert_eq!(cluster.count_of("messages"), 6);
     assert_eq!(cluster.node(leader).costs().third_copy_messages, third_copies + 2);
 
     // Only the other follower still needs a notice.
     cluster.run_for(Micros::from_millis(500));
-    assert_eq!(cluster.counted("messages"), 7);
+    assert_eq!(cluster.count_of("messages"), 7);
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn r93_steady_puts_at_one_follower_need_no_notices_for_the_other() {
     let longest = cluster.longest_wait(follower, put, 25, 8);
     assert!(longest <= 66, "{longest} ms");
 
-    let per_put = cluster.counted("messages") as f64 / (cluster.judge.commit() - first) as f64;
+    let per_put = cluster.count_of("messages") as f64 / (cluster.judge.commit() - first) as f64;
     assert!(per_put <= 6.0 * 1.05, "{per_put} messages");
 }
 
@@ -317,7 +317,7 @@ fn r93_a_renewal_with_users_passes_an_announced_entry_and_a_read_does_not() {
             cluster.ask(hosts[place], renewal(1, true));
             cluster.run_for(Micros::from_millis(500));
         }
-        assert_eq!(cluster.counted("requests answered"), 20, "ten checks and ten renewals");
+        assert_eq!(cluster.count_of("requests answered"), 20, "ten checks and ten renewals");
         assert!(cluster.node(leader).lease_deadline(1).is_some());
     }
 }

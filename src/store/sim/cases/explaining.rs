@@ -39,7 +39,7 @@ fn a_timeline_names_the_stage_that_took_the_time() {
     let slow = Micros::from_millis(40);
     let timeline = |cluster: &mut Cluster, host| {
         cluster.call(host, put()).unwrap();
-        cluster.waited.last.clone()
+        cluster.latency_stats.last_timeline.clone()
     };
     cluster.hosts[leader].stalled_until = cluster.now + slow;
     let last = timeline(&mut cluster, leader);
@@ -53,12 +53,12 @@ fn a_timeline_names_the_stage_that_took_the_time() {
         "{last:?}"
     );
 
-    cluster.hosts[leader].applies_from = cluster.now + seconds(1);
+    cluster.hosts[leader].apply_stalled_until = cluster.now + seconds(1);
     cluster.ask(one, put_of(300_000));
     cluster.run_for(slow);
     cluster.ask(leader, put());
     cluster.run_for(seconds(2));
-    let last = &cluster.waited.last;
+    let last = &cluster.latency_stats.last_timeline;
     assert!(last.apply_time > Micros::from_millis(900), "{last:?}");
     assert_eq!(last.delayed_by.as_ref().unwrap().origin, cluster.hosts[one].rank);
 }
@@ -69,7 +69,7 @@ fn each_end_of_a_leader_leaves_its_own_evidence() {
         let (mut cluster, [leader, _, _]) = started();
         fault(&mut cluster, leader);
         cluster.run_for(seconds(10));
-        let all = &cluster.changes;
+        let all = &cluster.leader_changes;
         let own_cause = all.iter().find_map(|change| change.own_cause);
         (own_cause, all.iter().any(|it| it.has_closed), all.iter().any(|it| it.was_announced))
     };
@@ -101,9 +101,9 @@ fn followers_do_not_take_a_lost_majority_for_a_transfer() {
     cluster.block(one, leader, seconds(30));
     cluster.block(other, leader, seconds(30));
     cluster.ask(leader, put());
-    assert!(cluster.run_until(seconds(20), |it| it.changes.len() == 2));
+    assert!(cluster.run_until(seconds(20), |it| it.leader_changes.len() == 2));
 
-    for change in &cluster.changes {
+    for change in &cluster.leader_changes {
         let words = laconic_history::counts::explain(*change, |rank| format!("m{rank}")).words;
         assert!(words.contains("heard no majority and stepped down"), "{words}");
     }
@@ -132,7 +132,7 @@ fn a_request_that_failed_before_the_next_leader_was_known_has_waited() {
     cluster.partition(&[leader], seconds(20));
     cluster.ask(leader, put());
     cluster.run_for(seconds(30));
-    let own = cluster.changes.iter().find(|change| change.own_cause.is_some()).unwrap();
+    let own = cluster.leader_changes.iter().find(|change| change.own_cause.is_some()).unwrap();
     assert!(own.longest_wait > seconds(1), "{own:?}");
 }
 
@@ -151,7 +151,7 @@ fn a_transfer_keeps_its_cause_if_the_disk_recovers_meanwhile() {
         }
         cluster.ask(leader, put());
         cluster.run_for(seconds(5));
-        for cause in cluster.changes.iter().filter_map(|change| change.own_cause) {
+        for cause in cluster.leader_changes.iter().filter_map(|change| change.own_cause) {
             assert_eq!(cause, StepDownCause::StalledDisk, "after {stall_ms} ms");
             transfers += 1;
         }

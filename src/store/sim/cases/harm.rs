@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::Case;
-use crate::harm::{Environment, Optimisation, PAIRS, find_harm, noticed};
+use crate::harm::{Environment, Optimisation, RUN_PAIRS, find_harm, observe_clients};
 
 fn assert_no_harm(seeds: RangeInclusive<u64>) {
     let harm = |seed| Case::draw(seed).run_pairs().err().map(|text| format!("seed {seed}: {text}"));
@@ -15,7 +15,8 @@ fn assert_no_harm(seeds: RangeInclusive<u64>) {
 fn assert_margins_cover_chance(seeds: RangeInclusive<u64>) {
     for seed in seeds {
         let environment = Environment::draw(seed);
-        let pair = |delays| [delays, delays + PAIRS].map(|it| noticed(&environment, None, it));
+        let pair =
+            |delays| [delays, delays + RUN_PAIRS].map(|it| observe_clients(&environment, None, it));
         let harm = find_harm(Optimisation::BareQuorum, pair, |_, _| 0);
         assert!(harm.is_none(), "seed {seed}: {harm:?}");
     }

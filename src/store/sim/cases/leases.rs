@@ -28,7 +28,7 @@ fn r50_a_lease_does_not_expire_early_after_a_leader_change() {
     assert_eq!(cluster.call(follower, RENEW), Ok(RENEWED));
     cluster.retire(leader);
     cluster.run_for(seconds(5));
-    assert!(cluster.judge.expired.is_empty());
+    assert!(cluster.judge.lease_expired_at.is_empty());
     cluster.run_for(seconds(3));
     assert_eq!(cluster.call(follower, RENEW), Ok(NOT_FOUND));
 }

@@ -10,7 +10,7 @@ use laconic_raft::Micros;
 use super::script::{seconds, started, started_with};
 use crate::cluster::Cluster;
 use crate::judge::Call;
-use crate::notices::{AT_ONCE, put_at};
+use crate::notices::{DELIVERY_TIME, put_at};
 use crate::workload::{get, put};
 
 const LONGEST: Micros = Node::LONGEST_NOTICE_DELAY;
@@ -31,7 +31,7 @@ fn hear<const N: usize>(
     others: [usize; N],
 ) -> [bool; N] {
     it.call(host, call).unwrap();
-    it.run_for(AT_ONCE);
+    it.run_for(DELIVERY_TIME);
     let heard = others.map(|other| it.is_current(other));
     it.run_for(LONGEST);
     assert!(others.iter().all(|other| it.is_current(*other)));
@@ -81,7 +81,7 @@ fn r75_an_alarm_and_a_new_leader_reach_every_follower_at_once() {
     let commit = cluster.judge.commit();
     cluster.crash(leader, false, seconds(60));
     assert!(cluster.run_until(seconds(9), |it| it.judge.commit() > commit));
-    cluster.run_for(AT_ONCE);
+    cluster.run_for(DELIVERY_TIME);
     assert!(cluster.is_current(one) && cluster.is_current(other));
 }
 
@@ -91,7 +91,7 @@ fn r75_a_read_at_a_follower_does_not_wait_for_a_late_notice() {
     cluster.call(leader, put()).unwrap();
     let began = cluster.now;
     cluster.call(follower, get()).unwrap();
-    assert!(cluster.now < began + AT_ONCE + AT_ONCE);
+    assert!(cluster.now < began + DELIVERY_TIME + DELIVERY_TIME);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn r75_topics_that_were_lost_are_repeated_within_a_minute() {
     let (mut cluster, [leader, follower, _]) = started();
     cluster.black_hole_connection(follower, leader);
     let _waiter = cluster.wait_for_key(follower, "pods/a");
-    cluster.run_for(AT_ONCE);
+    cluster.run_for(DELIVERY_TIME);
     cluster.link(follower, leader).is_silent = false;
     assert_eq!(hear(&mut cluster, leader, put_at("pods/a"), [follower]), [false]);
     cluster.run_for(seconds(60));
@@ -140,7 +140,7 @@ fn r75_a_follower_with_progress_requests_asks_for_every_change_only_while_those_
     let (mut cluster, [leader, asked, other]) = started();
     let ask = |cluster: &mut Cluster| {
         let gets_all = cluster.input(asked, Node::on_progress_request);
-        cluster.run_for(AT_ONCE);
+        cluster.run_for(DELIVERY_TIME);
         gets_all
     };
     assert_eq!([(); 3].map(|()| ask(&mut cluster)), [false, false, true]);
@@ -182,7 +182,7 @@ fn r75_flowing_appends_bring_watchers_their_commits() {
     };
     let [sent, _] = messages(&mut cluster, serial);
     assert!(sent <= 2 * 500 + 2 * 16, "{sent} messages");
-    cluster.run_for(AT_ONCE + AT_ONCE);
+    cluster.run_for(DELIVERY_TIME + DELIVERY_TIME);
     assert!(cluster.is_current(one) && cluster.is_current(other), "the last commit is late");
 }
 
@@ -193,8 +193,8 @@ fn r75_a_client_that_waits_for_its_events_seldom_waits_for_a_notice() {
     let mut late = 0;
     for _ in 0..160 {
         cluster.call(leader, put()).unwrap();
-        late += u32::from(!cluster.run_until(AT_ONCE, |it| it.is_current(follower)));
-        assert!(cluster.run_until(AT_ONCE, |it| it.is_current(follower)));
+        late += u32::from(!cluster.run_until(DELIVERY_TIME, |it| it.is_current(follower)));
+        assert!(cluster.run_until(DELIVERY_TIME, |it| it.is_current(follower)));
     }
     assert!(late <= 10, "{late} events are late");
 }
@@ -222,7 +222,7 @@ fn the_minimum_has_no_read_that_only_late_notices_make_necessary() {
     cluster.call(leader, put()).unwrap();
     let catch_up = |cluster: &mut Cluster| {
         cluster.input(follower, Node::read_for_watch);
-        cluster.run_for(AT_ONCE + AT_ONCE);
+        cluster.run_for(DELIVERY_TIME + DELIVERY_TIME);
     };
     assert_eq!(messages(&mut cluster, catch_up), [3, 0]);
     assert!(cluster.is_current(follower) && cluster.node(follower).waiting_requests() == 0);

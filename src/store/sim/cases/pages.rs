@@ -17,13 +17,13 @@ use crate::workload::put_of;
 /// Three stopped members. The third lacks the last puts, which had these `sizes`.
 fn after_puts(sizes: &[u64]) -> (Cluster, [usize; 3]) {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
-    let Roles { victim, keepers, behind } = cluster.roles();
-    cluster.switch_off(&behind);
+    let Roles { victim, up_to_date_hosts, lagging_hosts } = cluster.roles();
+    cluster.cut_power_of(&lagging_hosts);
     for size in sizes {
         cluster.call(victim, put_of(*size)).unwrap();
     }
-    cluster.switch_off(&[victim, keepers[0]]);
-    (cluster, [victim, keepers[0], behind[0]])
+    cluster.cut_power_of(&[victim, up_to_date_hosts[0]]);
+    (cluster, [victim, up_to_date_hosts[0], lagging_hosts[0]])
 }
 
 impl Cluster {
@@ -49,7 +49,7 @@ fn r78_a_lone_member_loses_nothing_to_any_page_that_its_start_reads() {
         }
         let names = cluster.files_read_at_startup(0);
         assert!(names.iter().any(|name| name.starts_with("snapshot-")));
-        cluster.switch_off(&[0]);
+        cluster.cut_power_of(&[0]);
         let whole = cluster.copy_of_disk(0);
         let files = cluster.hosts[0].files.clone();
         for name in names {
@@ -79,7 +79,7 @@ fn r78_a_kill_between_a_batch_and_its_parity_leaves_room_for_any_bad_page() {
         let mut earlier = cluster.copy_of_disk(0);
         let acknowledged = cluster.judge.commit();
         cluster.call(0, put_of(size)).unwrap();
-        cluster.switch_off(&[0]);
+        cluster.cut_power_of(&[0]);
         // The last batch stays, and both parity pages are as they were before it.
         let (name, end) = cluster.end_of_log(0);
         for page in [1, 2] {
@@ -91,7 +91,7 @@ fn r78_a_kill_between_a_batch_and_its_parity_leaves_room_for_any_bad_page() {
                 *files.disk() = whole.clone();
                 files.disk().spoil(&name, at, how);
                 let (_, recovered) = cluster.open_repairing(0).unwrap().unwrap();
-                let last = recovered.stored.log.last_index();
+                let last = recovered.raft_state.log.last_index();
                 assert!(last >= acknowledged, "{size} bytes, at {at}: {how:?}");
             }
         }
@@ -109,7 +109,7 @@ fn r89_a_clean_stop_finishes_the_repair_of_a_deleted_log() {
     NeededFiles::default().repair(&cluster.node(0).state().keys, LogState::Writing).unwrap();
     assert!(cluster.input(0, |node, _| node.is_repairing()));
     assert!(cluster.run_until(seconds(1), |it| !it.node(0).is_repairing()));
-    cluster.switch_off(&[0]);
+    cluster.cut_power_of(&[0]);
     let state = cluster.state_after_power_loss(0);
     assert_eq!(state.index, cluster.judge.commit());
     assert!(state.keys.versions().all(|version| version.is_ok()));
@@ -127,7 +127,7 @@ fn r78_a_power_loss_during_a_write_or_a_start_spares_the_earlier_writes() {
             cluster.ask(0, put_of(round % 3 * 4_000));
             cluster.run_for(MOMENT);
             for changes in [round, u64::MAX] {
-                cluster.switch_off(&[0]);
+                cluster.cut_power_of(&[0]);
                 files.fail_after(changes);
                 cluster.start(0);
             }
@@ -176,23 +176,23 @@ fn r79_a_member_in_doubt_goes_on_without_one_that_is_gone() {
 #[test]
 fn r80_no_number_of_restarts_makes_an_old_directory_new() {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
-    let Roles { victim, keepers, behind } = cluster.roles();
+    let Roles { victim, up_to_date_hosts, lagging_hosts } = cluster.roles();
     let copy = cluster.copy_of_disk(victim);
     cluster.crash(victim, false, MOMENT);
     cluster.run_for(seconds(5));
-    cluster.switch_off(&behind);
+    cluster.cut_power_of(&lagging_hosts);
     cluster.run_for(seconds(5));
     cluster.puts(victim, 3);
-    cluster.switch_off(&[victim, keepers[0]]);
+    cluster.cut_power_of(&[victim, up_to_date_hosts[0]]);
     cluster.roll_back(victim, copy);
     for start in 0..10 {
         cluster.crash(victim, false, MOMENT);
         if start == 5 {
-            cluster.start(behind[0]);
+            cluster.start(lagging_hosts[0]);
         }
         assert!(!cluster.elects_within(6));
     }
-    cluster.start(keepers[0]);
+    cluster.start(up_to_date_hosts[0]);
     cluster.wait_for_recovery();
     assert_eq!(cluster.revision_at(victim), 4);
 }
@@ -200,7 +200,7 @@ fn r80_no_number_of_restarts_makes_an_old_directory_new() {
 #[test]
 fn r81_a_snapshot_of_another_history_replaces_no_committed_entry() {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
-    let follower = cluster.roles().behind[0];
+    let follower = cluster.roles().lagging_hosts[0];
     cluster.puts(follower, 3);
     let mut raft = cluster.node(follower).raft().clone();
     let own = raft.log().clone();
@@ -223,7 +223,7 @@ fn r82_a_lone_member_that_follows_its_advice_keeps_its_files() {
                 .unwrap();
             cluster.run_for(MOMENT);
         }
-        cluster.switch_off(&[0]);
+        cluster.cut_power_of(&[0]);
         let mut files = cluster.hosts[0].files.clone();
         if loses_state {
             files.remove(&files.list("state-")[0]).unwrap();
@@ -231,7 +231,7 @@ fn r82_a_lone_member_that_follows_its_advice_keeps_its_files() {
             cluster.zero_last_pages(0, 3);
         }
         cluster.start_alone_as_advised(0);
-        assert_eq!(cluster.counted("lone members that give up entries"), 1);
+        assert_eq!(cluster.count_of("lone members that give up entries"), 1);
         assert_eq!(files.list("aside-1/").is_empty(), loses_state);
     }
 }
@@ -252,7 +252,7 @@ fn r81_a_clean_stop_stores_what_is_committed() {
     cluster.puts(host, 1);
     cluster.terminate(host, seconds(9), Micros::NEVER);
     cluster.run_for(MOMENT);
-    assert_eq!(cluster.open(host).unwrap().1.stored.commit, cluster.judge.commit());
+    assert_eq!(cluster.open(host).unwrap().1.raft_state.commit, cluster.judge.commit());
 }
 
 #[test]

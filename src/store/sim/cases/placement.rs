@@ -22,7 +22,7 @@ fn placing<const N: usize>(seed: u64, millis: u64) -> (Cluster, [usize; N]) {
 /// Two followers in an office, each with this bandwidth towards their distant leader.
 fn office(bytes_per_second: u64) -> (Cluster, [usize; 3]) {
     let (mut cluster, hosts @ [leader, one, other]) = placing(0, 2);
-    cluster.hosts[leader].distance = FAR;
+    cluster.hosts[leader].extra_network_delay = FAR;
     for host in [one, other] {
         cluster.paths.insert((host, leader), Path { bytes_per_second, ..Path::IDEAL });
     }
@@ -37,12 +37,12 @@ fn leader_after(cluster: &mut Cluster, host: usize, span: u64) -> usize {
 
 fn leaves_a_far_leader<const N: usize>() {
     let (mut cluster, hosts) = placing::<N>(0, 2);
-    cluster.hosts[hosts[0]].distance = FAR;
+    cluster.hosts[hosts[0]].extra_network_delay = FAR;
     assert_ne!(leader_after(&mut cluster, hosts[1], 50), hosts[0]);
     assert!(cluster.longest_wait(hosts[1], put, 5, 5) < 10);
 
     let counts = [MOVES, "measured gains of such moves", UNDONE, "requests timed out"];
-    assert_eq!(counts.map(|name| cluster.counted(name)), [1, 1, 0, 0]);
+    assert_eq!(counts.map(|name| cluster.count_of(name)), [1, 1, 0, 0]);
 }
 
 #[test]
@@ -65,9 +65,9 @@ fn r92_the_lead_leaves_a_slow_disk_but_not_for_a_member_that_has_stalled() {
 fn r92_the_lead_stays_without_the_flag_and_while_a_voter_is_down() {
     let switched_off = apart::<5>(0, 2);
     let mut degraded = placing(0, 2);
-    degraded.0.switch_off(&[degraded.1[4]]);
+    degraded.0.cut_power_of(&[degraded.1[4]]);
     for (mut cluster, [leader, follower, ..]) in [switched_off, degraded] {
-        cluster.hosts[leader].distance = FAR;
+        cluster.hosts[leader].extra_network_delay = FAR;
         assert_eq!(leader_after(&mut cluster, follower, 50), leader);
     }
 }
@@ -76,10 +76,10 @@ fn r92_the_lead_stays_without_the_flag_and_while_a_voter_is_down() {
 fn r92_the_lead_stays_with_clients_that_a_move_would_harm() {
     // Five members: a write at the former leader would take two long round trips, not one.
     let (mut cluster, [leader, near, far @ ..]) = placing::<5>(0, 2);
-    cluster.hosts[leader].distance = FAR;
-    cluster.hosts[near].distance = Micros::from_millis(5);
+    cluster.hosts[leader].extra_network_delay = FAR;
+    cluster.hosts[near].extra_network_delay = Micros::from_millis(5);
     for host in far {
-        cluster.hosts[host].distance = Micros::from_millis(8);
+        cluster.hosts[host].extra_network_delay = Micros::from_millis(8);
     }
     assert_eq!(leader_after(&mut cluster, leader, 45), leader);
 
@@ -88,10 +88,10 @@ fn r92_the_lead_stays_with_clients_that_a_move_would_harm() {
         settings.has_leader_placement = true;
         settings.tuning.reads = Reads::Lease;
     });
-    cluster.hosts[leader].distance = FAR;
+    cluster.hosts[leader].extra_network_delay = FAR;
     cluster.offer(leader, get, 1, seconds(45));
     assert_eq!(leader_after(&mut cluster, follower, 45), leader);
-    assert_eq!(cluster.counted(MOVES), 0);
+    assert_eq!(cluster.count_of(MOVES), 0);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn r92_a_bandwidth_test_keeps_the_lead_from_a_narrow_uplink() {
         let (mut cluster, [leader, follower, _]) = office(bytes_per_second);
         cluster.offer(leader, || put_of(4_000), 2, seconds(45));
         cluster.longest_wait(follower, put, 4, 45);
-        assert_eq!([MOVES, UNDONE].map(|name| cluster.counted(name)), [moves, 0]);
+        assert_eq!([MOVES, UNDONE].map(|name| cluster.count_of(name)), [moves, 0]);
     }
 }
 
@@ -114,7 +114,7 @@ fn r92_a_move_is_undone_if_a_later_load_overfills_the_uplink() {
     // The backlog takes longer than an election timeout to reach the former leader.
     cluster.longest_wait(leader, || put_of(3_000), 8, 15);
     assert_eq!(cluster.leader(), Some(leader));
-    assert_eq!([UNDONE, "requests timed out"].map(|name| cluster.counted(name)), [1, 0]);
+    assert_eq!([UNDONE, "requests timed out"].map(|name| cluster.count_of(name)), [1, 0]);
     assert!(cluster.longest_wait(leader, || put_of(3_000), 8, 3) < 200);
 }
 
@@ -123,11 +123,11 @@ fn r92_a_member_with_few_clients_and_a_worse_link_undoes_no_move() {
     let (mut cluster, [leader, follower, _]) = office(u64::MAX);
     cluster.offer(leader, get, 1, seconds(70));
     cluster.longest_wait(follower, put, 10, 45);
-    assert_eq!(cluster.counted(MOVES), 1);
+    assert_eq!(cluster.count_of(MOVES), 1);
 
-    cluster.hosts[leader].distance = Micros::from_millis(150);
+    cluster.hosts[leader].extra_network_delay = Micros::from_millis(150);
     cluster.longest_wait(follower, put, 10, 25);
-    assert_eq!(cluster.counted(UNDONE), 0);
+    assert_eq!(cluster.count_of(UNDONE), 0);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn r92_one_stall_undoes_no_move() {
     assert_ne!(successor, leader);
 
     cluster.partition(&[leader], seconds(1));
-    cluster.hosts[successor].applies_from = cluster.now + seconds(3);
+    cluster.hosts[successor].apply_stalled_until = cluster.now + seconds(3);
     assert_eq!(leader_after(&mut cluster, successor, 10), successor);
 }
 
@@ -146,7 +146,7 @@ fn r92_an_operators_choice_stands() {
     for chosen in [0, 1] {
         let (mut cluster, hosts) = placing::<3>(0, 2);
         let rank = cluster.hosts[hosts[chosen]].rank;
-        cluster.hosts[hosts[chosen]].distance = FAR;
+        cluster.hosts[hosts[chosen]].extra_network_delay = FAR;
         cluster.input(hosts[0], |node, now| node.move_leader(now, rank));
         assert_eq!(leader_after(&mut cluster, hosts[2], 60), hosts[chosen]);
     }
@@ -157,11 +157,11 @@ fn r92_the_pause_doubles_after_each_move() {
     let (mut cluster, _) = placing::<3>(0, 2);
     for (moves, pause) in [(0, 0), (1, 300), (2, 600)] {
         let began = cluster.now;
-        while cluster.counted(MOVES) == moves {
+        while cluster.count_of(MOVES) == moves {
             // Whichever member leads is far from the clients.
             let leader = cluster.leader().unwrap();
             for (place, host) in cluster.hosts.iter_mut().enumerate() {
-                host.distance = if place == leader { FAR } else { Micros(0) };
+                host.extra_network_delay = if place == leader { FAR } else { Micros(0) };
             }
             cluster.puts((leader + 1) % 3, 4);
             cluster.run_for(seconds(2));
@@ -224,6 +224,6 @@ fn r92_equal_members_keep_their_leader_through_jitter_loss_and_pauses() {
         });
 
         cluster.run_for(seconds(60 * test_seeds::count(60)));
-        assert_eq!((cluster.judge.leaders.len(), cluster.counted(MOVES)), (leaders, 0));
+        assert_eq!((cluster.judge.leaders.len(), cluster.count_of(MOVES)), (leaders, 0));
     }
 }

@@ -31,7 +31,7 @@ fn r67_a_follower_without_its_log_is_refilled_without_an_election() {
         cluster.puts(leader, 10);
         cluster.wait_for_recovery();
     }
-    assert_eq!((cluster.judge.leaders.len(), cluster.counted("lost terms replaced")), (1, 1));
+    assert_eq!((cluster.judge.leaders.len(), cluster.count_of("lost terms replaced")), (1, 1));
 }
 
 /// The member may repeat an incarnation, and an old entry must not answer a new request.
@@ -46,7 +46,7 @@ fn r67_a_member_that_loses_its_term_twice_repeats_no_request_id() {
         cluster.wait_for_recovery();
         cluster.ask_now(follower, put_of(1), Sender::Member)
     });
-    assert_eq!(cluster.counted("lost terms replaced"), 2);
+    assert_eq!(cluster.count_of("lost terms replaced"), 2);
     assert_ne!(first, second);
 }
 
@@ -121,7 +121,7 @@ fn r61_a_value_behind_a_gap_survives_a_state_that_lacks_it() {
         cluster.wait_for_recovery();
         cluster.run_for(seconds(8));
         cluster.check_files_are_whole();
-        cluster.counted("values without a copy")
+        cluster.count_of("values without a copy")
     };
     // The clean-up copies some markers out of the log, where they escape the damage.
     assert!((2..6).map(values_without_a_copy).sum::<u64>() > 0);
@@ -139,7 +139,7 @@ fn r67_an_acknowledged_write_that_looks_torn_is_fetched_again() {
     files.write("log-00000001", end - 600, &[0; 600]).unwrap();
     cluster.judge.expects_damage = true;
     cluster.wait_for_recovery();
-    assert_eq!(cluster.counted("damaged files found"), 1);
+    assert_eq!(cluster.count_of("damaged files found"), 1);
 }
 
 #[test]
@@ -150,6 +150,6 @@ fn r68_a_lone_member_loses_nothing_to_any_flipped_bit_or_bad_page() {
         cluster.damage_page_at_rest(only, Micros(1));
         cluster.wait_for_recovery();
     }
-    assert!(cluster.counted("repairs at a start") > 200);
+    assert!(cluster.count_of("repairs at a start") > 200);
     cluster.check_files_are_whole();
 }

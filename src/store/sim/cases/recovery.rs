@@ -35,9 +35,9 @@ fn r57_a_crash_while_a_cluster_is_forced_loses_nothing() {
         let files = cluster.hosts[survivor].files.clone();
         let (mut disk, mut found) = cluster.open(survivor).unwrap();
         files.fail_after(changes);
-        let whole = with_whole_log(found.state.clone(), found.stored.log.clone());
+        let whole = with_whole_log(found.state.clone(), found.raft_state.log.clone());
         let is_done = start_from(
-            single_member_snapshot(whole, id, found.stored.term).unwrap(),
+            single_member_snapshot(whole, id, found.raft_state.term).unwrap(),
             &mut disk,
             &mut found,
         )
@@ -45,8 +45,8 @@ fn r57_a_crash_while_a_cluster_is_forced_loses_nothing() {
         assert!(is_done || changes < 29);
         cluster.crash(survivor, true, MOMENT);
         let (_, found) = cluster.open(survivor).unwrap();
-        let voters = found.stored.log.members().map_or(3, |members| members.voters.len());
-        let state = with_whole_log(found.state, found.stored.log).state;
+        let voters = found.raft_state.log.members().map_or(3, |members| members.voters.len());
+        let state = with_whole_log(found.state, found.raft_state.log).state;
         assert_eq!((state.keys.revision(), state.members.current().count()), (14, voters));
         assert!(voters == 1 || !is_done);
     }

@@ -99,7 +99,7 @@ fn r61_the_scrub_replaces_a_damaged_state_file_or_log() {
         let name = files.list(prefix).pop().unwrap();
         files.write(&name, 130, b"damaged").and_then(|()| files.sync(&name)).unwrap();
         cluster.run_for(seconds(5));
-        assert_eq!(cluster.counted("damaged files found"), 1, "{name}");
+        assert_eq!(cluster.count_of("damaged files found"), 1, "{name}");
         cluster.check_files_are_whole();
     }
 }
@@ -111,7 +111,7 @@ fn r61_a_lone_member_repairs_a_new_value_from_its_memory() {
     cluster.put_marked_values(only);
     cluster.flip_value(only, "r1");
     cluster.run_for(seconds(6));
-    assert_eq!(cluster.counted("repairs of values"), 1);
+    assert_eq!(cluster.count_of("repairs of values"), 1);
     cluster.check_files_are_whole();
 }
 
@@ -123,7 +123,7 @@ fn r61_an_entry_waits_for_the_repair_of_its_value() {
         cluster.flip_value(damaged, "r1");
         cluster.call(leader, Call::Write(write)).unwrap();
         cluster.run_for(seconds(3));
-        assert_eq!(cluster.counted("repairs of values"), 1);
+        assert_eq!(cluster.count_of("repairs of values"), 1);
         assert_eq!(cluster.node(damaged).state().index, cluster.judge.commit());
     }
 }
@@ -135,11 +135,11 @@ fn r61_a_member_takes_a_state_if_the_others_have_dropped_the_value() {
         let (damaged, other) = (hosts[role], hosts[2]);
         cluster.store_cold_values();
         cluster.flip_value(damaged, "r1");
-        cluster.hosts[damaged].applies_from = cluster.now + seconds(4);
+        cluster.hosts[damaged].apply_stalled_until = cluster.now + seconds(4);
         cluster.call(other, Call::Write(touch("r1"))).unwrap();
         cluster.must_compact(other);
         cluster.run_for(seconds(8));
-        assert_eq!(cluster.counted("states taken"), 1);
+        assert_eq!(cluster.count_of("states taken"), 1);
         cluster.puts(damaged, 1);
         cluster.run_for(seconds(2));
         cluster.check_files_are_whole();
@@ -196,7 +196,7 @@ fn r61_a_lost_value_blocks_neither_a_follower_nor_a_clean_up() {
     }
     cluster.puts(leader, 30);
     cluster.run_for(seconds(10));
-    assert_eq!(cluster.counted("snapshots installed"), 1);
+    assert_eq!(cluster.count_of("snapshots installed"), 1);
     assert_eq!(cluster.node(late).state().index, cluster.judge.commit());
     for host in [leader, late] {
         assert_eq!(cluster.lost_keys(host), ["r1"]);
@@ -248,7 +248,7 @@ fn r64_slow_reads_delay_only_the_requests_that_need_them() {
     let (mut cluster, [leader, ..]) = started::<3>();
     cluster.store_cold_values();
     cluster.read_time = seconds(3);
-    cluster.patience = MOMENT;
+    cluster.max_allowed_latency = MOMENT;
     let previous = PutRequest { key: "r2".into(), prev_kv: true, ..PutRequest::default() };
     cluster.must_write(leader, replace_if("r1", compare_result::EQUAL));
     cluster.must_put(leader, [previous].into_iter());
@@ -262,7 +262,7 @@ fn r64_slow_reads_delay_only_the_requests_that_need_them() {
     let txn = Request::Txn(TxnRequest { success, ..TxnRequest::default() });
     cluster.must_write(leader, Write::Keys(txn.into()));
 
-    cluster.patience = seconds(5);
+    cluster.max_allowed_latency = seconds(5);
     cluster.must_write(leader, touch("r3"));
     assert_eq!(cluster.judge.leaders.len(), 1);
 }

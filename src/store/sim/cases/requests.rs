@@ -80,10 +80,10 @@ fn r49_a_put_with_an_unknown_outcome_is_not_repeated() {
         cluster.run_for(seconds(1));
         cluster.puts(leader, more);
         cluster.retire(leader);
-        cluster.answer = None;
+        cluster.last_reply = None;
         cluster.run_for(seconds(10));
         assert_eq!(
-            (cluster.answer, cluster.revision_at(follower)),
+            (cluster.last_reply, cluster.revision_at(follower)),
             (Some(answer), 3 + more as i64)
         );
     }
@@ -93,7 +93,7 @@ fn r49_a_put_with_an_unknown_outcome_is_not_repeated() {
 fn r49_a_put_that_was_lost_with_its_leader_is_repeated_within_a_second() {
     let (mut cluster, [leader, follower, _]) = started();
     cluster.retire(leader);
-    cluster.patience = seconds(1);
+    cluster.max_allowed_latency = seconds(1);
     cluster.puts(follower, 1);
     assert_eq!(cluster.revision_at(follower), 3);
 }
@@ -199,5 +199,5 @@ fn r35_the_only_voter_leads_once_its_vote_is_synced() {
     cluster.hosts[only].sync_delay = seconds(5);
     assert!(cluster.run_until(seconds(30), |cluster| cluster.leader().is_some()));
     assert_eq!(cluster.node(only).raft().term(), term + 1);
-    assert_eq!(cluster.process(only).synced.term, term + 1);
+    assert_eq!(cluster.process(only).synced_log_end.term, term + 1);
 }

@@ -73,10 +73,10 @@ impl Cluster {
 
     /// Runs such a load to its end. Returns the longest wait, in milliseconds.
     pub fn longest_wait(&mut self, host: usize, call: fn() -> Call, rate: u64, span: u64) -> u64 {
-        self.waited = Default::default();
+        self.latency_stats = Default::default();
         self.offer(host, call, rate, seconds(span));
         self.run_for(seconds(span) + Micros::from_millis(250));
-        self.waited.longest.0 / 1_000
+        self.latency_stats.longest.0 / 1_000
     }
 
     pub fn revision_at(&self, host: usize) -> i64 {

@@ -22,7 +22,7 @@ fn r45_a_follower_behind_the_truncated_log_gets_a_snapshot() {
     cluster.puts(leader, 20);
     assert!(kept(&cluster, leader) <= 4);
     cluster.run_for(seconds(2));
-    assert_eq!((cluster.revision_at(follower), cluster.counted("snapshots sent")), (22, 1));
+    assert_eq!((cluster.revision_at(follower), cluster.count_of("snapshots sent")), (22, 1));
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn r45_entries_stay_for_a_healthy_follower() {
     });
     (0..200).for_each(|_| cluster.ask(leader, put()));
     cluster.run_for(seconds(1));
-    assert_eq!((cluster.revision_at(leader), cluster.counted("snapshots sent")), (202, 0));
+    assert_eq!((cluster.revision_at(leader), cluster.count_of("snapshots sent")), (202, 0));
 }
 
 #[test]
@@ -82,17 +82,20 @@ fn r46_a_crash_at_any_point_of_an_installation_leaves_usable_files() {
         assert!(cluster.run_until(seconds(10), has_snapshot));
         cluster.hosts[old].files.fail_after(changes);
         cluster.run_for(MOMENT);
-        assert!(changes < 29 || cluster.counted("disk errors") == 0);
+        assert!(changes < 29 || cluster.count_of("disk errors") == 0);
         cluster.crash(old, true, MOMENT);
         let (_, found) = cluster.open(old).unwrap();
-        let saved = found.state.index - found.replayed.entries;
-        assert!(saved == 0 || saved == found.stored.log.last_index());
+        let saved = found.state.index - found.replayed_log.entries;
+        assert!(saved == 0 || saved == found.raft_state.log.last_index());
         // The leader pauses for an election timeout before it sends another snapshot.
         cluster.run_for(seconds(2));
         cluster.puts(old, 1);
         cluster.run_for(seconds(6));
         cluster.retire(old);
-        assert_eq!(cluster.open(old).unwrap().1.stored.log.last_index(), cluster.judge.commit());
+        assert_eq!(
+            cluster.open(old).unwrap().1.raft_state.log.last_index(),
+            cluster.judge.commit()
+        );
     }
 }
 

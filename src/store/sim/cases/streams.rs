@@ -33,7 +33,7 @@ fn r52_a_distant_follower_keeps_up() {
 fn r52_answers_count_after_thousands_of_later_rounds() {
     let (mut cluster, [leader, far, near]) = started();
     cluster.retire(near);
-    cluster.hosts[far].distance = Micros::from_millis(200);
+    cluster.hosts[far].extra_network_delay = Micros::from_millis(200);
     // Each probe is a round. None is answered in time, so only the first answer can commit the put.
     let rank = cluster.hosts[far].rank;
     cluster.ask(leader, put());
@@ -72,7 +72,7 @@ fn r52_a_follower_with_a_stalled_disk_is_sent_one_window() {
 #[test]
 fn r52_a_follower_that_cannot_apply_is_not_sent_more_and_more() {
     let (mut cluster, [leader, slow, _]) = started_with(0, small);
-    cluster.hosts[slow].applies_from = cluster.now + seconds(100);
+    cluster.hosts[slow].apply_stalled_until = cluster.now + seconds(100);
     let limit = cluster.setup.settings.backlog_bytes;
     for _ in 0..100 {
         assert_eq!(cluster.call(leader, put_of(limit / 25)), Ok(Reply::Written));
@@ -104,13 +104,13 @@ fn r47_a_follower_syncs_within_200_ms_and_at_once_when_it_stops() {
         assert!(cluster.run_until(seconds(1), |it| it.is_current(one) && it.is_current(other)));
         cluster.run_for(MOMENT);
         let commit = cluster.judge.commit();
-        let lazy = if cluster.process(one).synced.index < commit { one } else { other };
-        assert!(cluster.process(lazy).synced.index < commit);
+        let lazy = if cluster.process(one).synced_log_end.index < commit { one } else { other };
+        assert!(cluster.process(lazy).synced_log_end.index < commit);
         if stops {
             cluster.input(lazy, |node, _| node.flush());
         }
         cluster.run_for(Micros::from_millis(if stops { 5 } else { 170 }));
-        assert_eq!(cluster.process(lazy).synced.index, commit);
+        assert_eq!(cluster.process(lazy).synced_log_end.index, commit);
     }
 }
 
@@ -125,7 +125,7 @@ fn confirming_a_read_costs_no_sync() {
             assert_eq!(cluster.call(leader, get()), Ok(Reply::Read(ReadResult::Confirmed)));
         }
     }
-    assert_eq!(cluster.counted("syncs"), 20);
+    assert_eq!(cluster.count_of("syncs"), 20);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn a_write_whose_client_has_left_is_not_proposed() {
     cluster.run_for(MOMENT);
     cluster.input(one, |node, _| node.withdraw_abandoned_writes(|_| true));
     cluster.run_for(seconds(6));
-    assert_eq!((cluster.answer, cluster.revision_at(one)), (Some(Err(Error::Timeout)), 2));
+    assert_eq!((cluster.last_reply, cluster.revision_at(one)), (Some(Err(Error::Timeout)), 2));
     cluster.puts(one, 1);
 }
 

@@ -68,8 +68,8 @@ fn settled(load: &Cell, settings: Settings) -> (Spent, Cluster) {
 /// Cuts the leader's power just after a heartbeat, and waits until the next leader has committed.
 fn failover(cluster: &mut Cluster) -> Micros {
     let old = cluster.leader().unwrap();
-    let sent = cluster.counted("messages");
-    cluster.run_until(seconds(60), |cluster| cluster.counted("messages") > sent + 1);
+    let sent = cluster.count_of("messages");
+    cluster.run_until(seconds(60), |cluster| cluster.count_of("messages") > sent + 1);
     let died_at = cluster.now;
     let commit = cluster.node(old).raft().log().last_index();
     cluster.crash(old, true, seconds(100));
@@ -98,7 +98,7 @@ fn check_cells(round_trip: Micros) {
             let [messages, syncs] = [(ours.messages, best.messages), (ours.syncs, best.syncs)]
                 .map(|(ours, best)| ours.max(1) as f64 / best.max(1) as f64);
             let sync = load.sync;
-            let queued = cluster.waited.longest_queue;
+            let queued = cluster.latency_stats.longest_queue;
             println!(
                 "trip {round_trip} sync {sync} {name}: failover {longest}, wait {queued}, \
                  messages {messages:.2}, syncs {syncs:.2}"
@@ -222,12 +222,12 @@ fn r59_a_lone_client_never_waits() {
     for (member, rest) in [(0, Micros(0)), (1, Micros(0)), (0, Micros(20_000)), (2, WAIT)] {
         let mut cluster = idle(TRIPS[0], SYNCS[1]).cluster(0, controlled());
         let host = (cluster.leader().unwrap() + member) % 3;
-        cluster.patience = Micros::from_millis(20);
+        cluster.max_allowed_latency = Micros::from_millis(20);
         for _ in 0..100 {
             cluster.call(host, put()).unwrap();
             cluster.run_for(rest);
         }
-        assert_eq!(cluster.counted("requests answered"), 100);
+        assert_eq!(cluster.count_of("requests answered"), 100);
     }
 }
 
@@ -237,9 +237,9 @@ fn r59_clients_that_all_wait_for_the_same_batch_get_it_early() {
     let leader = cluster.leader().unwrap();
     for round in 1..=50 {
         if round == 10 {
-            cluster.patience = Micros::from_millis(3);
+            cluster.max_allowed_latency = Micros::from_millis(3);
         }
         (0..8).for_each(|_| cluster.ask(leader, put()));
-        assert!(cluster.run_until(WAIT + WAIT, |it| it.counted("requests answered") == 8 * round));
+        assert!(cluster.run_until(WAIT + WAIT, |it| it.count_of("requests answered") == 8 * round));
     }
 }

@@ -51,7 +51,7 @@ fn all_of(keys: &Keys) -> Vec<KeyValue> {
 fn a_value_is_written_once_however_often_the_state_is_saved() {
     let (mut cluster, [only]) = started_with(0, short_log);
     cluster.fill(only, 1..=200);
-    assert!(cluster.counted("snapshots saved") > 20);
+    assert!(cluster.count_of("snapshots saved") > 20);
     let files = &cluster.hosts[only].files;
     let copies: u64 = files.list("values-").iter().map(|it| files.size(it).unwrap()).sum();
     let state = files.size(&files.list("state-")[0]).unwrap();
@@ -149,7 +149,7 @@ fn later_compactions_do_not_delay_a_requested_snapshot() {
             cluster.input(only, |node, _| node.defragment());
         }
     }
-    assert_eq!(cluster.counted("snapshots saved"), 1);
+    assert_eq!(cluster.count_of("snapshots saved"), 1);
 }
 
 #[test]
@@ -158,8 +158,8 @@ fn r65_garbage_is_freed_on_a_full_disk_and_beside_a_stopped_backup() {
     for seed in 0..16 {
         let (mut cluster, _) = started_with::<3>(seed, |_| {});
         space::check(&mut cluster);
-        counts[0] += cluster.counted("nearly full disks");
-        counts[1] += cluster.counted("stopped backups");
+        counts[0] += cluster.count_of("nearly full disks");
+        counts[1] += cluster.count_of("stopped backups");
     }
     assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
 }
@@ -218,7 +218,7 @@ fn r65_an_idle_member_frees_the_states_that_it_has_declined() {
         cluster.input(leader, |node, now| node.receive(now, rank, wish, None));
         cluster.run_for(seconds(3));
     }
-    assert_eq!(cluster.counted("snapshots sent"), 3);
+    assert_eq!(cluster.count_of("snapshots sent"), 3);
     cluster.check_directory(follower, 200, 0);
 }
 
@@ -233,7 +233,7 @@ fn r65_a_clean_up_without_room_pauses_and_says_so() {
     cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
     files.set_capacity(cluster.directory_bytes(only));
     cluster.run_for(seconds(60));
-    assert!(cluster.counted("saves begun") < 8);
+    assert!(cluster.count_of("saves begun") < 8);
     assert_eq!(cluster.defragment(only), Err(Error::NoRoomToCleanUp));
 
     files.set_capacity(u64::MAX);

@@ -41,11 +41,11 @@ const FAULTS: [Fault; 12] = [
     Fault::SilentConnection,
     Fault::Distance,
 ];
-const OF_ONE_MEMBER: usize = 7;
+const SINGLE_MEMBER_FAULT_COUNT: usize = 7;
 
 impl Fault {
     pub fn draw(random: &mut RandomStream, members: u64) -> Fault {
-        let possible = if members == 1 { &FAULTS[..OF_ONE_MEMBER] } else { &FAULTS };
+        let possible = if members == 1 { &FAULTS[..SINGLE_MEMBER_FAULT_COUNT] } else { &FAULTS };
         *random.pick(possible).expect("there are faults")
     }
 
@@ -75,7 +75,7 @@ impl Fault {
 
 /// A fault that was injected, with its place and time.
 #[derive(Clone, Debug)]
-pub struct Injected {
+pub struct InjectedFault {
     pub fault: Fault,
     /// The affected host, or both ends of an affected link.
     pub hosts: Vec<usize>,
@@ -84,9 +84,9 @@ pub struct Injected {
     pub was_leader: bool,
 }
 
-impl fmt::Display for Injected {
+impl fmt::Display for InjectedFault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Injected { fault, hosts, at, length, was_leader } = self;
+        let InjectedFault { fault, hosts, at, length, was_leader } = self;
         let role = if *was_leader { "the leader" } else { "a follower" };
         write!(out, "{at} {} for {length} s at {hosts:?}, {role}", fault.name())
     }
@@ -98,7 +98,7 @@ impl Cluster {
         &mut self,
         fault: Fault,
         length: Micros,
-    ) -> Option<Injected> {
+    ) -> Option<InjectedFault> {
         let any = self.any_running()?;
         let host = self.leader().filter(|_| self.one_in(2)).unwrap_or(any);
         let mut others = self.running();
@@ -121,7 +121,7 @@ impl Cluster {
                     self.random_time_up_to_double(Micros::from_millis(100));
                 self.at(end, move |cluster| cluster.hosts[host].sync_delay = Micros(0));
             }
-            Fault::SlowApply => self.hosts[host].applies_from = end,
+            Fault::SlowApply => self.hosts[host].apply_stalled_until = end,
             Fault::MemberCutOff => self.partition(&[host], length),
             Fault::LinkCut | Fault::LinkCutOneWay => {
                 hosts.push(other?);
@@ -135,11 +135,12 @@ impl Cluster {
                 self.black_hole_connection(host, other?);
             }
             Fault::Distance => {
-                self.hosts[host].distance = self.random_time_up_to_double(Micros::from_millis(75));
-                self.at(end, move |cluster| cluster.hosts[host].distance = Micros(0));
+                self.hosts[host].extra_network_delay =
+                    self.random_time_up_to_double(Micros::from_millis(75));
+                self.at(end, move |cluster| cluster.hosts[host].extra_network_delay = Micros(0));
             }
         }
-        Some(Injected { fault, hosts, at: self.now, length, was_leader })
+        Some(InjectedFault { fault, hosts, at: self.now, length, was_leader })
     }
 
     /// Pauses `host` for `length`, unless it is already paused for longer. Shortening a pause would

@@ -2,7 +2,7 @@
 
 use laconic_doctor::{Diagnosis, Kind, Severity, Trouble};
 
-use super::faults::{Fault, Injected};
+use super::faults::{Fault, InjectedFault};
 use super::recording::name_of;
 
 /// The placeholder for the diagnosed cause of a fault that the diagnosis does not mention.
@@ -23,13 +23,13 @@ pub enum Grade {
 
 /// The result of one run.
 #[derive(Clone, Debug)]
-pub struct Graded {
+pub struct GradedRun {
     /// Whether client requests failed or were slow.
-    pub is_hurt: bool,
+    pub has_client_impact: bool,
     /// How good the diagnosis is.
     pub grade: Grade,
     /// Each fault, and the cause that was named for it. A wrong cause counts for the first fault.
-    pub answers: Vec<(&'static str, &'static str)>,
+    pub diagnosed_causes: Vec<(&'static str, &'static str)>,
 }
 
 /// The cause that `trouble` claims; `None` if it only states an effect.
@@ -52,7 +52,7 @@ fn cause_of(trouble: &Trouble) -> Option<&'static str> {
     })
 }
 
-impl Injected {
+impl InjectedFault {
     fn is_cause(&self, trouble: &Trouble) -> bool {
         let cause = match self.fault {
             Fault::Crash | Fault::PowerLoss => "down",
@@ -72,7 +72,7 @@ impl Injected {
 }
 
 /// Whether the faults account for all that `trouble` claims.
-fn is_true(trouble: &Trouble, injected: &[Injected]) -> bool {
+fn is_true(trouble: &Trouble, injected: &[InjectedFault]) -> bool {
     let causes = Vec::from_iter(injected.iter().filter(|fault| fault.is_cause(trouble)));
     let is_faulty =
         |name: &str| causes.iter().flat_map(|it| &it.hosts).any(|it| name_of(*it) == name);
@@ -81,17 +81,21 @@ fn is_true(trouble: &Trouble, injected: &[Injected]) -> bool {
     !causes.is_empty() && (is_link || trouble.members.iter().all(|name| is_faulty(name)))
 }
 
-impl Graded {
-    pub(super) fn of(injected: &[Injected], diagnosis: &Diagnosis, is_hurt: bool) -> Graded {
+impl GradedRun {
+    pub(super) fn of(
+        injected: &[InjectedFault],
+        diagnosis: &Diagnosis,
+        has_client_impact: bool,
+    ) -> GradedRun {
         let claims = || diagnosis.troubles.iter().filter(|trouble| cause_of(trouble).is_some());
         let wrong = claims().find(|it| it.severity > Severity::Note && !is_true(it, injected));
         let is_explained = claims().any(|trouble| is_true(trouble, injected))
             && !diagnosis.troubles.iter().any(|trouble| trouble.kind == Kind::Unexplained);
-        let mut answers = Vec::from_iter(injected.iter().map(|fault| {
+        let mut diagnosed_causes = Vec::from_iter(injected.iter().map(|fault| {
             let named = claims().find(|trouble| fault.is_cause(trouble)).and_then(cause_of);
             (fault.fault.name(), named.unwrap_or(NOT_NAMED))
         }));
-        if let Some((first, wrong)) = answers.first_mut().zip(wrong) {
+        if let Some((first, wrong)) = diagnosed_causes.first_mut().zip(wrong) {
             first.1 = if cause_of(wrong) == Some(first.1) { "wrong member" } else { "wrong cause" };
         }
         let grade = match wrong {
@@ -99,6 +103,6 @@ impl Graded {
             None if is_explained => Grade::Right,
             None => Grade::Missed,
         };
-        Graded { is_hurt, grade, answers }
+        GradedRun { has_client_impact, grade, diagnosed_causes }
     }
 }

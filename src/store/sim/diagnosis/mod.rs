@@ -18,8 +18,8 @@ use crate::case::Violation;
 use crate::cluster::{Cluster, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put};
-use faults::{Fault, Injected};
-pub use grading::{Grade, Graded};
+use faults::{Fault, InjectedFault};
+pub use grading::{Grade, GradedRun};
 use recording::EPOCH;
 
 /// When the load begins. By then the cluster has a leader.
@@ -27,10 +27,10 @@ const LOAD_BEGINS: Micros = Micros::from_seconds(5);
 const FAULTS_BEGIN: Micros = Micros::from_seconds(8);
 /// The two faults of a run begin within this time, so they often overlap.
 const FAULTS_SPREAD: Micros = Micros::from_seconds(8);
-/// Clients count as affected if one request fails or takes `LONG_WAIT`, or if `MANY_SLOW` requests
+/// Clients count as affected if one request fails or takes `LONG_WAIT`, or if `MANY_SLOW_REQUESTS`
 /// take a fifth of that time.
 const LONG_WAIT: Micros = Micros::from_millis(500);
-const MANY_SLOW: u64 = 30;
+const MANY_SLOW_REQUESTS: u64 = 30;
 
 /// Everything that decides a run.
 #[derive(Clone, Debug)]
@@ -54,17 +54,19 @@ impl Cluster {
             _ => put(),
         };
         // The member sees this request only after its pause, but the client waits from now on.
-        let seen_at = self.hosts[host].paused_until.min(self.asked_at.unwrap_or_default());
-        self.waited.longest = self.waited.longest.max(seen_at.since(self.now));
+        let seen_at = self.hosts[host].paused_until.min(self.diagnosed_at.unwrap_or_default());
+        self.latency_stats.longest = self.latency_stats.longest.max(seen_at.since(self.now));
         self.ask(host, call);
     }
 
     fn are_clients_hurt(&self) -> bool {
         let processes = self.hosts.iter().flat_map(|host| &host.process);
-        let oldest =
-            processes.flat_map(|process| process.asked.values()).map(|asked| asked.at).min();
-        let longest = self.waited.longest.max(self.now.since(oldest.unwrap_or(self.now)));
-        longest >= LONG_WAIT || self.waited.slow >= MANY_SLOW
+        let oldest = processes
+            .flat_map(|process| process.pending_calls.values())
+            .map(|asked| asked.at)
+            .min();
+        let longest = self.latency_stats.longest.max(self.now.since(oldest.unwrap_or(self.now)));
+        longest >= LONG_WAIT || self.latency_stats.slow_requests >= MANY_SLOW_REQUESTS
     }
 }
 
@@ -100,9 +102,9 @@ impl DiagnosisCase {
         DiagnosisCase { seed, setup, request_gap, has_one_endpoint, faults, asked_at }
     }
 
-    fn diagnose(&self) -> (Cluster, Vec<Injected>, Diagnosis, String) {
+    fn diagnose(&self) -> (Cluster, Vec<InjectedFault>, Diagnosis, String) {
         let mut cluster = Cluster::new(self.seed, self.setup.clone());
-        cluster.asked_at = Some(self.asked_at);
+        cluster.diagnosed_at = Some(self.asked_at);
         cluster.run_for(LOAD_BEGINS);
         let load: fn(&mut Cluster) = if self.has_one_endpoint {
             |cluster| cluster.send_any_request(0)
@@ -137,7 +139,7 @@ impl DiagnosisCase {
     /// # Errors
     /// If the diagnosis reports a healthy cluster although clients were affected, or reports a
     /// problem although no fault was injected.
-    pub fn run(&self) -> Result<Graded, Violation> {
+    pub fn run(&self) -> Result<GradedRun, Violation> {
         let violation =
             |kind: &str, detail| Violation { kind: kind.into(), at: self.asked_at, detail };
         let ran = catch(|| self.diagnose());
@@ -146,7 +148,7 @@ impl DiagnosisCase {
         let is_hurt = cluster.are_clients_hurt();
         if diagnosis.verdict.status == Status::Unknown {
             // No member answers, and `laconic doctor` says only that.
-            return Ok(Graded::of(&injected, &diagnosis, false));
+            return Ok(GradedRun::of(&injected, &diagnosis, false));
         }
         let is_healthy = diagnosis.verdict.status == Status::Healthy;
         if is_hurt && is_healthy {
@@ -155,7 +157,7 @@ impl DiagnosisCase {
         if injected.is_empty() && !(is_healthy && diagnosis.troubles.is_empty()) {
             return Err(violation("a cluster without faults gets a complaint", story));
         }
-        Ok(Graded::of(&injected, &diagnosis, is_hurt))
+        Ok(GradedRun::of(&injected, &diagnosis, is_hurt))
     }
 
     /// The number of faults.
@@ -183,18 +185,18 @@ mod tests {
         let run = |asked_at| {
             let settings = Settings::new(Settings::ELECTION_TIMEOUT);
             let mut cluster = Cluster::new(0, Setup::calm(1, settings));
-            cluster.asked_at = Some(asked_at);
+            cluster.diagnosed_at = Some(asked_at);
             cluster.run_for(LOAD_BEGINS);
             cluster.hosts[0].stalled_until = cluster.now + LONG_WAIT;
             cluster.ask(0, put());
-            cluster.run_until(asked_at.since(cluster.now), |it| it.answer.is_some());
+            cluster.run_until(asked_at.since(cluster.now), |it| it.last_reply.is_some());
             cluster
         };
 
         // Equal seeds give equal runs, so a first run shows when the request is answered.
         let answered_at = run(FAULTS_BEGIN).now;
         let mut cluster = run(answered_at.since(Micros(10)));
-        assert!(cluster.answer.is_none() && cluster.node(0).oldest_request_at().is_none());
+        assert!(cluster.last_reply.is_none() && cluster.node(0).oldest_request_at().is_none());
         let slices = cluster.evidence().members.remove(0).slices;
         assert_eq!(slices.iter().map(|slice| slice.total.requests).sum::<u64>(), 1);
     }
@@ -202,7 +204,8 @@ mod tests {
     fn check_diagnoses(seeds: u64, min_hurt: usize) {
         let grades =
             Vec::from_iter((1..=seeds).map(|seed| DiagnosisCase::draw(seed).run().unwrap()));
-        let hurt = Vec::from_iter(grades.iter().filter(|run| run.is_hurt).map(|run| run.grade));
+        let hurt =
+            Vec::from_iter(grades.iter().filter(|run| run.has_client_impact).map(|run| run.grade));
         assert!(
             hurt.len() >= min_hurt && hurt.iter().all(|grade| *grade == Grade::Right),
             "{grades:?}"

@@ -15,12 +15,12 @@ pub const EPOCH: Micros = Micros::from_seconds(1_700_000_000);
 const SECOND: u64 = 1_000_000;
 const TICK: Micros = Micros::from_millis(20);
 const SHORTEST_PAUSE: Micros = Micros::from_millis(15);
-const GOAL: Micros = MemberHistory::DEFAULT_LATENCY_GOAL;
+const LATENCY_GOAL: Micros = MemberHistory::DEFAULT_LATENCY_GOAL;
 const QUOTA: u64 = 2 << 30;
 /// What the kernel writes for one sync.
 const SYNC_BYTES: u64 = 8_192;
 /// `laconic doctor` waits this long for a member.
-const PATIENCE: Micros = Micros::from_millis(300);
+const DOCTOR_TIMEOUT: Micros = Micros::from_millis(300);
 
 pub fn name_of(host: usize) -> String {
     format!("m{host}")
@@ -34,7 +34,7 @@ impl Cluster {
     /// Starts the history of a process that has just started.
     pub fn begin_history(&mut self, host: usize) {
         let stored = file::decode(&self.hosts[host].history_file);
-        let mut usage = Usage::new(GOAL);
+        let mut usage = Usage::new(LATENCY_GOAL);
         let number = self.process(host).incarnation;
         let history = History::new(stored.slices);
         let after = if number == 1 { ExitKind::Never } else { history.last_exit() };
@@ -43,13 +43,13 @@ impl Cluster {
         let meters = Meters {
             usage,
             syncs: Default::default(),
-            applying: Default::default(),
+            apply_jobs: Default::default(),
             links: others.map(|other| (other, Default::default())).collect(),
             pauses: Processor::default(),
             schedule: SaveSchedule::new(stored.intact_bytes.filter(|bytes| *bytes > 0)),
             history,
             sampled_at: self.now,
-            reading: NodeReading::default(),
+            last_node_reading: NodeReading::default(),
             is_ready: false,
         };
         self.process(host).meters = Some(meters.into());
@@ -59,10 +59,10 @@ impl Cluster {
     /// Cuts a random part of the unsynced end off the history file of `host`, as a power loss does.
     /// The machine stays off until `until`.
     pub(super) fn lose_unsynced_history(&mut self, host: usize, until: Micros) {
-        let Host { history_file, synced_history, .. } = &mut self.hosts[host];
-        let kept = self.random.below((history_file.len() - *synced_history) as u64 + 1);
-        history_file.truncate(*synced_history + kept as usize);
-        self.hosts[host].is_off_until = until;
+        let Host { history_file, synced_history_bytes, .. } = &mut self.hosts[host];
+        let kept = self.random.below((history_file.len() - *synced_history_bytes) as u64 + 1);
+        history_file.truncate(*synced_history_bytes + kept as usize);
+        self.hosts[host].powered_off_until = until;
     }
 
     fn tick(&mut self, host: usize, due: Micros) {
@@ -73,11 +73,11 @@ impl Cluster {
                 Processor { paused_us: late.0, longest_pause_us: late.0, ..Default::default() };
             self.meters(host).pauses.merge(&pause);
         }
-        self.look_at_links(host);
+        self.update_link_meters(host);
         let clock = self.clock(host);
         let node = self.node(host);
         let has_caught_up = node.raft().trusted_leader().is_some() && node.raft().commit() > 0;
-        if node.oldest_request_at().is_some_and(|at| clock.since(at).0 >= GOAL.0 / 2) {
+        if node.oldest_request_at().is_some_and(|at| clock.since(at).0 >= LATENCY_GOAL.0 / 2) {
             (0..self.hosts.len()).for_each(|to| self.probe(host, to));
         }
         let meters = self.meters(host);
@@ -91,11 +91,12 @@ impl Cluster {
         self.at_host(host, next, move |cluster| cluster.tick(host, next));
     }
 
-    fn look_at_links(&mut self, host: usize) {
+    fn update_link_meters(&mut self, host: usize) {
         let now = self.now;
         for to in (0..self.hosts.len()).filter(|to| *to != host) {
             let is_open = self.link(host, to).peer.is_some();
-            let is_refused = self.incarnation(to).is_none() && self.hosts[to].is_off_until <= now;
+            let is_refused =
+                self.incarnation(to).is_none() && self.hosts[to].powered_off_until <= now;
             let (meter, was_open) = self.meters(host).links.entry(to).or_default();
             match (std::mem::replace(was_open, is_open), is_open) {
                 (false, true) => meter.on_open(now),
@@ -145,20 +146,20 @@ impl Cluster {
         meters.sampled_at = now;
         let mut slice = meters.usage.take_slice(period, EPOCH);
         slice.links = meters.links.iter_mut().map(|(to, it)| (*to as u8, it.0.take(now))).collect();
-        reading.fill(&meters.reading, QUOTA, &mut slice);
-        meters.reading = reading;
+        reading.fill(&meters.last_node_reading, QUOTA, &mut slice);
+        meters.last_node_reading = reading;
         slice.spent.bytes_written = slice.spent.log_syncs * SYNC_BYTES;
         let sent_bytes = slice.sent.iter().map(|row| row.bytes).sum();
         slice.links.values_mut().for_each(|link| link.sent_bytes = sent_bytes);
         slice.syncs = meters.syncs.take(now);
-        slice.applying = meters.applying.take(now);
+        slice.applying = meters.apply_jobs.take(now);
         slice.processor = std::mem::take(&mut meters.pauses);
         slice
     }
 
     fn sample(&mut self, host: usize) {
         let slice = self.measure(host);
-        slice.links_to_probe(GOAL).for_each(|to| self.probe(host, to.into()));
+        slice.links_to_probe(LATENCY_GOAL).for_each(|to| self.probe(host, to.into()));
         let state = self.state_of(host);
         let meters = self.meters(host);
         meters.history.push(CompressedSlice::of(&slice));
@@ -168,10 +169,10 @@ impl Cluster {
             Some(Save::Append(slices)) => (file::encode(&state, &slices), false),
             Some(Save::Rewrite) => (file::encode(&state, meters.history.since(Micros(0))), true),
         };
-        let Host { history_file, synced_history, .. } = &mut self.hosts[host];
+        let Host { history_file, synced_history_bytes, .. } = &mut self.hosts[host];
         if is_rewrite {
             history_file.clear();
-            *synced_history = records.len();
+            *synced_history_bytes = records.len();
         }
         history_file.extend(&records);
         let size = history_file.len() as u64;
@@ -179,11 +180,16 @@ impl Cluster {
     }
 
     fn state_of(&mut self, host: usize) -> MemberHistory {
-        let mut state = self.meters(host).reading.observation.without_counts();
+        let mut state = self.meters(host).last_node_reading.observation.without_counts();
         for (rank, peer) in &mut state.members {
             peer.name = name_of((*rank).into());
         }
-        MemberHistory { state, latency_goal: GOAL, now: EPOCH + self.now, ..Default::default() }
+        MemberHistory {
+            state,
+            latency_goal: LATENCY_GOAL,
+            now: EPOCH + self.now,
+            ..Default::default()
+        }
     }
 
     /// What `laconic doctor` gets now.
@@ -192,7 +198,7 @@ impl Cluster {
         let began = self.now;
         for host in 0..self.hosts.len() {
             let resumes_at = self.hosts[host].paused_until.max(self.now);
-            if resumes_at <= began + PATIENCE {
+            if resumes_at <= began + DOCTOR_TIMEOUT {
                 self.run_for(resumes_at.since(self.now) + Micros(1));
             }
             if self.incarnation(host).is_none() || self.hosts[host].paused_until > self.now {

@@ -12,21 +12,21 @@ use laconic_raft::Micros;
 
 pub use environment::Environment;
 pub use optimisation::{Measure, Optimisation};
-use run::{Noticed, Run, Variant};
+use run::{ClientObservations, Run, Variant};
 
 use crate::cluster::Cluster;
 
 /// The number of pairs of runs, with and without an optimisation, that a comparison needs. Chance
 /// can favour either side of one pair. So a difference counts only if the best run with the
 /// optimisation is still worse than the worst run without it.
-pub const PAIRS: u64 = 6;
+pub const RUN_PAIRS: u64 = 6;
 
 /// A measure in which one configuration is clearly worse than another.
 #[derive(Clone, Copy, Debug)]
 pub struct Harm {
     pub measure: Measure,
-    pub with: u64,
-    pub without: u64,
+    pub value_with: u64,
+    pub value_without: u64,
 }
 
 /// Looks for a measure that `optimisation` makes clearly worse. For each seed of random delays,
@@ -34,25 +34,26 @@ pub struct Harm {
 /// amount by which the first may be worse, from the measure and its value in the second.
 pub fn find_harm(
     optimisation: Optimisation,
-    mut pair: impl FnMut(u64) -> [Noticed; 2],
+    mut pair: impl FnMut(u64) -> [ClientObservations; 2],
     price: impl Fn(Measure, u64) -> u64,
 ) -> Option<Harm> {
     let mut harms: Option<Vec<Harm>> = None;
-    for delays in 0..PAIRS {
+    for delays in 0..RUN_PAIRS {
         let [with, without] = pair(delays);
-        let unknown = |measure: &Measure| Harm { measure: *measure, with: u64::MAX, without: 0 };
+        let unknown =
+            |measure: &Measure| Harm { measure: *measure, value_with: u64::MAX, value_without: 0 };
         let harms = harms.get_or_insert_with(|| with.values.keys().map(unknown).collect());
 
         harms.retain_mut(|harm| {
             let measure = harm.measure;
-            harm.with = harm.with.min(with.values[&measure]);
-            harm.without = harm.without.max(without.values[&measure]);
+            harm.value_with = harm.value_with.min(with.values[&measure]);
+            harm.value_without = harm.value_without.max(without.values[&measure]);
 
-            let noise = harm.without + measure.margin(harm.without);
-            let limit = noise.saturating_add(price(measure, harm.without));
+            let noise = harm.value_without + measure.margin(harm.value_without);
+            let limit = noise.saturating_add(price(measure, harm.value_without));
             let is_comparable =
                 with.leader == without.leader || optimisation.explains_across_leaders(measure);
-            is_comparable && harm.with > limit
+            is_comparable && harm.value_with > limit
         });
         if harms.is_empty() {
             return None;
@@ -63,17 +64,21 @@ pub fn find_harm(
 
 /// What the clients observe in a run that lacks the optimisation `without`, or that has all
 /// optimisations if it is `None`.
-pub fn noticed(environment: &Environment, without: Option<Optimisation>, delays: u64) -> Noticed {
-    Run::of(environment, Variant { without, delays, has_story: false }).noticed
+pub fn observe_clients(
+    environment: &Environment,
+    without: Option<Optimisation>,
+    delays: u64,
+) -> ClientObservations {
+    Run::of(environment, Variant { without, delays, has_story: false }).observations
 }
 
 /// Whether `optimisation` has done anything in `cluster`. Otherwise a run without it is the same.
 fn has_acted(optimisation: Optimisation, cluster: &Cluster) -> bool {
     match optimisation {
         Optimisation::BareQuorum => true,
-        Optimisation::QuickFailover => cluster.counted("refused calls") > 0,
-        Optimisation::Placement => cluster.counted("messages of surveys") > 0,
-        Optimisation::EarlyAnswer => cluster.counted("appends of announcing leaders") > 0,
+        Optimisation::QuickFailover => cluster.count_of("refused calls") > 0,
+        Optimisation::Placement => cluster.count_of("messages of surveys") > 0,
+        Optimisation::EarlyAnswer => cluster.count_of("appends of announcing leaders") > 0,
         Optimisation::Budget => !cluster.setup.settings.goals.budget.is_empty(),
     }
 }
@@ -81,37 +86,42 @@ fn has_acted(optimisation: Optimisation, cluster: &Cluster) -> bool {
 /// Compares `first`, which has all optimisations, with runs that lack `optimisation`.
 fn harm_of(optimisation: Optimisation, environment: &Environment, first: &Run) -> Option<Harm> {
     let pair = |delays| {
-        let with =
-            if delays == 0 { first.noticed.clone() } else { noticed(environment, None, delays) };
-        [with, noticed(environment, Some(optimisation), delays)]
+        let with = if delays == 0 {
+            first.observations.clone()
+        } else {
+            observe_clients(environment, None, delays)
+        };
+        [with, observe_clients(environment, Some(optimisation), delays)]
     };
-    find_harm(optimisation, pair, |measure, value| optimisation.price(measure, value, environment))
+    find_harm(optimisation, pair, |measure, value| {
+        optimisation.allowed_cost(measure, value, environment)
+    })
 }
 
 /// Replaces `cluster` with one in the environment of `seed`, and checks that no optimisation harms
 /// its clients.
 pub fn check(cluster: &mut Cluster, seed: u64) {
     let environment = Environment::draw(seed);
-    let has_story = cluster.story.is_some();
+    let has_story = cluster.event_log.is_some();
     let first = Run::of(&environment, Variant { without: None, delays: 0, has_story });
     let compared =
         Vec::from_iter(Optimisation::ALL.into_iter().filter(|it| has_acted(*it, &first.cluster)));
     let found = compared.iter().find_map(|it| Some((*it, harm_of(*it, &environment, &first)?)));
 
-    if let (Some(story), Some(more)) = (&mut cluster.story, &first.cluster.story) {
+    if let (Some(story), Some(more)) = (&mut cluster.event_log, &first.cluster.event_log) {
         *story += "A new cluster is compared with others that lack an optimisation.\n";
         *story += more;
     }
     *cluster.counts.entry("optimisations compared").or_default() += compared.len() as u64;
 
-    if let Some((optimisation, Harm { measure, with, without })) = found {
+    if let Some((optimisation, Harm { measure, value_with, value_without })) = found {
         let shown = |value| {
             if measure.is_time() { format!("{} s", Micros(value)) } else { value.to_string() }
         };
         panic!(
             "{optimisation:?} harms the clients: {measure:?} is {} instead of {}",
-            shown(with),
-            shown(without)
+            shown(value_with),
+            shown(value_without)
         );
     }
 }

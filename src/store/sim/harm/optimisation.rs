@@ -8,10 +8,11 @@ use laconic_raft::Micros;
 use super::environment::Environment;
 
 /// With the default goals, `RESEND_TIMEOUT` is the shortest time after which a leader turns to
-/// another follower. `PROMPT_SLACK` is the difference in delay that the leader ignores when it
-/// chooses followers. `BUDGET_WAIT` is the longest time that a resource budget delays a write.
+/// another follower. `FOLLOWER_CHOICE_SLACK` is the difference in delay that the leader ignores
+/// when it chooses followers. `BUDGET_WAIT` is the longest time that a resource budget delays a
+/// write.
 const RESEND_TIMEOUT: Micros = Micros::from_millis(60);
-const PROMPT_SLACK: Micros = Micros::from_millis(3);
+const FOLLOWER_CHOICE_SLACK: Micros = Micros::from_millis(3);
 const BUDGET_WAIT: Micros = Micros::from_millis(50);
 /// A trial move of leadership is kept if client latency rises by at most a quarter plus this time.
 const TRIAL_SLACK: Micros = Micros::from_millis(5);
@@ -99,16 +100,16 @@ impl Optimisation {
 
     /// How much this optimisation may add to `measure`, whose value without the optimisation is
     /// `value`. The manual documents each of these costs, in the table of rule R96.
-    pub fn price(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
+    pub fn allowed_cost(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
         // Only writes that overlap are delayed for batching (rule R59). Any change in timing can
         // make writes overlap, so every optimisation may add that delay.
         let has_budget = !environment.budget.is_empty();
         let batch_wait = if has_budget { BUDGET_WAIT } else { environment.batch_wait };
         let allowed_wait = if measure.is_time() { batch_wait.0 } else { 0 };
-        self.own_price(measure, value, environment).saturating_add(allowed_wait)
+        self.inherent_cost(measure, value, environment).saturating_add(allowed_wait)
     }
 
-    fn own_price(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
+    fn inherent_cost(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
         use Measure::{FailedInIncident, Median, Outage, P99};
         use RequestKind::{Read, Write};
 
@@ -116,7 +117,7 @@ impl Optimisation {
         let slowest_answer = environment.longest_round_trip().0 + sync;
         let second_attempt = RESEND_TIMEOUT.0 + 2 * slowest_answer;
         match (self, measure) {
-            (Optimisation::BareQuorum, Median(..)) => value / 4 + PROMPT_SLACK.0 + sync,
+            (Optimisation::BareQuorum, Median(..)) => value / 4 + FOLLOWER_CHOICE_SLACK.0 + sync,
             (Optimisation::BareQuorum, P99(_) | Outage(_)) => second_attempt,
 
             (Optimisation::Budget, Median(_, Write)) => sync,

@@ -12,7 +12,7 @@ use laconic_raft::{MemberSet, Micros};
 
 use super::environment::{Client, Environment, Incident};
 use super::optimisation::{Measure, Optimisation};
-use crate::cluster::{Cluster, Served, Setup};
+use crate::cluster::{Cluster, FinishedRequest, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put_of, renewal};
 
@@ -32,7 +32,7 @@ const DOWNTIME: Micros = Micros::from_seconds(4);
 
 /// What the clients have noticed in one run.
 #[derive(Clone, Debug)]
-pub struct Noticed {
+pub struct ClientObservations {
     /// The value of each measure: a count, or a time in microseconds. Lower is always better.
     pub values: BTreeMap<Measure, u64>,
     /// The host that led when the incident came.
@@ -42,7 +42,7 @@ pub struct Noticed {
 /// A finished run.
 pub struct Run {
     pub cluster: Cluster,
-    pub noticed: Noticed,
+    pub observations: ClientObservations,
 }
 
 /// How a run differs from the others in its environment.
@@ -77,7 +77,7 @@ fn start(environment: &Environment, variant: Variant) -> Cluster {
         ..Setup::calm(members, settings(environment, variant.without))
     };
     let mut cluster = Cluster::new(environment.seed ^ variant.delays << 48, setup);
-    cluster.story = variant.has_story.then(|| format!("{environment:?}\n{variant:?}\n"));
+    cluster.event_log = variant.has_story.then(|| format!("{environment:?}\n{variant:?}\n"));
     cluster.reports_refusals = variant.without != Some(Optimisation::QuickFailover);
     cluster.has_users = environment.has_users;
 
@@ -143,7 +143,7 @@ impl Cluster {
     /// the clients.
     fn elected_leaders(&self) -> u64 {
         let chosen =
-            self.counted("moves of the lead for speed") + self.counted("such moves undone");
+            self.count_of("moves of the lead for speed") + self.count_of("such moves undone");
         (self.judge.leaders.len() as u64).saturating_sub(chosen)
     }
 
@@ -163,8 +163,8 @@ impl Cluster {
 }
 
 /// The time that `percent` of these requests do not exceed; 0 if there are none.
-fn percentile<'a>(requests: impl Iterator<Item = &'a Served>, percent: usize) -> u64 {
-    let mut times = Vec::from_iter(requests.map(|request| request.took.0));
+fn percentile<'a>(requests: impl Iterator<Item = &'a FinishedRequest>, percent: usize) -> u64 {
+    let mut times = Vec::from_iter(requests.map(|request| request.latency.0));
     times.sort_unstable();
     let place = (times.len() * percent).div_ceil(100);
     place.checked_sub(1).map_or(0, |place| times[place])
@@ -172,15 +172,15 @@ fn percentile<'a>(requests: impl Iterator<Item = &'a Served>, percent: usize) ->
 
 /// The measures of the requests before the incident, and of those after it.
 fn measure_requests(
-    served: &[Served],
+    served: &[FinishedRequest],
     start: Micros,
     clients: &[Client],
 ) -> BTreeMap<Measure, u64> {
     let mut values = BTreeMap::new();
     for kind in [RequestKind::Read, RequestKind::Write] {
         let of_kind = served.iter().filter(|request| request.kind == Some(kind));
-        let (calm, disturbed): (Vec<&Served>, _) =
-            of_kind.partition(|request| request.asked_at + request.took < start + INCIDENT_AT);
+        let (calm, disturbed): (Vec<&FinishedRequest>, _) =
+            of_kind.partition(|request| request.sent_at + request.latency < start + INCIDENT_AT);
         let failed = disturbed.iter().filter(|request| request.has_failed).count();
 
         let failed_in_calm = calm.iter().filter(|request| request.has_failed).count();
@@ -191,8 +191,8 @@ fn measure_requests(
     }
 
     for &Client { host, kind, .. } in clients {
-        let is_settled = |request: &&Served| {
-            (start + SETTLED_AT..start + INCIDENT_AT).contains(&request.asked_at)
+        let is_settled = |request: &&FinishedRequest| {
+            (start + SETTLED_AT..start + INCIDENT_AT).contains(&request.sent_at)
         };
         let own = served.iter().filter(|it| it.host == host && it.kind == Some(kind));
         values.insert(Measure::Median(host, kind), percentile(own.filter(is_settled), 50));
@@ -206,7 +206,7 @@ impl Run {
         let mut cluster = start(environment, variant);
         let start = cluster.now;
         let first_leaders = cluster.elected_leaders();
-        cluster.served = Some(Vec::new());
+        cluster.finished_requests = Some(Vec::new());
         cluster.schedule_load(environment);
 
         cluster.run_for(INCIDENT_AT);
@@ -215,13 +215,13 @@ impl Run {
         cluster.inject_incident(&environment.incident);
         cluster.run_for(END.since(INCIDENT_AT) + cluster.setup.settings.request_timeout);
 
-        let served = cluster.served.take().unwrap_or_default();
+        let served = cluster.finished_requests.take().unwrap_or_default();
         let mut values = measure_requests(&served, start, &environment.clients);
         values.extend([
             (Measure::Elections, calm_leaders.saturating_sub(first_leaders)),
             (Measure::ElectionsInIncident, cluster.elected_leaders().saturating_sub(calm_leaders)),
-            (Measure::ExpiredLeases, cluster.judge.expired.len() as u64),
+            (Measure::ExpiredLeases, cluster.judge.lease_expired_at.len() as u64),
         ]);
-        Run { cluster, noticed: Noticed { values, leader } }
+        Run { cluster, observations: ClientObservations { values, leader } }
     }
 }

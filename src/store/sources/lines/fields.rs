@@ -15,11 +15,11 @@ use crate::registry::parse_id;
 /// Each name, and its value as it is written.
 #[derive(Default)]
 pub struct Fields<'a> {
-    all: Vec<(&'a str, &'a str)>,
+    pairs: Vec<(&'a str, &'a str)>,
     /// Whether the line ends before its JSON object does.
-    pub is_cut: bool,
+    pub is_truncated: bool,
     /// The name of the field in whose value the line is truncated.
-    cut_field: Option<&'a str>,
+    truncated_field: Option<&'a str>,
 }
 
 impl<'a> Visitor<'a> for &mut Fields<'a> {
@@ -55,38 +55,38 @@ pub fn without_cut_mark(text: &str) -> &str {
 impl<'a> Fields<'a> {
     /// The fields of the object at the start of `json`.
     pub fn parse(json: &'a str) -> Fields<'a> {
-        let mut fields = Fields { all: Vec::with_capacity(16), ..Fields::default() };
+        let mut fields = Fields { pairs: Vec::with_capacity(16), ..Fields::default() };
         if serde_json::Deserializer::from_str(json).deserialize_map(&mut fields).is_ok() {
             return fields;
         }
-        fields.is_cut = true;
+        fields.is_truncated = true;
 
         if let Some((before, _)) = json.rsplit_once("\":\"")
             && let Some(name) = before.rsplit('"').next().filter(|it| fields.raw(it).is_none())
         {
             fields.push(name, &json[before.len() + 2..]);
-            fields.cut_field = Some(name);
-        } else if let Some(&(name, value)) = fields.all.last()
+            fields.truncated_field = Some(name);
+        } else if let Some(&(name, value)) = fields.pairs.last()
             && value.ends_with(|letter: char| letter.is_ascii_digit())
             && without_cut_mark(json).ends_with(value)
         {
-            fields.cut_field = Some(name);
+            fields.truncated_field = Some(name);
         }
         fields
     }
 
     pub fn push(&mut self, name: &'a str, value: &'a str) {
-        self.all.push((name, value));
+        self.pairs.push((name, value));
     }
 
     /// The value of `name` as it is written, perhaps without its end.
     pub fn raw(&self, name: &str) -> Option<&'a str> {
-        self.all.iter().find(|field| field.0 == name).map(|field| field.1)
+        self.pairs.iter().find(|field| field.0 == name).map(|field| field.1)
     }
 
     /// The text of the field `name`, unless it is cut off.
     pub fn whole(&self, name: &str) -> Option<Cow<'a, str>> {
-        self.raw(name).filter(|_| self.cut_field != Some(name)).map(unquote)
+        self.raw(name).filter(|_| self.truncated_field != Some(name)).map(unquote)
     }
 
     /// The text of the field `name`; empty if there is none.

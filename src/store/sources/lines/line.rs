@@ -28,7 +28,8 @@ impl Line<'_> {
     /// mean.
     pub fn may_lack_error(&self) -> bool {
         let text = self.sentence.unwrap_or(&self.message);
-        (self.fields.is_cut && self.fields.whole("error").is_none()) || text.ends_with(['>', '…'])
+        (self.fields.is_truncated && self.fields.whole("error").is_none())
+            || text.ends_with(['>', '…'])
     }
 
     /// The line's message up to a cut. systemctl can also leave out the middle of a line.

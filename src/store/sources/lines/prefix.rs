@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 use super::times::{is_date, month_number, parse_time, time_without_year};
 
 /// The words that occur in the prefixes of all members, and so identify none.
-const MARKS: [&str; 7] = ["stderr", "stdout", "F", "P", "UTC", "AM", "PM"];
+const GENERIC_WORDS: [&str; 7] = ["stderr", "stdout", "F", "P", "UTC", "AM", "PM"];
 const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 /// A prefix has at most this many words.
 const MAX_WORDS: usize = 10;
@@ -39,7 +39,7 @@ impl<'a> Prefix<'a> {
             // These words can be in a message too, so they count only directly after the prefix.
             let continues = place == end
                 && (is_date(word)
-                    || MARKS.contains(&word)
+                    || GENERIC_WORDS.contains(&word)
                     || is_address(word)
                     || word.starts_with("[pod/"));
             place += piece.len();
@@ -77,7 +77,8 @@ impl<'a> Prefix<'a> {
                 program_in(word).unwrap_or(word).trim_matches(|it: char| !it.is_alphanumeric());
             let name = if is_address(word) { word } else { word.split(':').next()? };
             let is_time = is_date(name) || month_number(name).is_some() || WEEKDAYS.contains(&name);
-            let is_word = name.contains(char::is_alphabetic) && !is_time && !MARKS.contains(&name);
+            let is_word =
+                name.contains(char::is_alphabetic) && !is_time && !GENERIC_WORDS.contains(&name);
             (is_word || is_address(name)).then_some(name)
         };
 

@@ -13,9 +13,9 @@ use super::folding::LineFragments;
 const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// Passes on the elements of a JSON array one by one, so that only one is in memory.
-struct Elements<'a>(&'a mut dyn FnMut(&str));
+struct ArrayElementVisitor<'a>(&'a mut dyn FnMut(&str));
 
-impl<'de> Visitor<'de> for Elements<'_> {
+impl<'de> Visitor<'de> for ArrayElementVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, out: &mut fmt::Formatter) -> fmt::Result {
@@ -69,7 +69,8 @@ fn without_echo(mut line: &str) -> &str {
 pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io::Result<()> {
     let mut marks = text.fill_buf()?.iter().filter(|byte| !byte.is_ascii_whitespace());
     if let (Some(b'['), Some(b'{' | b'"')) = (marks.next(), marks.next()) {
-        serde_json::Deserializer::from_reader(&mut text).deserialize_seq(Elements(visit))?;
+        serde_json::Deserializer::from_reader(&mut text)
+            .deserialize_seq(ArrayElementVisitor(visit))?;
     }
 
     let mut object = String::new();

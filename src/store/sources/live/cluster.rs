@@ -5,7 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use laconic_common::client::connection::{
-    Access, Cause, Connection, Error, NotFound, Origin, Silence,
+    Access, Cause, ClusterNotFound, Connection, Error, Origin, Silence,
 };
 use laconic_common::client::{Client, Credentials, connection, status};
 use laconic_common::{Failure, Url};
@@ -35,9 +35,9 @@ pub struct Cluster {
     /// also work through a tunnel.
     endpoints: Vec<(u64, Url)>,
     /// The given endpoints that did not answer, and why.
-    pub(super) failed: Vec<FailedEndpoint>,
+    pub(super) failed_endpoints: Vec<FailedEndpoint>,
     /// The given endpoints of other clusters.
-    pub(super) foreign: Vec<String>,
+    pub(super) foreign_endpoints: Vec<String>,
     /// The members at the foreign endpoints.
     pub(super) foreign_sides: Vec<SplitSide>,
     /// Further URLs that may serve the metrics of some member.
@@ -99,7 +99,7 @@ impl Cluster {
         endpoints: &[String],
         metrics_urls: &[String],
         credentials: &Credentials,
-    ) -> Result<Option<Cluster>, NotFound> {
+    ) -> Result<Option<Cluster>, ClusterNotFound> {
         let access = Access::new(credentials)?;
         let urls = endpoints.iter().map(|endpoint| access.url_of(endpoint));
         let urls = urls.collect::<Result<Vec<Url>, Failure>>()?;
@@ -110,8 +110,8 @@ impl Cluster {
             id: 0,
             members: Vec::new(),
             endpoints: Vec::new(),
-            failed: Vec::new(),
-            foreign: Vec::new(),
+            failed_endpoints: Vec::new(),
+            foreign_endpoints: Vec::new(),
             foreign_sides: Vec::new(),
             metrics_urls: metrics_urls
                 .iter()
@@ -129,14 +129,15 @@ impl Cluster {
     }
 
     /// The error for a search in which every endpoint has failed.
-    fn not_found(&self) -> NotFound {
-        let mut text = Vec::from_iter(self.failed.iter().map(|it| it.line.as_str())).join("; ");
-        if self.failed.iter().any(|it| it.cause == Cause::NoUser) {
+    fn not_found(&self) -> ClusterNotFound {
+        let mut text =
+            Vec::from_iter(self.failed_endpoints.iter().map(|it| it.line.as_str())).join("; ");
+        if self.failed_endpoints.iter().any(|it| it.cause == Cause::NoUser) {
             text += "; see --user";
         }
 
-        let has_silent_endpoint = self.failed.iter().any(|it| it.cause == Cause::Silence);
-        NotFound { has_silent_endpoint, ..Failure::Environment(text).into() }
+        let has_silent_endpoint = self.failed_endpoints.iter().any(|it| it.cause == Cause::Silence);
+        ClusterNotFound { has_silent_endpoint, ..Failure::Environment(text).into() }
     }
 
     async fn ask_all(&mut self, urls: Vec<Url>) {
@@ -164,13 +165,13 @@ impl Cluster {
                         self.token = self.token.take().or(token);
                         self.endpoints.push((header.member_id, url));
                     } else {
-                        self.foreign.push(url.to_string());
+                        self.foreign_endpoints.push(url.to_string());
                         let side =
                             with_timeout(PAGE_TIMEOUT, side_at(&self.access, &url, &members));
                         self.foreign_sides.extend(side.await.ok());
                     }
                 }
-                Err(error) => self.failed.push(FailedEndpoint::new(url, &error)),
+                Err(error) => self.failed_endpoints.push(FailedEndpoint::new(url, &error)),
             }
         }
     }

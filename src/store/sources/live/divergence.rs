@@ -23,16 +23,16 @@ pub struct Position {
 }
 
 #[derive(Default)]
-struct Pair {
+struct MemberPairSamples {
     /// The samples in which the first member had applied all entries that the second had.
-    comparable: u64,
+    comparable_samples: u64,
     /// The comparable samples in which the first member still had a lower revision.
-    lower: u64,
+    lower_revision_samples: u64,
     revisions: (i64, i64),
 }
 
 #[derive(Default)]
-pub struct Comparison(BTreeMap<(u8, u8), Pair>);
+pub struct Comparison(BTreeMap<(u8, u8), MemberPairSamples>);
 
 impl Comparison {
     /// Adds the `positions` of one moment.
@@ -42,13 +42,13 @@ impl Comparison {
                 positions.iter().filter(|it| it.rank != one.rank && it.applied <= one.applied);
             for other in earlier {
                 let pair = self.0.entry((one.rank, other.rank)).or_default();
-                if pair.comparable == MAX_SAMPLES {
-                    pair.comparable /= 2;
-                    pair.lower /= 2;
+                if pair.comparable_samples == MAX_SAMPLES {
+                    pair.comparable_samples /= 2;
+                    pair.lower_revision_samples /= 2;
                 }
-                pair.comparable += 1;
+                pair.comparable_samples += 1;
                 if one.revision < other.revision {
-                    pair.lower += 1;
+                    pair.lower_revision_samples += 1;
                     pair.revisions = (one.revision, other.revision);
                 }
             }
@@ -56,15 +56,16 @@ impl Comparison {
     }
 
     pub fn diverged(&self) -> Vec<Divergence> {
-        let is_clear = |pair: &Pair| {
-            pair.lower >= MIN_SAMPLES && 100 * pair.lower >= MIN_PERCENT * pair.comparable
+        let is_clear = |pair: &MemberPairSamples| {
+            pair.lower_revision_samples >= MIN_SAMPLES
+                && 100 * pair.lower_revision_samples >= MIN_PERCENT * pair.comparable_samples
         };
         let found = self.0.iter().filter(|(_, pair)| is_clear(pair));
-        let divergence = |(&(rank, other), pair): (&(u8, u8), &Pair)| Divergence {
+        let divergence = |(&(rank, other), pair): (&(u8, u8), &MemberPairSamples)| Divergence {
             rank,
             other,
             revisions: pair.revisions,
-            samples: pair.lower,
+            samples: pair.lower_revision_samples,
         };
         found.map(divergence).collect()
     }

@@ -10,8 +10,8 @@ use crate::registry::{Registry, parse_id};
 
 /// The metrics at the end of a slice, and the increase of their values during that slice.
 pub struct Pages<'a> {
-    pub now: &'a Metrics,
-    pub rise: &'a Metrics,
+    pub current: &'a Metrics,
+    pub increase: &'a Metrics,
 }
 
 /// The history's operation for a gRPC `method`, or `None` for the doctor's own calls.
@@ -65,14 +65,14 @@ fn error_kind(code: &str, operation: Operation, has_no_space: bool) -> Option<Er
 
 impl Pages<'_> {
     fn increase_of(&self, name: &str) -> u64 {
-        self.rise.count(name).unwrap_or(0)
+        self.increase.count(name).unwrap_or(0)
     }
 
     /// Fills `slice`. The doctor itself has made `own_reads` reads during the slice.
     pub fn fill(&self, slice: &mut Slice, own_reads: u64, registry: &mut Registry) {
-        slice.syncs = self.rise.work("etcd_disk_wal_fsync_duration_seconds");
-        slice.applying = self.rise.work("etcd_disk_backend_commit_duration_seconds");
-        let micros = |name| (self.rise.get(name).unwrap_or(0.0) * 1e6) as u64;
+        slice.syncs = self.increase.work("etcd_disk_wal_fsync_duration_seconds");
+        slice.applying = self.increase.work("etcd_disk_backend_commit_duration_seconds");
+        let micros = |name| (self.increase.get(name).unwrap_or(0.0) * 1e6) as u64;
         slice.processor.used_us = micros("process_cpu_seconds_total");
         slice.spent.commits = self.increase_of("etcd_server_proposals_committed_total");
         slice.spent.log_syncs = slice.syncs.count;
@@ -82,7 +82,7 @@ impl Pages<'_> {
         slice.standing.expired_leases =
             self.increase_of("etcd_debugging_server_lease_expired_total");
         // The mean stands in for the median, because the histogram has no exact median.
-        slice.standing.lease_ttl_us = self.now.work("etcd_debugging_lease_ttl_total").mean_us();
+        slice.standing.lease_ttl_us = self.current.work("etcd_debugging_lease_ttl_total").mean_us();
 
         let mut operations = self.calls(slice, own_reads);
         // A read that waits for a lock takes time too, but no CPU.
@@ -100,7 +100,7 @@ impl Pages<'_> {
     /// The calls by operation. Their errors go into `slice`.
     fn calls(&self, slice: &mut Slice, own_reads: u64) -> BTreeMap<Operation, Tally> {
         let mut operations = BTreeMap::<_, Tally>::new();
-        let handled = self.rise.series("grpc_server_handled_total");
+        let handled = self.increase.series("grpc_server_handled_total");
         for (labels, count) in handled.filter(|(_, count)| *count > 0.0) {
             let (method, code) = (label(labels, "grpc_method"), label(labels, "grpc_code"));
             let Some(operation) = operation(method) else { continue };
@@ -123,9 +123,9 @@ impl Pages<'_> {
         let ranges = operations.entry(Operation::Range).or_default();
         ranges.requests = ranges.requests.saturating_sub(own_reads).max(ranges.failed);
         let renewals =
-            self.of_method(self.rise, "grpc_server_msg_received_total", "LeaseKeepAlive");
+            self.of_method(self.increase, "grpc_server_msg_received_total", "LeaseKeepAlive");
         operations.entry(Operation::KeepAlive).or_default().requests = renewals;
-        if self.now.count("etcd_disk_defrag_inflight") > Some(0) {
+        if self.current.count("etcd_disk_defrag_inflight") > Some(0) {
             operations.entry(Operation::Defragment).or_default().busy_us = slice.period.length().0;
         }
         operations
@@ -165,7 +165,7 @@ impl Pages<'_> {
         }
         // A backup is not an expensive read, but nothing distinguishes its bytes from those of the
         // reads.
-        let is_backup = self.of_method(self.rise, "grpc_server_msg_sent_total", "Snapshot") > 0;
+        let is_backup = self.of_method(self.increase, "grpc_server_msg_sent_total", "Snapshot") > 0;
         if has_ranges && !is_backup {
             let tally = operations.entry(Operation::Range).or_default();
             tally.bytes_returned = sent;
@@ -180,7 +180,7 @@ impl Pages<'_> {
         const STREAMS: u64 = 2;
         const INTERVAL_US: u64 = 1_666_000;
         const BYTES: u64 = 30;
-        let is_old = self.now.series("etcd_server_version").any(|(labels, _)| {
+        let is_old = self.current.series("etcd_server_version").any(|(labels, _)| {
             let version = label(labels, "server_version");
             ["3.4.", "3.5.", "3.6."].iter().any(|old| version.starts_with(old))
         });
@@ -198,13 +198,14 @@ impl Pages<'_> {
                 let own = page.series(metric).filter(|(labels, _)| is_peer(labels, name, registry));
                 own.map(|(_, value)| value).sum::<f64>()
             };
-            let is_active = sum(self.now, "etcd_network_active_peers", "Remote") > 0.0;
-            let sent_bytes = sum(self.rise, "etcd_network_peer_sent_bytes_total", "To") as u64;
+            let is_active = sum(self.current, "etcd_network_active_peers", "Remote") > 0.0;
+            let sent_bytes = sum(self.increase, "etcd_network_peer_sent_bytes_total", "To") as u64;
             *link = Link {
                 down_us: if is_active { 0 } else { length },
-                closes: sum(self.rise, "etcd_network_disconnected_peers_total", "Remote") as u64,
+                closes: sum(self.increase, "etcd_network_disconnected_peers_total", "Remote")
+                    as u64,
                 sent_bytes: sent_bytes.saturating_sub(idle_bytes),
-                received_bytes: sum(self.rise, "etcd_network_peer_received_bytes_total", "From")
+                received_bytes: sum(self.increase, "etcd_network_peer_received_bytes_total", "From")
                     as u64,
                 ..Link::default()
             };

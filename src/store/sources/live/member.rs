@@ -27,9 +27,9 @@ pub struct Round {
     /// The current members.
     pub ranks: Vec<u8>,
     /// The highest commit index at the start of the round.
-    pub committed: u64,
+    pub commit_index: u64,
     /// Whether a client has transferred the leadership during the round.
-    pub has_moved_leader: bool,
+    pub has_leader_transfer: bool,
 }
 
 /// A member that is being sampled.
@@ -49,7 +49,7 @@ pub struct SampledMember {
     has_failed: bool,
     /// The last leader that the member knew, with the term.
     leader: Option<(u8, u64)>,
-    leaderless: Micros,
+    leaderless_time: Micros,
     /// Since when a sync, a defragmentation and the delay of some watchers have lasted.
     syncing_since: Option<Micros>,
     defragmenting_since: Option<Micros>,
@@ -83,7 +83,7 @@ impl SampledMember {
             history: History::default(),
             has_failed: false,
             leader: None,
-            leaderless: Micros(0),
+            leaderless_time: Micros(0),
             syncing_since: None,
             defragmenting_since: None,
             late_since: None,
@@ -91,20 +91,20 @@ impl SampledMember {
     }
 
     pub fn status(&self) -> Option<StatusResponse> {
-        self.probes.as_ref()?.findings().status.clone()
+        self.probes.as_ref()?.results().status.clone()
     }
 
     /// Why the member counts as missing now, if it does.
     pub fn absence(&self) -> Option<String> {
         match &self.probes {
-            Some(probes) => probes.findings().absence(),
+            Some(probes) => probes.results().absence(),
             None if self.peer.client_urls.is_empty() => Some("it has not started yet".to_owned()),
             None => Some("its client URL leads to another member".to_owned()),
         }
     }
 
     /// The member's commit index, as far as it has reported that.
-    pub fn committed(&self) -> u64 {
+    pub fn commit_index(&self) -> u64 {
         self.status().map_or(0, |status| status.raft_index)
     }
 
@@ -135,10 +135,10 @@ impl SampledMember {
             slice.events.splice(..0, [(from, started), (from + Micros(1), Event::Ready)]);
             self.page = None;
         }
-        if let Some((now, before)) = page.as_ref().zip(self.page.take_if(|_| page.is_some())) {
+        if let Some((current, before)) = page.as_ref().zip(self.page.take_if(|_| page.is_some())) {
             let others = round.ranks.iter().filter(|rank| **rank != self.rank);
             slice.links = others.map(|rank| (*rank, Default::default())).collect();
-            let pages = Pages { now, rise: &now.since(&before) };
+            let pages = Pages { current, increase: &current.since(&before) };
             pages.fill(&mut slice, recent.reads, registry);
             add_slow_requests(&mut slice, &pages);
             self.add_unfinished_work(&mut slice, &pages, &before);
@@ -162,11 +162,11 @@ impl SampledMember {
         for (place, (_, status)) in (1..).zip(&recent.statuses) {
             if status.leader == 0 {
                 slice.standing.leaderless_us += each;
-                self.leaderless += Micros(each);
+                self.leaderless_time += Micros(each);
                 continue;
             }
             let (to, term) = (registry.rank_of(status.leader), status.raft_term);
-            let silence = std::mem::take(&mut self.leaderless);
+            let silence = std::mem::take(&mut self.leaderless_time);
             if let Some((from, _)) = self.leader.replace((to, term)).filter(|(_, it)| *it < term) {
                 let at = slice.period.from + Micros(each * place - each / 2);
                 let change = LeaderChange {
@@ -177,7 +177,7 @@ impl SampledMember {
                     silence,
                     has_closed: false,
                     has_lost_majority: false,
-                    was_announced: round.has_moved_leader,
+                    was_announced: round.has_leader_transfer,
                     own_cause: None,
                     longest_wait: Micros(0),
                 };
@@ -195,7 +195,7 @@ impl SampledMember {
             .insert(ResourceKind::Quota, Level::new(size, status.db_size_quota.max(0) as u64));
         slice.levels.insert(ResourceKind::FreePages, Level::new(free, 0));
         if !recent.statuses.is_empty() {
-            let behind = round.committed.saturating_sub(status.raft_applied_index);
+            let behind = round.commit_index.saturating_sub(status.raft_applied_index);
             slice.levels.insert(ResourceKind::Backlog, Level::new(behind, 0));
         }
     }
@@ -203,12 +203,12 @@ impl SampledMember {
     /// Adds work that should have ended and has not. etcd's metrics count work only when it ends.
     fn add_unfinished_work(&mut self, slice: &mut Slice, pages: &Pages, before: &Metrics) {
         let is_set = |page: &Metrics, name| page.count(name) > Some(0);
-        let holds = |name| is_set(before, name) && is_set(pages.now, name);
+        let holds = |name| is_set(before, name) && is_set(pages.current, name);
         let moment = Period::new(slice.period.until, slice.period.until);
-        let is_defragmenting = is_set(pages.now, "etcd_disk_defrag_inflight");
+        let is_defragmenting = is_set(pages.current, "etcd_disk_defrag_inflight");
         let defragmenting =
             condition_duration(&mut self.defragmenting_since, is_defragmenting, moment);
-        let ended = pages.rise.work("etcd_disk_backend_defrag_duration_seconds").longest_us;
+        let ended = pages.increase.work("etcd_disk_backend_defrag_duration_seconds").longest_us;
         slice.applying.longest_us = slice.applying.longest_us.max(defragmenting).max(ended);
 
         // A member that waits for its disk still receives messages, but sends none.
@@ -227,8 +227,8 @@ impl SampledMember {
         let slow_watchers = "etcd_debugging_mvcc_slow_watcher_total";
         let late_us = condition_duration(&mut self.late_since, holds(slow_watchers), slice.period);
         if late_us >= LATE_WATCHERS.0 {
-            let watchers = pages.now.count(slow_watchers).unwrap_or(0);
-            let is_blocked = is_set(pages.now, "etcd_debugging_mvcc_pending_events_total");
+            let watchers = pages.current.count(slow_watchers).unwrap_or(0);
+            let is_blocked = is_set(pages.current, "etcd_debugging_mvcc_pending_events_total");
             slice.late.push(LateStream { watchers, late_us, is_blocked, ..LateStream::default() });
         }
     }
@@ -243,7 +243,7 @@ impl SampledMember {
 fn add_slow_requests(slice: &mut Slice, pages: &Pages) {
     // Every member applies each write, but only one member has the write's client.
     let slow =
-        pages.rise.count("etcd_server_slow_apply_total").unwrap_or(0).min(slice.total.requests);
+        pages.increase.count("etcd_server_slow_apply_total").unwrap_or(0).min(slice.total.requests);
     let own: u64 = slice.slow.iter().map(|row| row.count).sum();
     if slow > own {
         let longest_us = MemberHistory::DEFAULT_LATENCY_GOAL.0;

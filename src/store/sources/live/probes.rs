@@ -41,7 +41,7 @@ pub struct ProbeResults {
     /// Why the last health check or connection failed, if it did.
     failure: Option<String>,
     /// The time of the fastest health check, which is taken as the network's round trip.
-    fastest_us: Option<u64>,
+    min_round_trip_us: Option<u64>,
     /// For how long the health check and the read in progress have waited.
     check_age_us: u64,
     read_age_us: u64,
@@ -70,7 +70,7 @@ pub struct RecentResults {
 impl ProbeResults {
     /// Why the member counts as missing now, if it does.
     pub fn absence(&self) -> Option<String> {
-        let is_silent = self.check_age_us >= LONGEST_SILENCE_US || self.fastest_us.is_none();
+        let is_silent = self.check_age_us >= LONGEST_SILENCE_US || self.min_round_trip_us.is_none();
         self.failure.clone().or(is_silent.then(|| Silence.to_string()))
     }
 
@@ -83,7 +83,7 @@ impl ProbeResults {
     /// ended counts with its age.
     pub fn take(&mut self) -> RecentResults {
         let mut recent = std::mem::take(&mut self.recent);
-        let network_us = self.fastest_us.unwrap_or(0);
+        let network_us = self.min_round_trip_us.unwrap_or(0);
         let longest = &mut recent.slice.processor.longest_pause_us;
         *longest =
             (*longest).max(self.check_age_us.saturating_sub(network_us + TICK.as_micros() as u64));
@@ -99,8 +99,8 @@ impl ProbeResults {
     }
 
     fn on_check(&mut self, took_us: u64) {
-        let fastest_us = self.fastest_us.map_or(took_us, |fastest| fastest.min(took_us));
-        self.fastest_us = Some(fastest_us);
+        let fastest_us = self.min_round_trip_us.map_or(took_us, |fastest| fastest.min(took_us));
+        self.min_round_trip_us = Some(fastest_us);
         self.failure = None;
         self.recent.has_answered = true;
         let pause = took_us - fastest_us;
@@ -114,7 +114,7 @@ impl ProbeResults {
     fn on_read(&mut self, took_us: u64, error: Option<Error>) {
         self.recent.reads += 1;
         let slice = &mut self.recent.slice;
-        let took_us = took_us.saturating_sub(self.fastest_us.unwrap_or(0));
+        let took_us = took_us.saturating_sub(self.min_round_trip_us.unwrap_or(0));
         slice.add_latency(took_us);
         if took_us > MemberHistory::DEFAULT_LATENCY_GOAL.0 {
             let count = error.is_none().into();
@@ -142,7 +142,7 @@ impl ProbeResults {
 
 /// The calls to one member. They end when this is dropped.
 pub struct Probes {
-    findings: Shared,
+    results: Shared,
     _tasks: JoinSet<()>,
 }
 
@@ -273,17 +273,17 @@ pub struct Target {
 impl Probes {
     /// Starts the calls on the current runtime.
     pub fn start(access: &Access, target: Target, start: Instant) -> Probes {
-        let findings = Shared::default();
-        findings.lock().token = target.token;
-        findings.lock().refuses_reads = target.is_learner;
+        let results = Shared::default();
+        results.lock().token = target.token;
+        results.lock().refuses_reads = target.is_learner;
         let mut tasks = JoinSet::new();
-        tasks.spawn(findings.clone().keep_checking(access.clone(), target.url));
-        tasks.spawn(findings.clone().keep_reading());
-        tasks.spawn(findings.clone().keep_asking_status(target.id, start));
-        Probes { findings, _tasks: tasks }
+        tasks.spawn(results.clone().keep_checking(access.clone(), target.url));
+        tasks.spawn(results.clone().keep_reading());
+        tasks.spawn(results.clone().keep_asking_status(target.id, start));
+        Probes { results, _tasks: tasks }
     }
 
-    pub fn findings(&self) -> MutexGuard<'_, ProbeResults> {
-        self.findings.lock()
+    pub fn results(&self) -> MutexGuard<'_, ProbeResults> {
+        self.results.lock()
     }
 }

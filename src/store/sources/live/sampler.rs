@@ -26,7 +26,7 @@ use crate::pages::totals;
 use crate::registry::{Registry, member_of_alarm};
 
 /// The length of a slice.
-const ROUND: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// The timeout for a metrics page. A page that takes longer would delay the next round.
 const PAGE_TIMEOUT: Duration = Duration::from_millis(1_800);
 /// The time before the first slice. The first calls may be refused, and must not count as the
@@ -47,11 +47,11 @@ struct State {
     /// The timers on the members' command lines, by their IDs.
     timer_flags: BTreeMap<u64, TimerFlags>,
     /// The time that the slices cover.
-    sampled: Period,
+    sampled_period: Period,
     /// The highest commit index at the end of the sampled time.
-    committed: u64,
+    commit_index: u64,
     /// Whether a client moved the leadership in the last round.
-    had_moved_leader: bool,
+    had_leader_transfer: bool,
 }
 
 fn locked(state: &Mutex<State>) -> MutexGuard<'_, State> {
@@ -81,7 +81,7 @@ async fn fetch_pages(state: &Mutex<State>) -> Vec<Page> {
 
 async fn refresh_members(state: &Mutex<State>, start: Instant) {
     let open = |it: &SampledMember| {
-        it.probes.as_ref()?.findings().connection().filter(|_| !it.peer.is_learner)
+        it.probes.as_ref()?.results().connection().filter(|_| !it.peer.is_learner)
     };
     let connection =
         locked(state).members.iter().filter(|it| it.absence().is_none()).find_map(open);
@@ -108,14 +108,14 @@ async fn run(shared: Weak<Mutex<State>>) -> Option<()> {
     sleep(WARM_UP).await;
     // The wall clock can jump, so only the start is taken from it.
     let (began, began_at) = (Instant::now(), unix_now());
-    locked(&*shared.upgrade()?).take_findings();
+    locked(&*shared.upgrade()?).take_probe_results();
     let pages = fetch_pages(&*shared.upgrade()?).await;
     locked(&*shared.upgrade()?).begin(pages, began_at);
     for round in 1.. {
-        sleep_until((began + round * ROUND).into()).await;
+        sleep_until((began + round * SAMPLE_INTERVAL).into()).await;
         let state = shared.upgrade()?;
         let until = began_at + Micros(began.elapsed().as_micros() as u64);
-        let recent = locked(&state).take_findings();
+        let recent = locked(&state).take_probe_results();
         let pages = fetch_pages(&state).await;
         locked(&state).end_round(until, recent, pages);
         if round % ROUNDS_PER_LIST == 0 {
@@ -156,8 +156,8 @@ impl State {
         }
     }
 
-    fn take_findings(&self) -> Vec<RecentResults> {
-        let take = |member: &SampledMember| Some(member.probes.as_ref()?.findings().take());
+    fn take_probe_results(&self) -> Vec<RecentResults> {
+        let take = |member: &SampledMember| Some(member.probes.as_ref()?.results().take());
         self.members.iter().map(|member| take(member).unwrap_or_default()).collect()
     }
 
@@ -173,13 +173,13 @@ impl State {
     }
 
     fn begin(&mut self, pages: Vec<Page>, now: Micros) {
-        self.sampled = Period::new(now, now);
+        self.sampled_period = Period::new(now, now);
         let pages = self.take_pages(pages);
         for (member, page) in self.members.iter_mut().zip(pages) {
             self.totals.extend(page.as_ref().map(|page| (member.rank, totals(page, now))));
             member.page = page;
         }
-        self.committed = self.members.iter().map(SampledMember::committed).max().unwrap_or(0);
+        self.commit_index = self.members.iter().map(SampledMember::commit_index).max().unwrap_or(0);
     }
 
     fn end_round(&mut self, until: Micros, recent: Vec<RecentResults>, pages: Vec<Page>) {
@@ -204,12 +204,13 @@ impl State {
         };
         let has_moved =
             self.members.iter().zip(&pages).any(|(it, new)| moves(new) > moves(&it.page));
-        let committed = self.members.iter().map(SampledMember::committed).max().unwrap_or(0);
+        let committed = self.members.iter().map(SampledMember::commit_index).max().unwrap_or(0);
         let round = Round {
-            period: Period::new(self.sampled.until, until),
+            period: Period::new(self.sampled_period.until, until),
             ranks: self.members.iter().map(|member| member.rank).collect(),
-            committed: std::mem::replace(&mut self.committed, committed),
-            has_moved_leader: std::mem::replace(&mut self.had_moved_leader, has_moved) || has_moved,
+            commit_index: std::mem::replace(&mut self.commit_index, committed),
+            has_leader_transfer: std::mem::replace(&mut self.had_leader_transfer, has_moved)
+                || has_moved,
         };
         let mut slices = BTreeMap::new();
         for ((member, recent), page) in self.members.iter_mut().zip(recent).zip(pages) {
@@ -222,7 +223,7 @@ impl State {
                 member.history.push(CompressedSlice::of(slice));
             }
         }
-        self.sampled.until = until;
+        self.sampled_period.until = until;
     }
 
     fn history_of(&self, member: &SampledMember, since: Micros) -> MemberHistory {
@@ -281,17 +282,20 @@ impl State {
         let elections = pages().filter_map(|page| {
             // The first leader that a member finds is no change.
             let changes = page.count("etcd_server_leader_changes_seen_total")?.saturating_sub(1);
-            Some((changes, self.sampled.until.since(seconds(page, "process_start_time_seconds")?)))
+            Some((
+                changes,
+                self.sampled_period.until.since(seconds(page, "process_start_time_seconds")?),
+            ))
         });
         let compacted =
             pages().filter_map(|page| page.count("etcd_debugging_mvcc_compact_revision"));
         let lifetimes = self.members.iter().filter_map(|member| {
             let flags = self.timer_flags.get(&member.peer.id).copied();
-            Some((member.rank, lifetime(member.page.as_ref()?, self.sampled.until, flags)))
+            Some((member.rank, lifetime(member.page.as_ref()?, self.sampled_period.until, flags)))
         });
         Etcd {
             lifetimes: lifetimes.collect(),
-            sampled: Some(self.sampled),
+            sampled: Some(self.sampled_period),
             measured: self
                 .members
                 .iter()
@@ -319,7 +323,7 @@ impl State {
         let last = evidence.members.iter().filter_map(|other| other.slices.last());
         let links = Vec::from_iter(last.filter_map(|slice| slice.links.get(&member.rank)));
         member.history.end().is_none()
-            && !self.cluster.failed.iter().any(is_given)
+            && !self.cluster.failed_endpoints.iter().any(is_given)
             && !links.is_empty()
             && links.iter().all(|link| link.down_us == 0)
     }
@@ -334,7 +338,7 @@ impl State {
                 .is_some_and(|it| it.cluster_id != self.cluster.id)
         };
         let strays = self.members.iter().filter(is_foreign);
-        let mut urls = self.cluster.foreign.clone();
+        let mut urls = self.cluster.foreign_endpoints.clone();
         urls.extend(strays.filter_map(|member| member.peer.client_urls.first().cloned()));
         urls.sort();
         urls.dedup();
@@ -365,7 +369,7 @@ impl State {
             let is_advertised = |url: &Url| {
                 self.members.iter().any(|it| it.peer.client_urls.contains(&url.to_string()))
             };
-            for failed in &self.cluster.failed {
+            for failed in &self.cluster.failed_endpoints {
                 // A learner refuses to list the members.
                 if !is_advertised(&failed.url) && failed.origin != Origin::Etcd {
                     evidence.dead_endpoints.push(failed.line.clone());
@@ -389,9 +393,9 @@ impl Sampler {
             comparison: Comparison::default(),
             totals: BTreeMap::new(),
             timer_flags: BTreeMap::new(),
-            sampled: Period::default(),
-            committed: 0,
-            had_moved_leader: false,
+            sampled_period: Period::default(),
+            commit_index: 0,
+            had_leader_transfer: false,
         }));
         let (runtime, shared) = (connection::runtime()?, Arc::downgrade(&state));
         let thread = std::thread::Builder::new().name("sampler".into());
@@ -402,7 +406,7 @@ impl Sampler {
 
     /// For how long the sampler has sampled. That grows in steps of two seconds.
     pub fn length(&self) -> Duration {
-        Duration::from_micros(locked(&self.0).sampled.length().0)
+        Duration::from_micros(locked(&self.0).sampled_period.length().0)
     }
 
     /// What the sampler has sampled from the time `since` on.

@@ -31,7 +31,7 @@ pub enum LogEvent {
     },
     Setting(Box<MemberSetup>),
     /// The last start was the first with this data directory.
-    Founded,
+    FirstStart,
     Ready,
     /// A health check has passed, so the member has a leader.
     Healthy,
@@ -57,11 +57,11 @@ pub enum LogEvent {
         id: u64,
         error: String,
     },
-    Added(u64),
-    Promoted,
-    Removed(u64),
+    MemberAdded(u64),
+    MemberPromoted,
+    MemberRemoved(u64),
     SnapshotSent(u64),
-    Acted(AdminAction),
+    AdminAction(AdminAction),
     Defragmented {
         took_us: u64,
         size: Option<(u64, u64)>,
@@ -82,14 +82,14 @@ pub enum LogEvent {
         id: u64,
         drift_us: u64,
     },
-    Slow(Box<Request>),
+    SlowRequest(Box<Request>),
     /// The longest step of a slow request, and its time.
-    Traced(Step, u64),
+    SlowStep(Step, u64),
     /// A request that has failed, and its time if the line has it.
-    Failed(Box<Failures>, u64),
-    Said(Message),
+    FailedRequest(Box<Failures>, u64),
+    Message(Message),
     /// A line about a request that adds nothing to the request's other lines.
-    Repeat,
+    RedundantLine,
     /// Any other line. It shows that the process was running, and no more.
     Other,
 }
@@ -134,7 +134,7 @@ fn parse_failed_request(line: &Line) -> Option<LogEvent> {
         Some(response.strip_prefix("error:").unwrap_or(&error)).filter(|it| !it.is_empty())?;
     let (kind, text, operation) = (kind_of(error)?, normalize_error(error), operation_of(line));
     let failures = Failures { kind, text, operation, ..Failures::default() };
-    Some(LogEvent::Failed(failures.into(), line.fields.micros("took").unwrap_or(0)))
+    Some(LogEvent::FailedRequest(failures.into(), line.fields.micros("took").unwrap_or(0)))
 }
 
 /// A client's connection that has failed in its handshake. A connection that just closes is a
@@ -145,7 +145,10 @@ fn parse_rejected_connection(line: &Line) -> Option<LogEvent> {
         .filter(|it| it.is_about_certificates() || *it == ErrorCause::WrongScheme)?;
     let who = printable(host_without_port(&line.fields.text("remote-addr")).as_bytes());
     let (kind, operation) = (ErrorKind::Tls, Operation::Connect);
-    Some(LogEvent::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into(), 0))
+    Some(LogEvent::FailedRequest(
+        Failures { kind, text, who, operation, ..Failures::default() }.into(),
+        0,
+    ))
 }
 
 /// A line of the Raft library, whose facts are in its message.
@@ -200,7 +203,7 @@ fn of_work(line: &Line) -> Option<LogEvent> {
     let size = || {
         fields.number("current-db-size-bytes").zip(fields.number("current-db-size-in-use-bytes"))
     };
-    let slow = |request: Request| LogEvent::Slow(request.into());
+    let slow = |request: Request| LogEvent::SlowRequest(request.into());
     Some(match whole_message(line) {
         "apply request took too long" => {
             parse_failed_request(line).or_else(|| Request::applied(line).map(slow))?
@@ -209,8 +212,8 @@ fn of_work(line: &Line) -> Option<LogEvent> {
             parse_failed_request(line)?
         }
         // At the level `debug`, etcd logs all requests.
-        "request stats" if line.level == LogLevel::Info => LogEvent::Repeat,
-        "request stats" => Request::of_stats(line).map_or(LogEvent::Repeat, slow),
+        "request stats" if line.level == LogLevel::Info => LogEvent::RedundantLine,
+        "request stats" => Request::of_stats(line).map_or(LogEvent::RedundantLine, slow),
         "slow fdatasync" => {
             let time_us = fields.micros("took")?;
             LogEvent::SlowSyncs(Work { count: 1, time_us, longest_us: time_us })
@@ -218,7 +221,7 @@ fn of_work(line: &Line) -> Option<LogEvent> {
         "rejected connection" | "rejected connection on client endpoint" => {
             parse_rejected_connection(line)?
         }
-        "sending database snapshot to client" => LogEvent::Acted(AdminAction::Backup),
+        "sending database snapshot to client" => LogEvent::AdminAction(AdminAction::Backup),
         "finished defragmenting directory" | "defragmented" => {
             LogEvent::Defragmented { took_us: fields.micros("took").unwrap_or(0), size: size() }
         }
@@ -238,7 +241,7 @@ fn of_work(line: &Line) -> Option<LogEvent> {
             LogEvent::Corrupt(None)
         }
         message if message.starts_with("trace") && line.level == LogLevel::Info => main_step(line)
-            .map_or(LogEvent::Repeat, |(step, time_us)| LogEvent::Traced(step, time_us)),
+            .map_or(LogEvent::RedundantLine, |(step, time_us)| LogEvent::SlowStep(step, time_us)),
         message if message.starts_with("leader failed to send out heartbeat on time") => {
             LogEvent::LateHeartbeat(
                 fields.micros("exceeded-duration")? + fields.micros("heartbeat-interval")?,
@@ -258,7 +261,7 @@ fn of_cluster(line: &Line) -> Option<LogEvent> {
             setup: parse_member_setup(line),
         },
         "setting" | "closing etcd server" => LogEvent::Setting(parse_member_setup(line)),
-        "starting local member" => LogEvent::Founded,
+        "starting local member" => LogEvent::FirstStart,
         // With the zap logger, etcd 3.4 writes only the second of these messages.
         "ready to serve client requests" | "published local member to cluster through raft" => {
             LogEvent::Ready
@@ -277,11 +280,11 @@ fn of_cluster(line: &Line) -> Option<LogEvent> {
             id: fields.id("remote-peer-id")?,
             drift_us: fields.micros("clock-drift")?,
         },
-        "added member" => LogEvent::Added(fields.id("added-peer-id")?),
-        "promote member" | "promoted member" => LogEvent::Promoted,
-        "removed member" => LogEvent::Removed(fields.id("removed-remote-peer-id")?),
+        "added member" => LogEvent::MemberAdded(fields.id("added-peer-id")?),
+        "promote member" | "promoted member" => LogEvent::MemberPromoted,
+        "removed member" => LogEvent::MemberRemoved(fields.id("removed-remote-peer-id")?),
         "sending merged snapshot" => LogEvent::SnapshotSent(fields.id("to")?),
-        "leadership transfer starting" => LogEvent::Acted(AdminAction::LeaderMove),
+        "leadership transfer starting" => LogEvent::AdminAction(AdminAction::LeaderMove),
         message => of_raft(message)?,
     })
 }
@@ -294,7 +297,7 @@ impl LogEvent {
     /// Whether the table of known messages may have more information about the line.
     pub fn needs_message(&self) -> bool {
         match self {
-            LogEvent::Failed(failures, _) => failures.kind == ErrorKind::Tls,
+            LogEvent::FailedRequest(failures, _) => failures.kind == ErrorKind::Tls,
             LogEvent::Other
             | LogEvent::PeerDown { .. }
             | LogEvent::PeerUnhealthy { .. }
@@ -309,7 +312,7 @@ impl LogEvent {
             self,
             LogEvent::Start { .. }
                 | LogEvent::Setting(_)
-                | LogEvent::Founded
+                | LogEvent::FirstStart
                 | LogEvent::Ready
                 | LogEvent::Healthy
                 | LogEvent::Stop
@@ -322,8 +325,8 @@ impl LogEvent {
             LogEvent::PeerUp(id)
             | LogEvent::PeerDown { id, .. }
             | LogEvent::PeerUnhealthy { id, .. }
-            | LogEvent::Added(id)
-            | LogEvent::Removed(id)
+            | LogEvent::MemberAdded(id)
+            | LogEvent::MemberRemoved(id)
             | LogEvent::SnapshotSent(id)
             | LogEvent::ClockDrift { id, .. }
             | LogEvent::Leader { elected: Some((id, _)), .. }

@@ -45,7 +45,8 @@ impl Log {
         }
         setup.id = id.or_else(|| members.id_at(setup.peer_url.as_ref()?));
 
-        let periods = records.iter().map(|record| Period::new(record.first, record.at + Micros(1)));
+        let periods =
+            records.iter().map(|record| Period::new(record.first_at, record.last_at + Micros(1)));
         Log { label, setup, period: periods.reduce(Period::joined).unwrap_or_default(), records }
     }
 
@@ -61,7 +62,8 @@ impl Log {
         }
         let names = self.setup.name.as_ref().zip(other.setup.name.as_ref());
         let is_same = names.map_or(self.label == other.label, |(one, other)| one == other);
-        let is_meanwhile = |it: &Record| (other.period.from..other.period.until).contains(&it.at);
+        let is_meanwhile =
+            |it: &Record| (other.period.from..other.period.until).contains(&it.last_at);
         is_same
             && !self.records.iter().any(is_meanwhile)
             && (self.label == other.label || !self.period.overlaps(other.period))
@@ -145,8 +147,8 @@ pub fn add_histories(
 
     let mut proofs = Vec::new();
     for (id, Log { mut setup, mut records, .. }) in logs {
-        records.retain(|record| record.at < end);
-        records.sort_by_key(|record| record.at);
+        records.retain(|record| record.last_at < end);
+        records.sort_by_key(|record| record.last_at);
         let rank = members.rank_of(id);
         let (slices, proof) = Replay::run(id, records, &mut members, &mut etcd);
         let Some(now) = slices.last().map(|last| last.period.until) else { continue };

@@ -16,29 +16,29 @@ const MAX_SUBJECTS: usize = 200;
 #[derive(Clone)]
 pub struct Record {
     /// The time of the first line.
-    pub first: Micros,
+    pub first_at: Micros,
     /// The time of the last line.
-    pub at: Micros,
+    pub last_at: Micros,
     /// The length of the interval.
-    pub width: Micros,
+    pub interval: Micros,
     pub count: u64,
     pub entry: LogEvent,
     /// Whether the lines have the ID of the member that has written them.
-    pub names_writer: bool,
+    pub has_writer_id: bool,
 }
 
 impl Record {
-    pub const fn new(at: Micros, entry: LogEvent, names_writer: bool) -> Record {
-        Record { first: at, at, width: SECOND, count: 1, entry, names_writer }
+    pub const fn new(last_at: Micros, entry: LogEvent, has_writer_id: bool) -> Record {
+        Record { first_at: last_at, last_at, interval: SECOND, count: 1, entry, has_writer_id }
     }
 
     /// Adds an `earlier` record with the same key. Figures add up, and the later state stays.
     fn absorb(&mut self, earlier: Record) {
-        self.first = self.first.min(earlier.first);
+        self.first_at = self.first_at.min(earlier.first_at);
         self.count += earlier.count;
-        self.names_writer &= earlier.names_writer;
+        self.has_writer_id &= earlier.has_writer_id;
         match (&mut self.entry, earlier.entry) {
-            (LogEvent::Slow(own), LogEvent::Slow(other)) => {
+            (LogEvent::SlowRequest(own), LogEvent::SlowRequest(other)) => {
                 own.tally.add(&other.tally);
                 own.longest_us = own.longest_us.max(other.longest_us);
             }
@@ -46,8 +46,10 @@ impl Record {
             (LogEvent::LateHeartbeat(own), LogEvent::LateHeartbeat(other)) => {
                 *own = other.max(*own)
             }
-            (LogEvent::Failed(_, own), LogEvent::Failed(_, other)) => *own = other.max(*own),
-            (LogEvent::Traced(_, own), LogEvent::Traced(_, other)) => *own += other,
+            (LogEvent::FailedRequest(_, own), LogEvent::FailedRequest(_, other)) => {
+                *own = other.max(*own)
+            }
+            (LogEvent::SlowStep(_, own), LogEvent::SlowStep(_, other)) => *own += other,
             _ => {}
         }
     }
@@ -59,7 +61,7 @@ type Key = (Discriminant<LogEvent>, u64, String);
 /// The merge key of `entry`. In an interval that `is_crowded`, the event loses its details.
 fn key_of(entry: &mut LogEvent, is_crowded: bool) -> Key {
     let (number, text) = match &mut *entry {
-        LogEvent::Slow(request) => {
+        LogEvent::SlowRequest(request) => {
             if is_crowded {
                 request.prefix.clear();
                 request.client.iter_mut().for_each(String::clear);
@@ -68,18 +70,18 @@ fn key_of(entry: &mut LogEvent, is_crowded: bool) -> Key {
             let text = [request.operation.name(), &request.prefix, client.unwrap_or("")].join(" ");
             (client.is_some().into(), text)
         }
-        LogEvent::Failed(failures, _) => {
+        LogEvent::FailedRequest(failures, _) => {
             if is_crowded {
                 failures.who.clear();
             }
             (failures.kind as u64, failures.who.clone())
         }
-        LogEvent::Said(it) if is_crowded => {
+        LogEvent::Message(it) if is_crowded => {
             (it.level as u64, it.row.map(|row| row.name.clone()).unwrap_or_default())
         }
-        LogEvent::Said(it) => (it.peer.unwrap_or(it.level as u64), it.shape()),
-        LogEvent::Traced(step, _) => (*step as u64, String::new()),
-        LogEvent::Acted(act) => (*act as u64, String::new()),
+        LogEvent::Message(it) => (it.peer.unwrap_or(it.level as u64), it.shape()),
+        LogEvent::SlowStep(step, _) => (*step as u64, String::new()),
+        LogEvent::AdminAction(act) => (*act as u64, String::new()),
         other => (other.peer().filter(|_| !is_crowded).unwrap_or(0), String::new()),
     };
     (discriminant(entry), number, text)
@@ -90,7 +92,8 @@ fn merged(records: Vec<Record>, width: Micros) -> Vec<Record> {
     let mut kept = Vec::<Record>::new();
     let mut places = FxHashMap::default();
     for mut record in records.into_iter().rev() {
-        if kept.last().is_some_and(|later| later.at.0 / width.0 != record.at.0 / width.0) {
+        if kept.last().is_some_and(|later| later.last_at.0 / width.0 != record.last_at.0 / width.0)
+        {
             places.clear();
         }
         let mut key = key_of(&mut record.entry, false);
@@ -101,7 +104,7 @@ fn merged(records: Vec<Record>, width: Micros) -> Vec<Record> {
         let place = *places.entry(key).or_insert(kept.len());
         match kept.get_mut(place) {
             Some(later) => later.absorb(record),
-            None => kept.push(Record { width: width.max(record.width), ..record }),
+            None => kept.push(Record { interval: width.max(record.interval), ..record }),
         }
     }
     kept.reverse();
@@ -123,10 +126,10 @@ impl Journal {
         // Of the lines without a meaning, one in a second is enough to show that the member ran.
         match (self.records.last_mut(), &record.entry) {
             (Some(last @ Record { entry: LogEvent::Other, .. }), LogEvent::Other)
-                if last.at.0 / SECOND.0 == record.at.0 / SECOND.0 =>
+                if last.last_at.0 / SECOND.0 == record.last_at.0 / SECOND.0 =>
             {
-                last.at = record.at;
-                last.names_writer |= record.names_writer;
+                last.last_at = record.last_at;
+                last.has_writer_id |= record.has_writer_id;
                 last.count += 1;
             }
             _ => self.records.push(record),
@@ -136,15 +139,15 @@ impl Journal {
     /// Makes the times of all but the newest records coarser, until about a quarter of the records
     /// is left.
     pub fn downsample(&mut self) {
-        self.records.sort_by_key(|record| record.at.0);
+        self.records.sort_by_key(|record| record.last_at.0);
         let eighth = self.records.len() / 8;
         let newest = self.records.split_off(self.records.len() - eighth);
 
-        let Some(Record { mut width, .. }) = self.records.first().cloned() else { return };
-        let end = self.records.last().map_or(width, |last| last.at);
-        while self.records.len() > eighth && width <= end {
-            self.records = merged(std::mem::take(&mut self.records), width);
-            width = Micros(4 * width.0);
+        let Some(Record { mut interval, .. }) = self.records.first().cloned() else { return };
+        let end = self.records.last().map_or(interval, |last| last.last_at);
+        while self.records.len() > eighth && interval <= end {
+            self.records = merged(std::mem::take(&mut self.records), interval);
+            interval = Micros(4 * interval.0);
         }
         self.records.extend(newest);
     }

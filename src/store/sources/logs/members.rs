@@ -13,7 +13,7 @@ use crate::lines::Line;
 use crate::registry::{Registry, parse_id};
 
 /// A client is the reader of a prefix if it gets this percentage of the bytes.
-const OWN_PERCENT: u64 = 80;
+const MAIN_READER_PERCENT: u64 = 80;
 
 /// The cluster's members according to all logs together.
 #[derive(Default)]
@@ -35,13 +35,13 @@ pub struct Members {
     voters: BTreeSet<u64>,
     /// Whether some log has the list of members that a start writes, and whether some start has
     /// finished its list.
-    has_list: bool,
-    has_ready: bool,
+    has_member_list: bool,
+    has_finished_start: bool,
     pub clusters: BTreeSet<u64>,
     /// When a leader was asked to transfer its role.
     pub transfers: Vec<Micros>,
     /// For each prefix, the client that has sent nearly all of the slow reads under it.
-    pub readers: BTreeMap<String, String>,
+    pub main_readers: BTreeMap<String, String>,
 }
 
 impl Members {
@@ -76,7 +76,9 @@ impl Members {
     }
 
     pub fn are_all_known(&self) -> bool {
-        self.has_list && self.has_ready && !(self.urls.is_empty() && self.voters.is_empty())
+        self.has_member_list
+            && self.has_finished_start
+            && !(self.urls.is_empty() && self.voters.is_empty())
     }
 
     /// Whether the member with this `id` was added without a vote.
@@ -115,15 +117,16 @@ impl Members {
     pub fn learn(&mut self, at: Micros, line: &Line, entry: &LogEvent) {
         self.ids.extend(entry.peer());
         match *entry {
-            LogEvent::Removed(id) => drop(self.removed.insert(id)),
+            LogEvent::MemberRemoved(id) => drop(self.removed.insert(id)),
             LogEvent::Transfer => self.transfers.push(at),
-            LogEvent::Ready => self.has_ready = true,
+            LogEvent::Ready => self.has_finished_start = true,
             LogEvent::Leader { former, .. } => self.ids.extend(former),
             LogEvent::Start { .. } | LogEvent::Setting(_) => {
-                self.has_list |= matches!(entry, LogEvent::Start { .. }) && !line.fields.is_cut;
+                self.has_member_list |=
+                    matches!(entry, LogEvent::Start { .. }) && !line.fields.is_truncated;
                 self.learn_names(&line.fields.text("initial-cluster"))
             }
-            LogEvent::Added(_) | LogEvent::Founded | LogEvent::Other
+            LogEvent::MemberAdded(_) | LogEvent::FirstStart | LogEvent::Other
                 if line.level <= LogLevel::Unstated =>
             {
                 self.learn_peer(line)
@@ -147,7 +150,7 @@ impl Members {
         };
         let (voters, learners) = (ids("voters=("), ids("learners=("));
 
-        self.has_list |= !voters.is_empty();
+        self.has_member_list |= !voters.is_empty();
         self.ids.extend(voters.iter().chain(&learners));
         self.voters.extend(voters);
         self.learners.extend(learners);
@@ -187,7 +190,7 @@ impl Members {
     pub fn find_readers<'a>(&mut self, entries: impl Iterator<Item = &'a LogEvent>) {
         let mut bytes = BTreeMap::<&str, BTreeMap<&str, u64>>::new();
         for entry in entries {
-            if let LogEvent::Slow(request) = entry
+            if let LogEvent::SlowRequest(request) = entry
                 && let Some(client) =
                     request.client.as_ref().filter(|_| request.operation == Operation::Range)
             {
@@ -197,8 +200,9 @@ impl Members {
         }
         for (prefix, clients) in bytes {
             let all: u64 = clients.values().sum();
-            let main = clients.into_iter().find(|(_, own)| *own >= all / 100 * OWN_PERCENT);
-            self.readers.extend(main.map(|(client, _)| (prefix.to_owned(), client.to_owned())));
+            let main = clients.into_iter().find(|(_, own)| *own >= all / 100 * MAIN_READER_PERCENT);
+            self.main_readers
+                .extend(main.map(|(client, _)| (prefix.to_owned(), client.to_owned())));
         }
     }
 }

@@ -9,10 +9,10 @@ use crate::lines::Line;
 
 /// The letters that a quote keeps of the start and of the end of a long text. Go puts the reason of
 /// an error last.
-const HEAD_LETTERS: usize = 90;
-const TAIL_LETTERS: usize = 150;
+const HEAD_CHARS: usize = 90;
+const TAIL_CHARS: usize = 150;
 /// The marks at which a quote is cut, because a request, a value or a secret can follow them.
-const PRIVATE: [&str; 9] = [
+const REDACTION_MARKERS: [&str; 9] = [
     "value:",
     "value\":",
     "val:",
@@ -38,13 +38,13 @@ pub struct Message {
 /// `text` as the doctor may show it: short, without values, and never like a command.
 pub fn sanitize_for_display(text: &str) -> String {
     let lowercase = text.to_ascii_lowercase();
-    let text = match PRIVATE.iter().filter_map(|mark| lowercase.find(mark)).min() {
+    let text = match REDACTION_MARKERS.iter().filter_map(|mark| lowercase.find(mark)).min() {
         Some(end) => format!("{}...", &text[..end]),
         None => text.trim().to_owned(),
     };
 
-    let head = text.char_indices().nth(HEAD_LETTERS);
-    let short = match head.zip(text.char_indices().nth_back(TAIL_LETTERS)) {
+    let head = text.char_indices().nth(HEAD_CHARS);
+    let short = match head.zip(text.char_indices().nth_back(TAIL_CHARS)) {
         Some(((end, _), (start, _))) if end < start => [&text[..end], &text[start..]].join(" ... "),
         _ => text,
     };

@@ -28,7 +28,7 @@ impl HealthEvidence {
     pub fn of(records: &[Record]) -> HealthEvidence {
         let has = |fits: fn(&LogEvent) -> bool| records.iter().any(|record| fits(&record.entry));
         let is_long =
-            matches!(records, [first, .., last] if first.first + MIN_QUIET_TIME <= last.at);
+            matches!(records, [first, .., last] if first.first_at + MIN_QUIET_TIME <= last.last_at);
         let is_whole = records.iter().map(|record| record.count).sum::<u64>() >= MIN_LINES;
         let has_worked = has(|entry| matches!(entry, LogEvent::Compacted(_) | LogEvent::Healthy));
 
@@ -53,27 +53,28 @@ pub fn first_leader(records: &[Record], own: u64) -> Option<u64> {
 /// Keeps `records` in the order of their file, if their member's clock was set back. Sorted by
 /// their times, the faults of that clock would come first, and seem to be over.
 pub fn correct_clock_step(records: &mut Vec<Record>) {
-    let is_step = |place: &usize| records[*place].at + MIN_CLOCK_STEP < records[place - 1].at;
+    let is_step =
+        |place: &usize| records[*place].last_at + MIN_CLOCK_STEP < records[place - 1].last_at;
     let [step] = Vec::from_iter((1..records.len()).filter(is_step))[..] else { return };
-    let stepped_at = records[step - 1].at;
-    let size = stepped_at.since(records[step].first);
-    let length = records[step..].iter().take_while(|record| record.at < stepped_at).count();
+    let stepped_at = records[step - 1].last_at;
+    let size = stepped_at.since(records[step].first_at);
+    let length = records[step..].iter().take_while(|record| record.last_at < stepped_at).count();
     let is_corrected = step + length < records.len();
     let behind = &mut records[step..step + length];
 
     // Rotated files that were joined in the wrong order have such a step too, but no such fault.
     let is_fault =
-        |it: &Record| matches!(&it.entry, LogEvent::Said(it) if it.is_about(Kind::ClockSkew));
+        |it: &Record| matches!(&it.entry, LogEvent::Message(it) if it.is_about(Kind::ClockSkew));
     let Some(fault) = behind.iter().rposition(is_fault) else { return };
     for record in behind.iter_mut() {
-        record.first += size;
-        record.at += size;
+        record.first_at += size;
+        record.last_at += size;
     }
 
     // The clock stays wrong, even if nobody tries the rejected certificate again.
     if !is_corrected {
-        let (fault, end) = (behind[fault].clone(), behind[length - 1].at);
-        records.push(Record { first: fault.at, at: end, count: 0, ..fault });
+        let (fault, end) = (behind[fault].clone(), behind[length - 1].last_at);
+        records.push(Record { first_at: fault.last_at, last_at: end, count: 0, ..fault });
     }
 }
 
@@ -87,12 +88,12 @@ fn take_preamble(records: &mut Vec<Record>, start: Micros) -> Vec<Record> {
     }
 
     let is_warning =
-        |it: &Record| matches!(&it.entry, LogEvent::Said(it) if it.level < LogLevel::Fatal);
+        |it: &Record| matches!(&it.entry, LogEvent::Message(it) if it.level < LogLevel::Fatal);
     let is_preamble =
-        |it: &&Record| (is_plain(it) || is_warning(it)) && it.first + PREAMBLE >= start;
+        |it: &&Record| (is_plain(it) || is_warning(it)) && it.first_at + PREAMBLE >= start;
     let length = records.iter().rev().take_while(is_preamble).count();
     let warnings = records.drain(records.len() - length..).filter(is_warning);
-    warnings.map(|warning| Record { first: start, at: start, ..warning }).collect()
+    warnings.map(|warning| Record { first_at: start, last_at: start, ..warning }).collect()
 }
 
 /// `records` without the lines that precede each start. Of the fatal lines of one exit, only the
@@ -103,16 +104,17 @@ pub fn without_preambles(records: Vec<Record>) -> Vec<Record> {
     for record in records {
         match &record.entry {
             LogEvent::Start { .. } => {
-                let warnings = take_preamble(&mut kept, record.at);
+                let warnings = take_preamble(&mut kept, record.last_at);
                 kept.push(record);
                 kept.extend(warnings);
                 ending = None;
                 continue;
             }
-            LogEvent::Said(message) if message.level == LogLevel::Fatal => {
-                let earlier =
-                    ending.map(|it| &mut kept[it]).filter(|it| it.at + SECOND >= record.at);
-                if let Some(Record { entry: LogEvent::Said(first), .. }) = earlier {
+            LogEvent::Message(message) if message.level == LogLevel::Fatal => {
+                let earlier = ending
+                    .map(|it| &mut kept[it])
+                    .filter(|it| it.last_at + SECOND >= record.last_at);
+                if let Some(Record { entry: LogEvent::Message(first), .. }) = earlier {
                     if first.row.is_none() && message.row.is_some() {
                         first.clone_from(message);
                     }

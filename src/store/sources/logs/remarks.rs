@@ -12,7 +12,7 @@ use super::message::Message;
 use super::plans::TIME_TO_STOP;
 
 /// While a fault lasts, etcd repeats its message within this time.
-const REPETITION: Micros = Micros::from_seconds(35);
+const MAX_REPEAT_INTERVAL: Micros = Micros::from_seconds(35);
 /// Names and peers may take this long to appear when members start.
 const STARTUP_TIME: Micros = Micros::from_seconds(60);
 /// A member without a leader asks for votes again within this time.
@@ -26,7 +26,7 @@ const MAX_MESSAGES: usize = 200;
 /// still be open.
 struct Runs {
     row: Option<&'static Row>,
-    all: Vec<LoggedMessage>,
+    messages: Vec<LoggedMessage>,
 }
 
 /// The runs of each message, by its shape, its peer, and whether it is fatal.
@@ -54,11 +54,11 @@ impl MessageRuns {
         if row.is_none() && self.0.len() >= MAX_MESSAGES && !self.0.contains_key(&key) {
             key.0 = format!("{level:?}");
         }
-        let runs = &mut self.0.entry(key).or_insert(Runs { row, all: Vec::new() }).all;
+        let runs = &mut self.0.entry(key).or_insert(Runs { row, messages: Vec::new() }).messages;
 
-        let period = Period::new(record.first, record.at + Micros(1));
+        let period = Period::new(record.first_at, record.last_at + Micros(1));
         if let Some(last) = runs.last_mut().filter(|last| last.is_open) {
-            if is_downtime(row, last) || last.period.until + REPETITION >= period.from {
+            if is_downtime(row, last) || last.period.until + MAX_REPEAT_INTERVAL >= period.from {
                 last.period = last.period.joined(period);
                 last.count += record.count;
                 last.level = last.level.max(level);
@@ -88,11 +88,11 @@ impl MessageRuns {
     /// Ends each open run that satisfies `is_over`. A run that was shorter than `normal` is
     /// dropped.
     fn close(&mut self, normal: Micros, is_over: impl Fn(Option<&Row>, &LoggedMessage) -> bool) {
-        for Runs { row, all } in self.0.values_mut() {
-            if let Some(last) = all.pop_if(|last| last.is_open && is_over(*row, last))
+        for Runs { row, messages } in self.0.values_mut() {
+            if let Some(last) = messages.pop_if(|last| last.is_open && is_over(*row, last))
                 && (last.level == LogLevel::Fatal || last.period.length() >= normal)
             {
-                all.push(LoggedMessage { is_open: false, ..last });
+                messages.push(LoggedMessage { is_open: false, ..last });
             }
         }
     }
@@ -110,7 +110,7 @@ impl MessageRuns {
 
     /// Whether the last lines have shown the member without a leader.
     pub fn lacks_leader(&self) -> bool {
-        let is_open = |runs: &Runs| runs.all.last().is_some_and(|last| last.is_open);
+        let is_open = |runs: &Runs| runs.messages.last().is_some_and(|last| last.is_open);
         self.0.values().any(|runs| is_leaderless(runs.row) && is_open(runs))
     }
 
@@ -141,11 +141,11 @@ impl MessageRuns {
             let is_brief = is_leaderless(row) && remark.period.length() < TIME_TO_STOP;
             let silence = end.since(remark.period.until);
             (is_brief && (has_stopped || silence > LONGEST_ELECTION))
-                || (silence > REPETITION && !is_downtime(row, remark))
+                || (silence > MAX_REPEAT_INTERVAL && !is_downtime(row, remark))
         });
     }
 
     pub fn into_all(self) -> Vec<LoggedMessage> {
-        self.0.into_values().flat_map(|runs| runs.all).collect()
+        self.0.into_values().flat_map(|runs| runs.messages).collect()
     }
 }

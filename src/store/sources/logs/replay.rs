@@ -34,7 +34,7 @@ const TRANSFER_TIME: Micros = Micros::from_seconds(3);
 /// A process that stops writes its last lines within this time.
 const SHUTDOWN_TIME: Micros = Micros::from_seconds(30);
 /// Most of the last lines of a process that stops come within this time.
-const LAST_LINES: Micros = Micros::from_seconds(5);
+const LAST_LINES_WINDOW: Micros = Micros::from_seconds(5);
 /// A member that is removed ends within this time, and one that starts learns of its removal.
 const REMOVAL_TIME: Micros = Micros::from_seconds(3);
 /// A start needs this long for its first election.
@@ -48,17 +48,17 @@ pub struct Replay<'a> {
     rank: u8,
     members: &'a mut Members,
     etcd: &'a mut Etcd,
-    plans: PlannedOperations,
-    remarks: MessageRuns,
+    planned_operations: PlannedOperations,
+    message_runs: MessageRuns,
     /// Whether the log would show that a peer is back. A log with only warnings would not.
-    has_information: bool,
+    has_info_level: bool,
     /// The time of the last line.
-    last: Micros,
+    last_line_at: Micros,
     slices: Vec<Slice>,
     /// The slow requests of the last slice.
     requests: Vec<Request>,
     /// How the member's last process has ended, or would have if the log ended here.
-    ending: ExitKind,
+    exit_kind: ExitKind,
     /// Since when the member has been starting, perhaps several times, without getting ready.
     starting_since: Option<Micros>,
     /// When the member's last process logged its first line.
@@ -66,13 +66,13 @@ pub struct Replay<'a> {
     /// Whether the last process has started within the log.
     has_started: bool,
     /// Whether the last process has ended because the member was removed while it ran.
-    has_left: bool,
+    has_exited_on_removal: bool,
     /// Until when the member may wait for members that have never started.
     forming_until: Micros,
     leader: Option<u8>,
     leaderless_since: Option<Micros>,
     /// The peers that do not answer, with what is known of why, and until when that holds.
-    down: BTreeMap<u8, (Link, Micros)>,
+    down_peers: BTreeMap<u8, (Link, Micros)>,
     /// When each peer that is connected answered again.
     up_since: BTreeMap<u64, Micros>,
     store: Store,
@@ -107,45 +107,45 @@ impl Replay<'_> {
             leader: leader.map(|id| members.rank_of(id)),
             members,
             etcd,
-            plans: PlannedOperations::of(&records),
-            has_information: records.iter().any(|it| {
+            planned_operations: PlannedOperations::of(&records),
+            has_info_level: records.iter().any(|it| {
                 matches!(
                     it.entry,
                     LogEvent::Start { .. } | LogEvent::PeerUp(_) | LogEvent::Leader { .. }
                 )
             }),
-            remarks: MessageRuns::default(),
+            message_runs: MessageRuns::default(),
             slices: Vec::new(),
             requests: Vec::new(),
-            last: Micros(0),
-            ending: ExitKind::Unknown,
+            last_line_at: Micros(0),
+            exit_kind: ExitKind::Unknown,
             starting_since: None,
-            running_since: records.first().map_or(Micros(0), |record| record.first),
+            running_since: records.first().map_or(Micros(0), |record| record.first_at),
             has_started: false,
-            has_left: false,
+            has_exited_on_removal: false,
             forming_until: Micros(0),
             leaderless_since: None,
-            down: BTreeMap::new(),
+            down_peers: BTreeMap::new(),
             up_since: BTreeMap::new(),
             store: Store::default(),
         };
-        replay.etcd.hides_recovery |= !replay.has_information;
+        replay.etcd.hides_recovery |= !replay.has_info_level;
         replay.etcd.has_plain_lines |= records.iter().any(|it| matches!(it.entry, LogEvent::Other));
         for record in without_preambles(records) {
             if replay.enter_slice(&record) {
-                replay.last = record.at;
+                replay.last_line_at = record.last_at;
                 replay.apply(record);
             }
         }
 
-        let (last, has_stopped) = (replay.last, replay.has_stopped());
+        let (last, has_stopped) = (replay.last_line_at, replay.has_stopped());
         if has_stopped {
             replay.slice().period.until = last + Micros(1);
         }
         replay.end_slice();
-        replay.remarks.on_end(last, has_stopped);
-        let lacks_leader = replay.leaderless_since.is_some() || replay.remarks.lacks_leader();
-        replay.etcd.remarks.extend(replay.remarks.into_all());
+        replay.message_runs.on_end(last, has_stopped);
+        let lacks_leader = replay.leaderless_since.is_some() || replay.message_runs.lacks_leader();
+        replay.etcd.remarks.extend(replay.message_runs.into_all());
 
         if lacks_leader && !has_stopped {
             proof = HealthEvidence::Waiting;
@@ -168,41 +168,41 @@ impl Replay<'_> {
 
     /// Makes a slice for `record`, unless its line is of a process that has stopped.
     fn enter_slice(&mut self, record: &Record) -> bool {
-        let at = record.at;
+        let at = record.last_at;
         let is_new_process = match &record.entry {
             LogEvent::Start { .. } => true,
             _ if !self.has_stopped() => {
-                self.advance_to(at, record.width);
+                self.advance_to(at, record.interval);
                 return true;
             }
-            _ if self.has_left && at <= self.last + REMOVAL_TIME => false,
+            _ if self.has_exited_on_removal && at <= self.last_line_at + REMOVAL_TIME => false,
             // An excerpt, or a start that fails early, lacks the line of the start.
-            LogEvent::Said(message) if message.level == LogLevel::Fatal => {
-                message.row.is_some() || at > self.last + SECOND
+            LogEvent::Message(message) if message.level == LogLevel::Fatal => {
+                message.row.is_some() || at > self.last_line_at + SECOND
             }
-            LogEvent::Ready => at > self.last + SECOND,
-            _ => at > self.last + SHUTDOWN_TIME,
+            LogEvent::Ready => at > self.last_line_at + SECOND,
+            _ => at > self.last_line_at + SHUTDOWN_TIME,
         };
 
         if is_new_process {
             // A log can begin after the line that says why its first process ends.
             let is_fragment = self.slices.first().is_some_and(|first| {
-                !self.has_started && self.last < first.period.from + LAST_LINES
+                !self.has_started && self.last_line_at < first.period.from + LAST_LINES_WINDOW
             });
-            if is_fragment && self.ending == ExitKind::Crash {
-                self.ending = ExitKind::Unknown;
+            if is_fragment && self.exit_kind == ExitKind::Crash {
+                self.exit_kind = ExitKind::Unknown;
             }
             self.has_started = true;
-            self.end_process(self.last, at);
+            self.end_process(self.last_line_at, at);
             if !matches!(record.entry, LogEvent::Start { .. }) {
-                self.ending = ExitKind::Crash;
+                self.exit_kind = ExitKind::Crash;
             }
         }
         is_new_process
     }
 
     const fn has_stopped(&self) -> bool {
-        matches!(self.ending, ExitKind::Stop | ExitKind::Failure(_))
+        matches!(self.exit_kind, ExitKind::Stop | ExitKind::Failure(_))
     }
 
     fn slice(&mut self) -> &mut Slice {
@@ -217,8 +217,8 @@ impl Replay<'_> {
         }
         self.end_slice();
         self.running_since = at;
-        self.has_left = false;
-        self.down.clear();
+        self.has_exited_on_removal = false;
+        self.down_peers.clear();
         self.leader = None;
         self.leaderless_since = None;
         self.begin_slice(Period::new(at, Micros((at.0 / SECOND.0 + 1) * SECOND.0)));
@@ -237,8 +237,8 @@ impl Replay<'_> {
             self.end_slice();
         }
         self.begin_slice(Period::new(from.max(end.unwrap_or(from)), from + width));
-        if self.ending == ExitKind::Unknown {
-            self.ending = ExitKind::Crash;
+        if self.exit_kind == ExitKind::Unknown {
+            self.exit_kind = ExitKind::Crash;
         }
     }
 
@@ -261,10 +261,10 @@ impl Replay<'_> {
     fn end_slice(&mut self) {
         let Some(slice) = self.slices.last_mut() else { return };
         let length = slice.period.length().0;
-        self.down.retain(|_, (_, until)| *until >= slice.period.until);
+        self.down_peers.retain(|_, (_, until)| *until >= slice.period.until);
         for rank in self.members.peers.keys().filter(|rank| **rank != self.rank) {
             let down =
-                self.down.get(rank).map(|(link, _)| Link { down_us: length, ..link.clone() });
+                self.down_peers.get(rank).map(|(link, _)| Link { down_us: length, ..link.clone() });
             slice.links.entry(*rank).or_default().merge(&down.unwrap_or_default());
         }
         slice.standing.leader = self.leader.filter(|_| self.leaderless_since.is_none());
@@ -276,14 +276,14 @@ impl Replay<'_> {
         {
             slice.processor.longest_turn_us = 0;
         }
-        add_requests(slice, &std::mem::take(&mut self.requests), &self.members.readers);
+        add_requests(slice, &std::mem::take(&mut self.requests), &self.members.main_readers);
         slice.trim();
     }
 
     /// Records that the member has a leader again, or may have one.
     fn end_election(&mut self) {
         self.leaderless_since = None;
-        self.remarks.on_leader();
+        self.message_runs.on_leader();
     }
 
     fn on_leader(&mut self, at: Micros, id: u64, term: u64) -> Option<Event> {
@@ -293,12 +293,15 @@ impl Replay<'_> {
         self.end_election();
 
         // The only member steps down while it waits for a second one.
-        let from =
-            self.leader.replace(to).filter(|from| *from != to || !self.plans.is_waiting(at))?;
+        let from = self
+            .leader
+            .replace(to)
+            .filter(|from| *from != to || !self.planned_operations.is_waiting(at))?;
         let is_near = |moved: &Micros| moved.0.abs_diff(at.0) <= TRANSFER_TIME.0;
         let former = self.members.registry.id_of(from);
-        let has_handed_over = self.plans.has_handed_over(former, at) && silence < SECOND;
-        let was_removed = self.plans.was_removed_before(former, at);
+        let has_handed_over =
+            self.planned_operations.has_handed_over(former, at) && silence < SECOND;
+        let was_removed = self.planned_operations.was_removed_before(former, at);
         let change = LeaderChange {
             term,
             from,
@@ -318,32 +321,37 @@ impl Replay<'_> {
 
     /// Whether the member with this `id` should answer now.
     fn is_expected(&self, id: u64) -> bool {
-        !self.members.removed.contains(&id) && !self.plans.is_awaited(id, self.last)
+        !self.members.removed.contains(&id)
+            && !self.planned_operations.is_awaited(id, self.last_line_at)
     }
 
     /// Whether a line that reports the peer with this `id` as missing shows a new absence. A
     /// probe's warning can be older than the peer's return, and a peer may stop first in a
     /// shutdown.
     fn is_missed(&self, id: u64) -> bool {
-        let is_back = self.up_since.get(&id).is_some_and(|since| self.last < *since + STALE_PROBE);
-        self.is_expected(id) && !is_back && !self.plans.is_shutting_down(self.last)
+        let is_back =
+            self.up_since.get(&id).is_some_and(|since| self.last_line_at < *since + STALE_PROBE);
+        self.is_expected(id)
+            && !is_back
+            && !self.planned_operations.is_shutting_down(self.last_line_at)
     }
 
     /// Whether the member has no leader now, because it waits for a planned step. Requests that
     /// fail for longer than a start takes have hurt their clients, whatever the plan was.
     fn is_waiting(&self) -> bool {
         let is_bearable = match self.leaderless_since {
-            Some(since) => self.last < since + TIME_TO_START,
+            Some(since) => self.last_line_at < since + TIME_TO_START,
             None => self.leader.is_none(),
         };
-        is_bearable && self.plans.is_waiting(self.last)
+        is_bearable && self.planned_operations.is_waiting(self.last_line_at)
     }
 
     fn on_peer_down(&mut self, id: u64, error: &str, until: Micros) {
         if self.is_missed(id) {
             let rank = self.members.rank_of(id);
-            let until = self.down.get(&rank).map_or(until, |(_, earlier)| until.max(*earlier));
-            self.down.insert(rank, (link_with(error), until));
+            let until =
+                self.down_peers.get(&rank).map_or(until, |(_, earlier)| until.max(*earlier));
+            self.down_peers.insert(rank, (link_with(error), until));
         }
     }
 
@@ -359,7 +367,7 @@ impl Replay<'_> {
         let has_just_started =
             self.starting_since.is_some_and(|since| since < at && at < since + FIRST_ELECTION);
         if message.row.is_some_and(|row| row.effect == MessageEffect::Leaderless) {
-            return has_just_started || self.plans.is_waiting(at);
+            return has_just_started || self.planned_operations.is_waiting(at);
         }
         let is_hint = message.row.is_some_and(|row| row.effect == MessageEffect::Hint);
         if is_hint && self.is_waiting() {
@@ -367,25 +375,25 @@ impl Replay<'_> {
         }
 
         let Some(id) = message.peer else { return false };
-        let is_down = self.down.contains_key(&self.members.rank_of(id));
+        let is_down = self.down_peers.contains_key(&self.members.rank_of(id));
         let misses_peer = is_hint && message.is_about(Kind::PeerUnreachable);
         let is_news = if misses_peer { self.is_missed(id) } else { self.is_expected(id) };
         !is_news || (is_down && message.is_about(Kind::SaturatedLink))
     }
 
     fn on_message(&mut self, record: &Record, message: &Message) -> Option<Event> {
-        if message.is_about(Kind::MemberRemoved) && self.was_removed_while_running(record.at) {
-            self.ending = ExitKind::Stop;
-            self.has_left = true;
+        if message.is_about(Kind::MemberRemoved) && self.was_removed_while_running(record.last_at) {
+            self.exit_kind = ExitKind::Stop;
+            self.has_exited_on_removal = true;
             return Some(Event::Removed { rank: self.rank, name: self.members.name_of(self.id) });
         }
-        if self.is_explained(record.at, message) {
+        if self.is_explained(record.last_at, message) {
             return None;
         }
 
         let mut message = message.clone();
         if message.row.is_some_and(|row| row.effect == MessageEffect::Leaderless)
-            && record.at < self.forming_until
+            && record.last_at < self.forming_until
         {
             message.row = Row::named(Row::FORMING);
         }
@@ -396,26 +404,26 @@ impl Replay<'_> {
         }
 
         let peer = message.peer.map(|id| self.members.rank_of(id));
-        self.remarks.add(self.rank, peer, record, &message);
+        self.message_runs.add(self.rank, peer, record, &message);
         if message.level < LogLevel::Fatal {
             return None;
         }
-        self.ending = ExitKind::Failure(message.quote.clone());
+        self.exit_kind = ExitKind::Failure(message.quote.clone());
         Some(Event::Stopped { failure: message.quote.clone() })
     }
 
     /// Records that the member has done something that needs a leader.
     fn on_service(&mut self) -> Option<Event> {
         self.end_election();
-        self.remarks.on_service();
+        self.message_runs.on_service();
         self.starting_since.take().map(|_| Event::Ready)
     }
 
     fn on_start(&mut self, at: Micros) -> Event {
-        let ending = std::mem::replace(&mut self.ending, ExitKind::Crash);
+        let ending = std::mem::replace(&mut self.exit_kind, ExitKind::Crash);
         self.starting_since.get_or_insert(at);
         let mut after = ending;
-        if self.plans.is_first_start(at) {
+        if self.planned_operations.is_first_start(at) {
             after = ExitKind::Never;
             self.forming_until = Micros::NEVER;
         }
@@ -423,14 +431,14 @@ impl Replay<'_> {
     }
 
     fn on_member_change(&mut self, at: Micros, change: &LogEvent) -> Option<Event> {
-        self.remarks.on_member_change();
+        self.message_runs.on_member_change();
         match *change {
             // A new voter counts for the majority before it has started.
-            LogEvent::Added(id) if !self.members.was_learner(id) => {
+            LogEvent::MemberAdded(id) if !self.members.was_learner(id) => {
                 self.forming_until = at + TIME_TO_START;
                 None
             }
-            LogEvent::Removed(id) => {
+            LogEvent::MemberRemoved(id) => {
                 let rank = self.members.rank_of(id);
                 Some(Event::Removed { rank, name: self.members.name_of(id) })
             }
@@ -439,7 +447,7 @@ impl Replay<'_> {
     }
 
     fn apply(&mut self, record: Record) {
-        let at = record.at;
+        let at = record.last_at;
         let acted = |act| Event::Acted { who: String::new(), act };
         self.store.apply(&record.entry);
 
@@ -448,16 +456,18 @@ impl Replay<'_> {
             LogEvent::Start { .. } => event = Some(self.on_start(at)),
             LogEvent::Ready => {
                 self.forming_until = Micros(0);
-                self.remarks.on_ready();
+                self.message_runs.on_ready();
                 event = self.on_service();
             }
             LogEvent::Healthy => event = self.on_service(),
-            LogEvent::Slow(ref request) if request.is_served_write() => event = self.on_service(),
+            LogEvent::SlowRequest(ref request) if request.is_served_write() => {
+                event = self.on_service()
+            }
             LogEvent::Stop => {
-                self.ending = ExitKind::Stop;
+                self.exit_kind = ExitKind::Stop;
                 event = Some(Event::Stopped { failure: String::new() });
             }
-            LogEvent::Said(ref message) => event = self.on_message(&record, message),
+            LogEvent::Message(ref message) => event = self.on_message(&record, message),
             LogEvent::Leader { elected: None, .. } => {
                 self.leaderless_since = self.leaderless_since.or(Some(at))
             }
@@ -470,11 +480,11 @@ impl Replay<'_> {
             }
             LogEvent::PeerUp(id) => {
                 let rank = self.members.rank_of(id);
-                self.down.remove(&rank);
+                self.down_peers.remove(&rank);
                 self.up_since.insert(id, at);
-                self.remarks.on_reached(rank);
+                self.message_runs.on_reached(rank);
             }
-            LogEvent::PeerDown { id, ref error } if self.has_information => {
+            LogEvent::PeerDown { id, ref error } if self.has_info_level => {
                 self.up_since.remove(&id);
                 self.on_peer_down(id, error, Micros::NEVER);
             }
@@ -482,7 +492,7 @@ impl Replay<'_> {
                 self.on_peer_down(id, error, at + PROBE_VALIDITY)
             }
             // A member that starts replays old changes.
-            LogEvent::Added(_) | LogEvent::Promoted | LogEvent::Removed(_)
+            LogEvent::MemberAdded(_) | LogEvent::MemberPromoted | LogEvent::MemberRemoved(_)
                 if self.starting_since.is_none() =>
             {
                 event = self.on_member_change(at, &record.entry);
@@ -493,7 +503,7 @@ impl Replay<'_> {
                     failure: String::new(),
                 });
             }
-            LogEvent::Acted(act) => event = Some(acted(act)),
+            LogEvent::AdminAction(act) => event = Some(acted(act)),
             LogEvent::Defragmented { .. } => event = Some(acted(AdminAction::Defragmentation)),
             LogEvent::Corrupt(Some(id)) => {
                 self.etcd.corrupt_member = Some(self.members.rank_of(id))
@@ -508,10 +518,11 @@ impl Replay<'_> {
     }
 
     /// Adds the figures of a record.
-    fn measure(&mut self, Record { first, at, count, entry, .. }: Record) {
+    fn measure(&mut self, Record { first_at, last_at, count, entry, .. }: Record) {
         match entry {
-            LogEvent::Slow(_) | LogEvent::Traced(..) if self.is_waiting() => {}
-            LogEvent::Failed(failures, _) if failures.kind.is_delay() && self.is_waiting() => {}
+            LogEvent::SlowRequest(_) | LogEvent::SlowStep(..) if self.is_waiting() => {}
+            LogEvent::FailedRequest(failures, _)
+                if failures.kind.is_delay() && self.is_waiting() => {}
             LogEvent::SlowSyncs(syncs) => self.slice().syncs.merge(&syncs),
             LogEvent::LateHeartbeat(us) => {
                 let longest = &mut self.slice().processor.longest_turn_us;
@@ -523,12 +534,12 @@ impl Replay<'_> {
                 UsageRow { operation: Operation::Defragment, tally, ..UsageRow::default() }
                     .add_to(&mut self.slice().sources);
             }
-            LogEvent::Slow(request) => self.requests.push(*request),
-            LogEvent::Traced(step, time_us) => {
-                let period = Period::new(first, at + Micros(1));
+            LogEvent::SlowRequest(request) => self.requests.push(*request),
+            LogEvent::SlowStep(step, time_us) => {
+                let period = Period::new(first_at, last_at + Micros(1));
                 self.etcd.steps.push(StepTime { rank: self.rank, step, period, time_us });
             }
-            LogEvent::Failed(failures, longest_us) => {
+            LogEvent::FailedRequest(failures, longest_us) => {
                 if failures.kind == ErrorKind::TimedOut && longest_us > 0 {
                     SlowRequests { wait: Wait::Leader, count: 0, longest_us }
                         .add_to(&mut self.slice().slow);

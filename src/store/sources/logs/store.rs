@@ -28,7 +28,7 @@ pub struct Store {
     space: Space,
     is_corrupt: bool,
     /// Whether a line of the current slice has shown the alarm NOSPACE.
-    has_refused: bool,
+    has_seen_no_space: bool,
 }
 
 impl Store {
@@ -48,17 +48,17 @@ impl Store {
                 self.on_no_space();
             }
             LogEvent::NoSpace => self.on_no_space(),
-            LogEvent::Failed(ref failures, _) if failures.kind == ErrorKind::NoSpace => {
+            LogEvent::FailedRequest(ref failures, _) if failures.kind == ErrorKind::NoSpace => {
                 self.on_no_space()
             }
-            LogEvent::Failed(ref failures, _) if failures.kind == ErrorKind::Corrupt => {
+            LogEvent::FailedRequest(ref failures, _) if failures.kind == ErrorKind::Corrupt => {
                 self.is_corrupt = true
             }
             LogEvent::Corrupt(_) => self.is_corrupt = true,
             LogEvent::NoSpaceDisarmed => self.on_space_freed(),
             LogEvent::CorruptDisarmed => self.is_corrupt = false,
             // A successful put ends both alarms, because either one refuses puts.
-            LogEvent::Slow(ref request)
+            LogEvent::SlowRequest(ref request)
                 if request.is_served && request.operation == Operation::Put =>
             {
                 self.on_space_freed();
@@ -71,7 +71,7 @@ impl Store {
     /// Adds the levels and the alarms that have held in `slice`, which ends now.
     pub fn fill(&mut self, slice: &mut Slice) {
         slice.levels.clone_from(&self.levels);
-        if std::mem::take(&mut self.has_refused) || self.space == Space::Full {
+        if std::mem::take(&mut self.has_seen_no_space) || self.space == Space::Full {
             slice.standing.no_space_us = slice.period.length().0;
             slice.levels.entry(ResourceKind::Quota).or_default();
         }
@@ -100,7 +100,7 @@ impl Store {
     }
 
     fn on_no_space(&mut self) {
-        self.has_refused = true;
+        self.has_seen_no_space = true;
         if self.space != Space::Freed {
             self.space = Space::Full;
             // The last logged size can be minutes old.

@@ -35,7 +35,7 @@ enum Boundary {
     /// A start, or a pause between two lines.
     Break,
     /// The time has gone back.
-    Jump,
+    BackwardJump,
 }
 
 /// The lines of one origin.
@@ -45,24 +45,24 @@ pub struct Stream {
     /// Whether the form of some line shows that etcd has written it.
     pub is_of_etcd: bool,
     /// Whether some line is known to be etcd's by more than etcd's name in its prefix.
-    pub has_own_line: bool,
+    pub has_etcd_line: bool,
     /// Whether some line is a panic, or names one of etcd's faults.
     pub has_fault: bool,
     /// The journal of the last line, and those of other members. A paste can have several.
-    current: Journal,
-    others: Vec<Journal>,
+    current_journal: Journal,
+    other_journals: Vec<Journal>,
     /// The index of the record of a start or of a jump in time, if no line has named its writer
     /// since.
-    unclaimed: Option<usize>,
+    unattributed_record: Option<usize>,
     /// The surest sign since the last line that has named its writer.
     boundary: Boundary,
     /// Whether several members have written at the same time, so that a line's place says nothing.
     is_interleaved: bool,
-    dating: TimestampPrecision,
-    last: Micros,
+    timestamp_precision: TimestampPrecision,
+    last_line_at: Micros,
     /// How far etcd's own times are ahead of the journal's, which have no year and no zone.
     journal_offset_us: Option<i64>,
-    frames_left: u32,
+    stack_frames_left: u32,
 }
 
 /// The ID of the member that has written `line`, if the line has it.
@@ -81,42 +81,49 @@ fn writer_of(line: &Line) -> Option<u64> {
 
 impl Stream {
     pub fn new(origin: Origin) -> Stream {
-        Stream { origin, last: unix_now(), ..Stream::default() }
+        Stream { origin, last_line_at: unix_now(), ..Stream::default() }
     }
 
     pub fn has_assumed_times(&self) -> bool {
-        self.dating < TimestampPrecision::Full
+        self.timestamp_precision < TimestampPrecision::Full
     }
 
     /// The time of the stream's last line, if any line has a time.
     pub fn end(&self) -> Option<Micros> {
-        (self.dating > TimestampPrecision::None).then_some(self.last)
+        (self.timestamp_precision > TimestampPrecision::None).then_some(self.last_line_at)
     }
 
     /// Moves the stream's lines to the time `at`, if none of them has a time.
     pub fn assume_time(&mut self, at: Micros) {
-        if self.dating == TimestampPrecision::None {
-            self.shift_timestamps(at.0 as i64 - self.last.0 as i64);
+        if self.timestamp_precision == TimestampPrecision::None {
+            self.shift_timestamps(at.0 as i64 - self.last_line_at.0 as i64);
         }
     }
 
     pub fn records(&self) -> usize {
-        self.others.iter().chain([&self.current]).map(|journal| journal.records.len()).sum()
+        self.other_journals
+            .iter()
+            .chain([&self.current_journal])
+            .map(|journal| journal.records.len())
+            .sum()
     }
 
     pub fn downsample(&mut self) {
-        self.others.iter_mut().chain([&mut self.current]).for_each(Journal::downsample);
-        self.unclaimed = None;
+        self.other_journals
+            .iter_mut()
+            .chain([&mut self.current_journal])
+            .for_each(Journal::downsample);
+        self.unattributed_record = None;
     }
 
     pub fn into_journals(self) -> impl Iterator<Item = Journal> {
-        let mut journals = self.others;
-        journals.push(self.current);
+        let mut journals = self.other_journals;
+        journals.push(self.current_journal);
 
         if self.is_interleaved {
             let unnamed = journals
                 .iter_mut()
-                .flat_map(|journal| journal.records.extract_if(.., |it| !it.names_writer));
+                .flat_map(|journal| journal.records.extract_if(.., |it| !it.has_writer_id));
             let records = unnamed.filter(|record| !record.entry.needs_writer()).collect();
             journals.push(Journal { id: Some(Journal::UNKNOWN_WRITER), records });
         }
@@ -125,10 +132,11 @@ impl Stream {
 
     /// Moves the lines so far, because a later line has shown their real times.
     fn shift_timestamps(&mut self, shift_us: i64) {
-        let journals = self.others.iter_mut().chain([&mut self.current]);
-        let times =
-            journals.flat_map(|it| &mut it.records).flat_map(|it| [&mut it.first, &mut it.at]);
-        for time in times.chain([&mut self.last]) {
+        let journals = self.other_journals.iter_mut().chain([&mut self.current_journal]);
+        let times = journals
+            .flat_map(|it| &mut it.records)
+            .flat_map(|it| [&mut it.first_at, &mut it.last_at]);
+        for time in times.chain([&mut self.last_line_at]) {
             time.0 = time.0.saturating_add_signed(shift_us);
         }
     }
@@ -142,69 +150,73 @@ impl Stream {
             let steps =
                 (full.0 as i64 - short.0 as i64 + ZONE_STEP_US / 2).div_euclid(ZONE_STEP_US);
             self.journal_offset_us = Some(steps * ZONE_STEP_US);
-            if self.dating == TimestampPrecision::WithoutYear {
+            if self.timestamp_precision == TimestampPrecision::WithoutYear {
                 self.shift_timestamps(steps * ZONE_STEP_US);
             }
         }
         let offset_us = self.journal_offset_us.unwrap_or(0);
         let short = || Some(Micros(prefix.time_without_year()?.0.saturating_add_signed(offset_us)));
-        let Some(at) = full.or_else(short) else { return self.last };
+        let Some(at) = full.or_else(short) else { return self.last_line_at };
 
         self.assume_time(at);
-        self.dating = self.dating.max(if full.is_some() {
+        self.timestamp_precision = self.timestamp_precision.max(if full.is_some() {
             TimestampPrecision::Full
         } else {
             TimestampPrecision::WithoutYear
         });
 
         // A time in whole seconds must not put its line before the previous line.
-        let is_rounded = at.0 % SECOND.0 == 0 && at + SECOND >= self.last;
-        if is_rounded { at.max(self.last) } else { at }
+        let is_rounded = at.0 % SECOND.0 == 0 && at + SECOND >= self.last_line_at;
+        if is_rounded { at.max(self.last_line_at) } else { at }
     }
 
     /// Moves on to a line of the time `at`, and records whether another member's log may begin
     /// there.
     fn advance_to(&mut self, at: Micros, entry: &LogEvent) {
         let is_start = matches!(entry, LogEvent::Start { .. });
-        let is_jump = at + SECOND < self.last;
+        let is_jump = at + SECOND < self.last_line_at;
         if is_start || is_jump {
-            self.unclaimed = Some(self.current.records.len());
+            self.unattributed_record = Some(self.current_journal.records.len());
         }
 
         if is_jump {
-            self.boundary = Boundary::Jump;
-        } else if is_start || at > self.last + SECOND {
+            self.boundary = Boundary::BackwardJump;
+        } else if is_start || at > self.last_line_at + SECOND {
             self.boundary = self.boundary.max(Boundary::Break);
         }
-        self.last = at;
+        self.last_line_at = at;
     }
 
     /// Makes the journal of the member with this `id` the current one.
     fn switch_to_member(&mut self, id: u64) {
-        let unclaimed = self.unclaimed.take().unwrap_or(self.current.records.len());
+        let unclaimed =
+            self.unattributed_record.take().unwrap_or(self.current_journal.records.len());
         let boundary = std::mem::take(&mut self.boundary);
-        if *self.current.id.get_or_insert(id) == id || self.others.len() >= Registry::MAX_MEMBERS {
+        if *self.current_journal.id.get_or_insert(id) == id
+            || self.other_journals.len() >= Registry::MAX_MEMBERS
+        {
             return;
         }
 
-        let known = self.others.iter().position(|journal| journal.id == Some(id));
+        let known = self.other_journals.iter().position(|journal| journal.id == Some(id));
         // A new ID after a break can be a replaced member, but an earlier ID cannot.
-        let expected = if known.is_some() { Boundary::Jump } else { Boundary::Break };
+        let expected = if known.is_some() { Boundary::BackwardJump } else { Boundary::Break };
         self.is_interleaved |= boundary < expected;
 
-        let mut next = known.map(|place| self.others.swap_remove(place)).unwrap_or_default();
+        let mut next =
+            known.map(|place| self.other_journals.swap_remove(place)).unwrap_or_default();
         next.id = Some(id);
-        next.records.extend(self.current.records.drain(unclaimed..));
-        self.others.push(std::mem::replace(&mut self.current, next));
+        next.records.extend(self.current_journal.records.drain(unclaimed..));
+        self.other_journals.push(std::mem::replace(&mut self.current_journal, next));
     }
 
     /// Gives the last panic the cause that a `frame` of its stack shows, unless it has a cause.
     fn add_frame(&mut self, frame: &str) {
-        if self.frames_left > 0
-            && let Some(LogEvent::Said(panic)) =
-                self.current.records.last_mut().map(|it| &mut it.entry)
+        if self.stack_frames_left > 0
+            && let Some(LogEvent::Message(panic)) =
+                self.current_journal.records.last_mut().map(|it| &mut it.entry)
         {
-            self.frames_left -= 1;
+            self.stack_frames_left -= 1;
             panic.row = panic.row.or_else(|| Row::find(frame, LogLevel::Fatal));
         }
     }
@@ -220,7 +232,9 @@ impl Stream {
             return self.add_frame(&line.message);
         }
         // Before 3.5.15, this message does not say which port was called.
-        if line.message == "rejected connection" && members.is_from_peer(&line, self.current.id) {
+        if line.message == "rejected connection"
+            && members.is_from_peer(&line, self.current_journal.id)
+        {
             line.message = "rejected connection on peer endpoint".into();
         }
 
@@ -242,13 +256,17 @@ impl Stream {
         }
         let is_known = !matches!(
             entry,
-            LogEvent::Other | LogEvent::Repeat | LogEvent::Failed(..) | LogEvent::Setting(_)
+            LogEvent::Other
+                | LogEvent::RedundantLine
+                | LogEvent::FailedRequest(..)
+                | LogEvent::Setting(_)
         );
         self.is_of_etcd |= is_of_etcd || is_known;
-        self.has_own_line |= is_known || (is_of_etcd && line.level != LogLevel::Unstated);
-        self.has_fault |=
-            row.is_some() || line.level == LogLevel::Fatal || matches!(entry, LogEvent::Failed(..));
-        self.frames_left = if line.level == LogLevel::Fatal { TOP_FRAMES } else { 0 };
+        self.has_etcd_line |= is_known || (is_of_etcd && line.level != LogLevel::Unstated);
+        self.has_fault |= row.is_some()
+            || line.level == LogLevel::Fatal
+            || matches!(entry, LogEvent::FailedRequest(..));
+        self.stack_frames_left = if line.level == LogLevel::Fatal { TOP_FRAMES } else { 0 };
 
         let at = self.time_of(line.at, prefix);
         self.advance_to(at, &entry);
@@ -259,11 +277,11 @@ impl Stream {
 
         members.learn(at, &line, &entry);
         if message.is_none() || !matches!(entry, LogEvent::Other) {
-            self.current.add(Record::new(at, entry, writer.is_some()));
+            self.current_journal.add(Record::new(at, entry, writer.is_some()));
         }
         if let Some(message) = message {
             members.ids.extend(message.peer);
-            self.current.add(Record::new(at, LogEvent::Said(message), writer.is_some()));
+            self.current_journal.add(Record::new(at, LogEvent::Message(message), writer.is_some()));
         }
     }
 }

@@ -13,7 +13,7 @@ use std::io::{self, Read, Seek};
 use std::path::Path;
 
 use laconic_common::Failure;
-use laconic_common::unpacking::unpack_leaving;
+use laconic_common::unpacking::unpack_with_reserve;
 use laconic_history::counts::controller::last_change;
 use laconic_history::counts::{Observation, Peer};
 use laconic_history::{
@@ -26,7 +26,7 @@ use laconic_util::words::size;
 use ring::digest::{Context, SHA256};
 
 use holders::{SizeTables, Version};
-use successors::Successors;
+use successors::SupersededVersions;
 use writes::Writes;
 
 /// A temporary copy leaves this much free, or a tenth of a smaller file system. etcd may share it.
@@ -92,7 +92,7 @@ impl Snapshot {
         let scratch = std::env::temp_dir();
         // A file that is not packed needs no room, and no such directory.
         let reserve = reserved_and_free_bytes(&scratch).map_or(0, |(reserve, _)| reserve);
-        let file = unpack_leaving(path, &scratch, reserve)?;
+        let file = unpack_with_reserve(path, &scratch, reserve)?;
 
         let has_wal = path.with_file_name("..").join("wal").is_dir();
         Ok(Snapshot { has_wal, ..Snapshot::read(&path.display().to_string(), file)? })
@@ -140,7 +140,7 @@ fn count_versions(
     contents: &mut SnapshotContents,
     writes: &mut Writes,
 ) -> io::Result<()> {
-    let successors = Successors::of(database.versions()?.map_while(Result::ok));
+    let successors = SupersededVersions::of(database.versions()?.map_while(Result::ok));
     let mut holders = SizeTables::default();
     contents.revision = contents.compacted.unwrap_or(1);
     let counted = database.versions()?.try_for_each(|stored| {

@@ -5,9 +5,9 @@ use laconic_mvcc::api::KeyValue;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// The puts and deletions that have replaced versions. Both lists are sorted.
-pub struct Successors {
+pub struct SupersededVersions {
     /// The hash of each version that a put has replaced.
-    replaced: Vec<u64>,
+    replaced_hashes: Vec<u64>,
     /// The hash of each deleted key, and the revision of that deletion.
     deletions: Vec<(u64, i64)>,
 }
@@ -19,19 +19,19 @@ fn hash(stored: &KeyValue, version: i64) -> u64 {
     xxh3_64_with_seed(&stored.key, life)
 }
 
-impl Successors {
-    pub fn of(versions: impl Iterator<Item = KeyValue>) -> Successors {
-        let (mut replaced, mut deletions) = (Vec::new(), Vec::new());
+impl SupersededVersions {
+    pub fn of(versions: impl Iterator<Item = KeyValue>) -> SupersededVersions {
+        let (mut replaced_hashes, mut deletions) = (Vec::new(), Vec::new());
         for stored in versions {
             match stored.version {
                 0 => deletions.push((xxh3_64(&stored.key), stored.mod_revision)),
                 1 => {}
-                version => replaced.push(hash(&stored, version - 1)),
+                version => replaced_hashes.push(hash(&stored, version - 1)),
             }
         }
-        replaced.sort_unstable();
+        replaced_hashes.sort_unstable();
         deletions.sort_unstable();
-        Successors { replaced, deletions }
+        SupersededVersions { replaced_hashes, deletions }
     }
 
     /// Whether `stored` is the current version of its key.
@@ -39,7 +39,7 @@ impl Successors {
         let key = xxh3_64(&stored.key);
         let later = self.deletions.partition_point(|it| *it <= (key, stored.mod_revision));
         let is_deleted = self.deletions.get(later).is_some_and(|(deleted, _)| *deleted == key);
-        let is_replaced = self.replaced.binary_search(&hash(stored, stored.version)).is_ok();
+        let is_replaced = self.replaced_hashes.binary_search(&hash(stored, stored.version)).is_ok();
         stored.version > 0 && !is_deleted && !is_replaced
     }
 }
@@ -62,7 +62,7 @@ fn only_the_last_version_of_a_present_key_is_live() {
         stored("c", 7, 7, 1),
         stored("c", 7, 8, 2),
     ];
-    let successors = Successors::of(all.iter().cloned());
+    let successors = SupersededVersions::of(all.iter().cloned());
     let live = all.iter().filter(|it| successors.is_live(it)).map(|it| it.mod_revision);
     assert_eq!(Vec::from_iter(live), [4, 6, 8]);
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use laconic_history::counts::{Tally, longest_prefix};
-use laconic_history::{Operation, Period, Sender, Slice, UseTable};
+use laconic_history::{Operation, Period, Sender, Slice, UsageTable};
 use laconic_mvcc::api::KeyValue;
 use laconic_raft::Micros;
 
@@ -26,8 +26,8 @@ pub struct Writes {
     /// The start of the slice that is being filled, if it is known yet.
     from: Option<Micros>,
     total: Tally,
-    sources: UseTable,
-    keys: UseTable,
+    sources: UsageTable,
+    keys: UsageTable,
 }
 
 impl Writes {
@@ -39,8 +39,8 @@ impl Writes {
             step: SECOND,
             from: None,
             total: Tally::default(),
-            sources: UseTable::default(),
-            keys: UseTable::default(),
+            sources: UsageTable::default(),
+            keys: UsageTable::default(),
         }
     }
 
@@ -70,8 +70,8 @@ impl Writes {
         let mut slice = Slice {
             period,
             total: std::mem::take(&mut self.total),
-            sources: std::mem::take(&mut self.sources).into_uses(),
-            keys: std::mem::take(&mut self.keys).into_uses(),
+            sources: std::mem::take(&mut self.sources).into_rows(),
+            keys: std::mem::take(&mut self.keys).into_rows(),
             ..Slice::default()
         };
         slice.trim();

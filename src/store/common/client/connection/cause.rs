@@ -107,7 +107,7 @@ pub fn code_of(error: &Error) -> Option<Code> {
 
 /// The error that none of the endpoints has led to a cluster.
 #[derive(Debug)]
-pub struct NotFound {
+pub struct ClusterNotFound {
     /// The line for the user.
     pub failure: Failure,
     /// Whether some endpoint has not answered in time.
@@ -117,9 +117,9 @@ pub struct NotFound {
     pub may_be_etcd: bool,
 }
 
-impl From<Failure> for NotFound {
-    fn from(failure: Failure) -> NotFound {
-        NotFound { failure, has_silent_endpoint: false, may_be_etcd: false }
+impl From<Failure> for ClusterNotFound {
+    fn from(failure: Failure) -> ClusterNotFound {
+        ClusterNotFound { failure, has_silent_endpoint: false, may_be_etcd: false }
     }
 }
 

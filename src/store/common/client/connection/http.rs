@@ -19,8 +19,8 @@ use super::cause::{Error, Silence};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub const MAX_ANSWER_BYTES: usize = 64 << 20;
-const HANG_UP: &str = "it closes the connection: check that this is a client port, that the \
-                       scheme is right (https needs --cacert), and that it trusts --cert";
+const HANG_UP_MESSAGE: &str = "it closes the connection: check that this is a client port, that \
+                       the scheme is right (https needs --cacert), and that it trusts --cert";
 
 pub type Sender = h2::client::SendRequest<Bytes>;
 
@@ -53,7 +53,7 @@ async fn open_even_over_limit(url: &Url, connector: Option<TlsConnector>) -> Res
 /// The cause of `error` and its remedy, if its own text does not give them.
 fn explanation(error: &Error) -> Option<String> {
     if is_hang_up(error) {
-        return Some(HANG_UP.to_owned());
+        return Some(HANG_UP_MESSAGE.to_owned());
     }
     let of_tls = error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref()?;
     let rustls::Error::InvalidCertificate(cause) = of_tls else { return None };

@@ -21,7 +21,7 @@ use tonic::client::Grpc;
 use tonic::{Code, Streaming};
 
 use cause::Refusal;
-pub use cause::{Cause, Error, NotFound, Origin, Silence, code_of};
+pub use cause::{Cause, ClusterNotFound, Error, Origin, Silence, code_of};
 use grpc::{RawCodec, Transport};
 use http::{MAX_ANSWER_BYTES, Sender};
 
@@ -29,7 +29,7 @@ use http::{MAX_ANSWER_BYTES, Sender};
 #[derive(Clone, Debug, Default)]
 pub struct Credentials {
     /// The authorities that sign the members' certificates.
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     /// The client's certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
     /// A user with the role `root`, and its password.
@@ -39,7 +39,7 @@ pub struct Credentials {
 impl Credentials {
     /// The TLS connector for these credentials, or `None` without TLS.
     pub fn connector(&self) -> Result<Option<TlsConnector>, Failure> {
-        let connector = connector(self.authorities.as_deref(), self.identity.as_ref())?;
+        let connector = connector(self.ca_file.as_deref(), self.identity.as_ref())?;
         if let Some((chain, _)) = &self.identity {
             check_not_expired(chain)?;
         }
@@ -54,13 +54,13 @@ pub fn runtime() -> Result<Runtime, Failure> {
 }
 
 /// A member's answer to a GET request.
-pub struct Answer {
+pub struct PageResponse {
     /// The HTTP status.
     pub status: StatusCode,
     /// The body.
     pub bytes: Vec<u8>,
     /// The period in which the member produced the answer, on this machine's clock.
-    pub made: Period,
+    pub produced_in: Period,
 }
 
 /// The TLS settings and the login for connecting to the members of a cluster.
@@ -99,7 +99,7 @@ impl Access {
     }
 
     /// Fetches `path` from the member at `url`, on a new connection.
-    pub async fn get(&self, url: &Url, path: &str) -> Result<Answer, Error> {
+    pub async fn get(&self, url: &Url, path: &str) -> Result<PageResponse, Error> {
         let kept = self.tokens.lock().await.remove(&url.to_string());
         let may_be_outdated = kept.is_some();
         let mut connection = self.connect(url, kept).await?;
@@ -174,7 +174,7 @@ impl Connection {
         Ok(Responses(response.into_inner()))
     }
 
-    async fn get(&self, path: &str) -> Result<Answer, Error> {
+    async fn get(&self, path: &str) -> Result<PageResponse, Error> {
         let mut request = hyper::Request::get(format!("{}{path}", self.url));
         if let Some(token) = &self.token {
             request = request.header("token", token);
@@ -183,8 +183,8 @@ impl Connection {
         let mut sender = self.sender.clone().ready().await?;
         let (response, _) = sender.send_request(request.body(())?, true)?;
         let (head, body) = response.await?.into_parts();
-        let made = Period::new(asked_at, unix_now().max(asked_at));
-        Ok(Answer { status: head.status, bytes: http::read_body(body).await?, made })
+        let produced_in = Period::new(asked_at, unix_now().max(asked_at));
+        Ok(PageResponse { status: head.status, bytes: http::read_body(body).await?, produced_in })
     }
 }
 

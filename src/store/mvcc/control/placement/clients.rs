@@ -4,8 +4,8 @@ use laconic_raft::Micros;
 
 /// Clients are worse off if this many requests in a row are slow, for at least this long. So a
 /// single stall or lost packet does not undo a leadership transfer.
-const SLOW_REQUESTS: u32 = 5;
-const SLOW_TIME: Micros = Micros::from_seconds(2);
+const REGRESSION_MIN_REQUESTS: u32 = 5;
+const REGRESSION_MIN_DURATION: Micros = Micros::from_seconds(2);
 /// A request is slow if it takes a quarter longer than before the leadership transfer, plus this
 /// margin.
 const SLOW_MARGIN: Micros = Micros::from_millis(5);
@@ -45,7 +45,7 @@ struct TransferTrial {
 #[derive(Debug, Default)]
 struct RequestStats {
     /// The requests since the last report.
-    unreported: u64,
+    unreported_requests: u64,
     /// A moving average of the requests' latency, in which the newest counts for an eighth.
     average_latency: Option<Micros>,
     trial: TransferTrial,
@@ -55,27 +55,27 @@ struct RequestStats {
 #[derive(Debug, Default)]
 pub struct ClientLatencies {
     /// The statistics of each kind of request, indexed by [`RequestKind`].
-    groups: [RequestStats; 2],
+    stats_by_kind: [RequestStats; 2],
 }
 
 impl ClientLatencies {
     /// A request has ended.
     pub fn on_request(&mut self, kind: RequestKind, took: Micros) {
-        let group = &mut self.groups[kind as usize];
-        group.unreported += 1;
+        let group = &mut self.stats_by_kind[kind as usize];
+        group.unreported_requests += 1;
         group.average_latency =
             Some(group.average_latency.map_or(took, |usual| Micros((7 * usual.0 + took.0) / 8)));
     }
 
     /// How many requests of this kind have ended since the last call.
     pub fn take_count(&mut self, kind: RequestKind) -> u64 {
-        std::mem::take(&mut self.groups[kind as usize].unreported)
+        std::mem::take(&mut self.stats_by_kind[kind as usize].unreported_requests)
     }
 
     /// Begins to evaluate a leadership transfer. Clients that appear only later are compared with
     /// the cluster's `mean` latency.
     pub fn begin_trial(&mut self, mean: Micros) {
-        for group in &mut self.groups {
+        for group in &mut self.stats_by_kind {
             group.trial = TransferTrial {
                 latency_before: group.average_latency.unwrap_or(mean),
                 ..TransferTrial::default()
@@ -91,7 +91,8 @@ impl ClientLatencies {
         kind: RequestKind,
         took: Micros,
     ) -> Option<TransferOutcome> {
-        let RequestStats { average_latency: usual, trial, .. } = &mut self.groups[kind as usize];
+        let RequestStats { average_latency: usual, trial, .. } =
+            &mut self.stats_by_kind[kind as usize];
         trial.requests += 1;
 
         let is_slow =
@@ -100,7 +101,9 @@ impl ClientLatencies {
         if trial.slow_requests == 1 {
             trial.slow_since = now;
         }
-        if trial.slow_requests >= SLOW_REQUESTS && now >= trial.slow_since + SLOW_TIME {
+        if trial.slow_requests >= REGRESSION_MIN_REQUESTS
+            && now >= trial.slow_since + REGRESSION_MIN_DURATION
+        {
             trial.slow_requests = 0;
             return Some(TransferOutcome::Slower);
         }

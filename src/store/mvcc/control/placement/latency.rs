@@ -15,7 +15,7 @@ pub const MIN_GAIN: Micros = Micros::from_millis(5);
 /// A latency increase of at most a tenth plus this time is negligible.
 const NEGLIGIBLE_LOSS: Micros = Micros::from_millis(2);
 /// Reported times are capped at this value, so that no sum overflows.
-const LONGEST_TIME: Micros = Micros::from_seconds(3_600);
+const MAX_REPORTED_TIME: Micros = Micros::from_seconds(3_600);
 
 /// The clients of one member that make one kind of request.
 pub type ClientGroup = (Member, RequestKind);
@@ -49,11 +49,11 @@ pub fn commit_time(own_sync: Micros, trips: Vec<Micros>) -> Option<Micros> {
 impl SurveyReport {
     pub(super) fn round_trip(&self, to: Member) -> Option<Micros> {
         let time = self.round_trips_us.get(&to.0.into())?;
-        Some(Micros(*time).min(LONGEST_TIME))
+        Some(Micros(*time).min(MAX_REPORTED_TIME))
     }
 
     fn sync(&self) -> Micros {
-        Micros(self.sync_us).min(LONGEST_TIME)
+        Micros(self.sync_us).min(MAX_REPORTED_TIME)
     }
 }
 
@@ -107,7 +107,7 @@ impl LatencyEstimates {
     }
 
     fn of(&self, group: ClientGroup) -> Micros {
-        self.0.get(&group).copied().unwrap_or(LONGEST_TIME)
+        self.0.get(&group).copied().unwrap_or(MAX_REPORTED_TIME)
     }
 
     /// The mean time of these `requests`.

@@ -11,8 +11,8 @@ const REQUEST_BYTES: u64 = 1_000;
 /// The weight of each member's requests in the last two windows that had any.
 #[derive(Debug, Default)]
 pub struct LoadShares {
-    present: [u64; RANKS],
-    previous: [u64; RANKS],
+    current_window: [u64; RANKS],
+    previous_window: [u64; RANKS],
     window_ends: Micros,
 }
 
@@ -20,15 +20,15 @@ impl LoadShares {
     /// A request has arrived from `member`, and writes this many `bytes`.
     pub fn on_request(&mut self, now: Micros, member: Member, bytes: usize) {
         if now >= self.window_ends {
-            self.previous = std::mem::take(&mut self.present);
+            self.previous_window = std::mem::take(&mut self.current_window);
             self.window_ends = now + WINDOW;
         }
-        self.present[member.rank()] += REQUEST_BYTES + bytes as u64;
+        self.current_window[member.rank()] += REQUEST_BYTES + bytes as u64;
     }
 
     /// Whether the clients of `member` cause at least a quarter of the load.
     pub fn has_major_share(&self, member: Member) -> bool {
-        let all: u64 = self.present.iter().chain(&self.previous).sum();
-        4 * (self.present[member.rank()] + self.previous[member.rank()]) >= all
+        let all: u64 = self.current_window.iter().chain(&self.previous_window).sum();
+        4 * (self.current_window[member.rank()] + self.previous_window[member.rank()]) >= all
     }
 }

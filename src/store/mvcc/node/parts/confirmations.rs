@@ -22,7 +22,7 @@ pub struct PendingReadIndex {
 #[derive(Clone, Copy, Debug)]
 pub enum LeaderWork {
     /// Answer a member's read or query.
-    Answer(PendingReadIndex),
+    AnswerReadIndex(PendingReadIndex),
     /// Propose the expiry of the leases that had run out at this time.
     ExpireLeases(Micros),
 }
@@ -40,35 +40,35 @@ pub struct ConfirmedWork {
 #[derive(Debug, Default)]
 pub struct Confirmations {
     last_ticket: Ticket,
-    waiting: BTreeMap<Ticket, LeaderWork>,
-    confirmed: Vec<ConfirmedWork>,
+    unconfirmed_work: BTreeMap<Ticket, LeaderWork>,
+    confirmed_work: Vec<ConfirmedWork>,
 }
 
 impl Confirmations {
     /// Keeps `work` until the core confirms the returned ticket.
     pub fn add(&mut self, work: LeaderWork) -> Ticket {
         self.last_ticket += 1;
-        self.waiting.insert(self.last_ticket, work);
+        self.unconfirmed_work.insert(self.last_ticket, work);
         self.last_ticket
     }
 
     /// The core has confirmed `ticket`, with this commit index.
     pub fn confirm(&mut self, ticket: Ticket, commit: Index) {
-        if let Some(work) = self.waiting.remove(&ticket) {
+        if let Some(work) = self.unconfirmed_work.remove(&ticket) {
             self.add_confirmed(ConfirmedWork { work, commit });
         }
     }
 
     /// Adds work that needs no further confirmation.
     pub fn add_confirmed(&mut self, confirmed: ConfirmedWork) {
-        self.confirmed.push(confirmed);
+        self.confirmed_work.push(confirmed);
     }
 
     pub fn take_confirmed(&mut self) -> Vec<ConfirmedWork> {
-        std::mem::take(&mut self.confirmed)
+        std::mem::take(&mut self.confirmed_work)
     }
 
     pub fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.confirmed.is_empty()
+        self.unconfirmed_work.is_empty() && self.confirmed_work.is_empty()
     }
 }

@@ -17,9 +17,9 @@ const fn is_frozen(write_time: Micros, stall_time: Micros) -> bool {
 /// The reason why a member cannot store entries.
 #[derive(Clone, Copy, Debug)]
 pub enum DiskFault {
-    /// The write of the entries `after` this index has stalled.
+    /// The write of the entries after `previous_index` has stalled.
     Stalled {
-        after: Index,
+        previous_index: Index,
         began_at: Micros,
     },
     FilesLost,
@@ -45,11 +45,11 @@ pub enum DiskLag {
     /// The member's disk has stalled, and it has waited `since` then for the committed entry after
     /// `applied`.
     Waiting { since: Micros, applied: Index },
-    /// The member's directory was lost, but the entries up to `excused` may have been committed
-    /// before that.
-    WithoutFiles { since: Micros, excused: Index },
-    /// The member cannot serve until it has applied the entry `needed`.
-    LeftBehind { needed: Index },
+    /// The member's directory was lost, but the entries up to `tolerated_index` may have been
+    /// committed before that.
+    WithoutFiles { since: Micros, tolerated_index: Index },
+    /// The member cannot serve until it has applied the entry `required_index`.
+    LeftBehind { required_index: Index },
 }
 
 impl DiskLag {
@@ -57,7 +57,7 @@ impl DiskLag {
     /// index.
     pub const fn with_working_disk(self, applied: Index) -> DiskLag {
         match self {
-            DiskLag::LeftBehind { needed } if applied < needed => self,
+            DiskLag::LeftBehind { required_index } if applied < required_index => self,
             _ => DiskLag::NotLagging,
         }
     }
@@ -70,16 +70,16 @@ impl DiskLag {
         at: LogIndexes,
         stall_time: Micros,
     ) -> DiskLag {
-        let DiskFault::Stalled { after, began_at } = fault else {
+        let DiskFault::Stalled { previous_index, began_at } = fault else {
             return self.without_directory(now, at, stall_time);
         };
         let lacks_commits = at.committed > at.applied;
-        let do_others_commit = at.committed > after;
+        let do_others_commit = at.committed > previous_index;
         if !lacks_commits || !do_others_commit {
             return self.with_working_disk(at.applied);
         }
 
-        let left_behind = DiskLag::LeftBehind { needed: at.committed };
+        let left_behind = DiskLag::LeftBehind { required_index: at.committed };
         match self {
             DiskLag::LeftBehind { .. } => left_behind,
             DiskLag::Waiting { since, applied } if applied == at.applied => {
@@ -100,7 +100,7 @@ impl DiskLag {
     ) -> DiskLag {
         // A member that has received all commits can serve without this snapshot.
         if is_frozen(write_time, stall_time) && at.committed > at.received {
-            DiskLag::LeftBehind { needed: at.committed }
+            DiskLag::LeftBehind { required_index: at.committed }
         } else {
             self
         }
@@ -112,15 +112,15 @@ impl DiskLag {
         let committed = at.committed;
         match self {
             DiskLag::NotLagging | DiskLag::Waiting { .. } => {
-                DiskLag::WithoutFiles { since: now, excused: at.received }
+                DiskLag::WithoutFiles { since: now, tolerated_index: at.received }
             }
             // The notice of a commit from before the loss may still be on its way.
             DiskLag::WithoutFiles { since, .. } if now < since + stall_time => {
-                DiskLag::WithoutFiles { since, excused: at.received }
+                DiskLag::WithoutFiles { since, tolerated_index: at.received }
             }
-            DiskLag::WithoutFiles { excused, .. } if committed <= excused => self,
+            DiskLag::WithoutFiles { tolerated_index, .. } if committed <= tolerated_index => self,
             DiskLag::WithoutFiles { .. } | DiskLag::LeftBehind { .. } => {
-                DiskLag::LeftBehind { needed: committed }
+                DiskLag::LeftBehind { required_index: committed }
             }
         }
     }

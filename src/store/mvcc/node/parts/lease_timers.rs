@@ -27,14 +27,14 @@ enum TimerStartup {
     #[default]
     NotBegun,
     /// The leases from this ID on may still lack their timers.
-    From(i64),
+    FromLease(i64),
     Done,
 }
 
 /// When each lease runs out.
 #[derive(Debug, Default)]
 pub struct LeaseTimers {
-    start: TimerStartup,
+    startup: TimerStartup,
     timers: BTreeMap<i64, (Lease, LeaseTimer)>,
     /// The running timers, the earliest first.
     deadlines: BTreeSet<(Micros, i64)>,
@@ -49,14 +49,14 @@ pub struct LeaseTimers {
 impl LeaseTimers {
     /// Whether every lease has its timer.
     pub fn is_started(&self) -> bool {
-        self.start == TimerStartup::Done
+        self.startup == TimerStartup::Done
     }
 
     /// Starts the timers of the next group of `leases` with their full TTL, counted from `start`.
     pub fn start_next_timers(&mut self, leases: &Leases, start: Micros) {
-        let first = match self.start {
+        let first = match self.startup {
             TimerStartup::NotBegun => i64::MIN,
-            TimerStartup::From(id) => id,
+            TimerStartup::FromLease(id) => id,
             TimerStartup::Done => unreachable!("the timers of the leases start twice in a term"),
         };
         let mut rest = leases.iter_from(first);
@@ -66,7 +66,8 @@ impl LeaseTimers {
                 self.restart(lease, start);
             }
         }
-        self.start = rest.next().map_or(TimerStartup::Done, |next| TimerStartup::From(next.id));
+        self.startup =
+            rest.next().map_or(TimerStartup::Done, |next| TimerStartup::FromLease(next.id));
     }
 
     /// Restarts the timer of `lease` with its full TTL, counted from `start`.
@@ -114,7 +115,7 @@ impl LeaseTimers {
     /// leases.
     pub fn on_applied(&mut self, now: Micros, state: &State, changed: &[i64]) {
         self.revocations.retain(|_, index| *index > state.index);
-        if self.start == TimerStartup::NotBegun {
+        if self.startup == TimerStartup::NotBegun {
             return;
         }
         for &id in changed {
@@ -131,7 +132,7 @@ impl LeaseTimers {
 
     /// Whether some timers have started, and others not yet.
     pub const fn is_starting(&self) -> bool {
-        matches!(self.start, TimerStartup::From(_))
+        matches!(self.startup, TimerStartup::FromLease(_))
     }
 
     /// When to begin the next expiry.

@@ -5,7 +5,7 @@ use laconic_raft::{Member, Micros};
 /// The requests for a snapshot that closes the gap in a damaged log.
 #[derive(Debug)]
 pub struct LogRepair {
-    next_at: Micros,
+    next_request_at: Micros,
     /// How many members were asked.
     members_asked: usize,
     /// Whether the loss has been reported to the operator.
@@ -19,7 +19,7 @@ impl LogRepair {
     /// A loss that is found at startup is reported there, and not again.
     pub const fn new(first_at: Micros, starts_with_loss: bool) -> LogRepair {
         LogRepair {
-            next_at: first_at,
+            next_request_at: first_at,
             members_asked: 0,
             is_reported: starts_with_loss,
             is_divergence_reported: false,
@@ -42,14 +42,14 @@ impl LogRepair {
     }
 
     pub const fn deadline(&self) -> Micros {
-        self.next_at
+        self.next_request_at
     }
 
     /// Whether a request is due. The next one then follows after `pause`.
     pub fn take_due_request(&mut self, now: Micros, pause: Micros) -> bool {
-        let is_due = now >= self.next_at;
+        let is_due = now >= self.next_request_at;
         if is_due {
-            self.next_at = now + pause;
+            self.next_request_at = now + pause;
         }
         is_due
     }

@@ -21,7 +21,7 @@ pub struct HeldMessage {
     /// When the message's receiver must get a keepalive. `None` once the keepalive was sent.
     keepalive_at: Option<Micros>,
     /// Whether the write in progress contains all the state that the message reveals.
-    is_covered: bool,
+    is_covered_by_write: bool,
 }
 
 /// How a leader has reacted to its own slow write so far (rule R54).
@@ -37,7 +37,7 @@ pub enum SlowWriteReaction {
 pub struct WriteInProgress {
     term: Term,
     /// The index before the write's first entry.
-    pub after: Index,
+    pub previous_index: Index,
     pub entries: u32,
     pub started_at: Micros,
     pub slow_write_reaction: SlowWriteReaction,
@@ -126,7 +126,7 @@ impl LogWriter {
             to,
             message,
             keepalive_at: Some(late_at),
-            is_covered: false,
+            is_covered_by_write: false,
         });
     }
 
@@ -179,12 +179,12 @@ impl LogWriter {
         assert!(self.in_progress.is_none(), "two writes are in progress");
         assert!(unstored.term >= self.synced_term, "the term on disk would go back");
         for held in &mut self.held_messages {
-            held.is_covered = true;
+            held.is_covered_by_write = true;
         }
         self.end_delay();
         self.in_progress = Some(WriteInProgress {
             term: unstored.term,
-            after: unstored.after,
+            previous_index: unstored.after,
             entries: unstored.entries.len() as u32,
             started_at: now,
             slow_write_reaction: SlowWriteReaction::OnTime,
@@ -197,7 +197,7 @@ impl LogWriter {
     pub fn end_write(&mut self) -> (WriteInProgress, Vec<HeldMessage>) {
         let write = self.in_progress.take().expect("only a write that has begun can end");
         self.synced_term = write.term;
-        let released = self.held_messages.extract_if(.., |held| held.is_covered).collect();
+        let released = self.held_messages.extract_if(.., |held| held.is_covered_by_write).collect();
         (write, released)
     }
 
@@ -205,7 +205,7 @@ impl LogWriter {
     /// a leader plans to transfer leadership at the given time.
     pub fn on_commit(&mut self, commit: Index, hand_over_at: Micros) {
         if let Some(write) = &mut self.in_progress
-            && commit > write.after
+            && commit > write.previous_index
         {
             write.hand_over_at.get_or_insert(hand_over_at);
         }

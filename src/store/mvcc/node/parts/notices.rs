@@ -10,7 +10,7 @@ use crate::state::{RANKS, State};
 use crate::topics::Topics;
 
 /// A follower hears of every commit within this time.
-pub const LONGEST_DELAY: Micros = Micros::from_millis(100);
+pub const LONGEST_NOTICE_DELAY: Micros = Micros::from_millis(100);
 /// Under a steady stream of writes, a commit notice for a watcher waits this long after the last
 /// append to its member, because the next append will probably carry the commit index.
 const NOTICE_DELAY_UNDER_LOAD: Micros = Micros::from_millis(5);
@@ -46,14 +46,14 @@ struct Follower {
 
 /// Whether writes follow each other so closely that their appends carry the commits.
 #[derive(Debug, Default)]
-struct WriteFlow {
+struct SteadyLoadDetector {
     /// The commits since the last pause.
     commits: u32,
     /// Since when no write is in flight; `None` while one is.
     idle_since: Option<Micros>,
 }
 
-impl WriteFlow {
+impl SteadyLoadDetector {
     /// When the writes stop flowing, unless another arrives.
     fn ends_at(&self) -> Micros {
         if self.commits < COMMITS_FOR_STEADY_LOAD {
@@ -67,7 +67,7 @@ impl WriteFlow {
 #[derive(Debug, Default)]
 pub struct CommitNotices {
     followers: [Follower; RANKS],
-    flow: WriteFlow,
+    steady_load: SteadyLoadDetector,
     /// The commit index at the last call of [`CommitNotices::on_commit`].
     commit: Index,
 }
@@ -100,9 +100,9 @@ impl CommitNotices {
     /// A write has arrived at this leader.
     pub fn on_write(&mut self, now: Micros) {
         let follows_pause =
-            self.flow.idle_since.take().is_some_and(|at| now > at + STEADY_LOAD_IDLE_TIME);
+            self.steady_load.idle_since.take().is_some_and(|at| now > at + STEADY_LOAD_IDLE_TIME);
         if follows_pause {
-            self.flow.commits = 0;
+            self.steady_load.commits = 0;
         }
     }
 
@@ -110,13 +110,13 @@ impl CommitNotices {
     /// that many `writes`. `is_idle`: no other write is in flight.
     pub fn on_commit(&mut self, now: Micros, commit: Index, writes: u64, is_idle: bool) {
         if is_idle {
-            self.flow.idle_since.get_or_insert(now);
+            self.steady_load.idle_since.get_or_insert(now);
         }
         let entries = commit - std::mem::replace(&mut self.commit, commit);
         if entries == 0 {
             return;
         }
-        self.flow.commits = self.flow.commits.saturating_add(1);
+        self.steady_load.commits = self.steady_load.commits.saturating_add(1);
         // The other entries are of earlier terms, or change the voters. Clients at any member may
         // wait for them.
         if writes < entries {
@@ -170,9 +170,9 @@ impl CommitNotices {
         if known < follower.urgent_through {
             behind_since
         } else if known < follower.watched_through {
-            self.flow.ends_at().min(follower.appended_at + NOTICE_DELAY_UNDER_LOAD)
+            self.steady_load.ends_at().min(follower.appended_at + NOTICE_DELAY_UNDER_LOAD)
         } else {
-            behind_since + LONGEST_DELAY
+            behind_since + LONGEST_NOTICE_DELAY
         }
     }
 }

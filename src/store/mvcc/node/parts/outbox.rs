@@ -17,7 +17,7 @@ pub struct Outbox {
     me: Member,
     actions: Vec<Action>,
     /// The number of the last message sent.
-    last_number: u64,
+    last_message_number: u64,
     /// Whether this turn has a record already. Readers of records expect each step to begin with
     /// its reason.
     has_begun_step: bool,
@@ -30,7 +30,7 @@ impl Outbox {
         Outbox {
             me: origin.member,
             actions: Vec::new(),
-            last_number: numbers_before(origin.incarnation),
+            last_message_number: numbers_before(origin.incarnation),
             has_begun_step: false,
             alive_sent_at: [Micros(0); RANKS],
         }
@@ -50,8 +50,8 @@ impl Outbox {
 
     /// The number for a new message.
     pub const fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
+        self.last_message_number += 1;
+        self.last_message_number
     }
 
     pub fn record(&mut self, now: Micros, fact: Fact) {

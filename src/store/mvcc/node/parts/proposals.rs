@@ -18,7 +18,7 @@ pub struct Proposal {
     pub origin: Origin,
     pub request: RequestId,
     /// The lease that the command revokes, if any.
-    pub revokes: Option<i64>,
+    pub revoked_lease: Option<i64>,
     /// Whether the command publishes a member's name and URLs. Members that start together all do
     /// that at once, which says nothing about the load.
     pub is_member_publish: bool,
@@ -41,7 +41,7 @@ impl Proposal {
             command,
             origin: Origin { member: from, incarnation: summary.incarnation },
             request: summary.request,
-            revokes: summary.revokes,
+            revoked_lease: summary.revoked_lease,
             is_member_publish: summary.updates_member.is_some(),
             changes_only_keys: summary.changes_keys.is_some(),
             seen_index: summary.seen_index,

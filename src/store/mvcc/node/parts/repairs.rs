@@ -8,9 +8,9 @@ use crate::frame::{DamagedVersion, FetchRequest};
 use crate::values::Version;
 
 /// The time until copies of lost values are requested again. It doubles after each attempt, up to
-/// `LONGEST_RETRY`.
-const FIRST_RETRY: Micros = Micros::from_seconds(2);
-const LONGEST_RETRY: Micros = Micros::from_seconds(3_600);
+/// `MAX_RETRY_DELAY`.
+const INITIAL_RETRY_DELAY: Micros = Micros::from_seconds(2);
+const MAX_RETRY_DELAY: Micros = Micros::from_seconds(3_600);
 
 /// One request for copies, sent to all other members.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct FetchRound {
     /// The members that have not answered.
     pub awaited_members: MemberSet,
     /// The members that have answered, each with its applied index.
-    pub answers: Vec<(Member, Index)>,
+    pub applied_indexes: Vec<(Member, Index)>,
     /// When the request ends even if some members have not answered.
     deadline: Micros,
 }
@@ -39,7 +39,7 @@ impl FetchRound {
 enum FetchPolicy {
     Always,
     /// The member is stopping, so it gives up when a round times out.
-    WhileAnswered,
+    UntilFirstTimeout,
     /// The next start asks for the values that are still missing.
     GivenUp,
 }
@@ -67,7 +67,7 @@ impl Repairs {
             last_round: seed / 2,
             fetch_policy: FetchPolicy::Always,
             retry_at: Micros::NEVER,
-            retry_pause: FIRST_RETRY,
+            retry_pause: INITIAL_RETRY_DELAY,
             peer_requests: BTreeMap::new(),
             is_job_running: false,
         }
@@ -80,7 +80,7 @@ impl Repairs {
     /// The member is about to stop, and must not wait for members that do not answer.
     pub fn on_stopping(&mut self) {
         if self.fetch_policy == FetchPolicy::Always {
-            self.fetch_policy = FetchPolicy::WhileAnswered;
+            self.fetch_policy = FetchPolicy::UntilFirstTimeout;
         }
     }
 
@@ -103,7 +103,7 @@ impl Repairs {
                 number,
                 versions,
                 awaited_members: others,
-                answers: Vec::new(),
+                applied_indexes: Vec::new(),
                 deadline: until,
             })
             .fetch()
@@ -125,7 +125,7 @@ impl Repairs {
         };
         if round.awaited_members.contains(from) {
             round.awaited_members.remove(from);
-            round.answers.push((from, applied));
+            round.applied_indexes.push((from, applied));
         }
     }
 
@@ -140,7 +140,7 @@ impl Repairs {
                 || now >= round.deadline
                 || !round.versions.iter().any(is_open)
         })?;
-        if now >= round.deadline && self.fetch_policy == FetchPolicy::WhileAnswered {
+        if now >= round.deadline && self.fetch_policy == FetchPolicy::UntilFirstTimeout {
             self.fetch_policy = FetchPolicy::GivenUp;
         }
         Some(round)
@@ -159,7 +159,7 @@ impl Repairs {
 
     /// Brings the next retry forward, because a member has come back.
     pub fn expedite_retry(&mut self, now: Micros) {
-        self.retry_pause = FIRST_RETRY;
+        self.retry_pause = INITIAL_RETRY_DELAY;
         if self.retry_at != Micros::NEVER {
             self.retry_at = now;
         }
@@ -172,7 +172,7 @@ impl Repairs {
             return false;
         }
         self.retry_at = Micros::NEVER;
-        self.retry_pause = (self.retry_pause + self.retry_pause).min(LONGEST_RETRY);
+        self.retry_pause = (self.retry_pause + self.retry_pause).min(MAX_RETRY_DELAY);
         true
     }
 

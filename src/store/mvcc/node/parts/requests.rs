@@ -11,7 +11,7 @@ use laconic_raft::{Index, Micros, Term};
 
 use crate::command::RequestId;
 use crate::frame::{Query, ReadIndexRequest, ReadIndexResponse, ReadResult};
-use crate::measure::{Agreement, Bottleneck, RequestProgress};
+use crate::measure::{Bottleneck, QuorumConfirmation, RequestProgress};
 use crate::node::settings::Settings;
 
 /// The most requests that may wait, and the most bytes of their writes.
@@ -40,7 +40,7 @@ impl ClientRequest {
     }
 
     /// Whether the ReadIndex request `ask` asks the leader for what this request needs.
-    fn is_asked_by(&self, ask: &ReadIndexRequest) -> bool {
+    fn is_covered_by(&self, ask: &ReadIndexRequest) -> bool {
         match self {
             ClientRequest::Write(_) => false,
             ClientRequest::Read | ClientRequest::WatchRead => ask.query.is_none(),
@@ -64,7 +64,7 @@ impl PendingRequest {
 }
 
 /// The parameters for passing the unsent requests to the leader.
-pub struct Dispatch {
+pub struct DispatchContext {
     pub now: Micros,
     /// The leader's term.
     pub term: Term,
@@ -78,7 +78,7 @@ pub struct Dispatch {
 
 /// The commands and ReadIndex requests to send to the leader.
 #[derive(Default)]
-pub struct Outgoing {
+pub struct OutgoingRequests {
     pub commands: Vec<Arc<[u8]>>,
     pub read_index_requests: Vec<ReadIndexRequest>,
 }
@@ -105,12 +105,12 @@ pub struct Requests {
     confirmation_time: Micros,
     unconfirmed_since: Micros,
     /// When the unconfirmed reads were last repeated.
-    repeated_at: Micros,
+    reads_resent_at: Micros,
 }
 
 impl Requests {
     /// Creates an empty list whose request IDs begin at a random one of 2^40 numbers.
-    pub fn numbered_at_random(seed: u64) -> Requests {
+    pub fn with_random_first_id(seed: u64) -> Requests {
         Requests { last_id: seed >> 24, ..Requests::default() }
     }
 
@@ -178,8 +178,8 @@ impl Requests {
     }
 
     /// Marks the unsent requests as sent, and returns what the leader must get for them.
-    pub fn dispatch(&mut self, to: &Dispatch) -> Outgoing {
-        let mut outgoing = Outgoing::default();
+    pub fn dispatch(&mut self, to: &DispatchContext) -> OutgoingRequests {
+        let mut outgoing = OutgoingRequests::default();
         let mut newest_read = None;
         let ask = |request, query| ReadIndexRequest { incarnation: to.incarnation, request, query };
         for id in std::mem::take(&mut self.unsent) {
@@ -246,7 +246,7 @@ impl Requests {
         // them too (rule R48). A query has its own answer.
         let first = if ask.query.is_some() { ask.request } else { 0 };
         let mut served = Vec::from_iter(self.pending.range_mut(first..=ask.request));
-        served.retain(|(_, pending)| pending.request.is_asked_by(ask) && !pending.is_confirmed());
+        served.retain(|(_, pending)| pending.request.is_covered_by(ask) && !pending.is_confirmed());
 
         let sent_at = served.last().and_then(|(_, pending)| pending.progress.dispatched_at);
         if let Some(sent_at) = sent_at.filter(|_| ask.query.is_none()) {
@@ -254,7 +254,8 @@ impl Requests {
             self.unconfirmed_since = now;
         }
 
-        let agreement = Agreement { at: now, bottleneck: awaited, requests: served.len() as u32 };
+        let agreement =
+            QuorumConfirmation { at: now, bottleneck: awaited, requests: served.len() as u32 };
         for (id, pending) in served {
             pending.progress.confirmation = Some(agreement);
             let needed_index = if self.auth_reads.contains(id) {
@@ -312,7 +313,7 @@ impl Requests {
 
     /// Sends the unconfirmed reads and queries again, which is always safe.
     pub fn repeat_reads(&mut self, now: Micros) {
-        self.repeated_at = now;
+        self.reads_resent_at = now;
         self.resend_lost_requests(|pending, _| {
             !pending.request.is_write() && !pending.is_confirmed()
         });
@@ -359,7 +360,7 @@ impl Requests {
     /// When the oldest request times out, or is so slow that the leader may be gone.
     pub fn deadline(&self, settings: &Settings) -> Micros {
         let Some((_, since)) = self.oldest() else { return Micros::NEVER };
-        let repeat_at = since.max(self.repeated_at) + settings.leader_check_delay();
+        let repeat_at = since.max(self.reads_resent_at) + settings.leader_check_delay();
         repeat_at.min(since + settings.request_timeout)
     }
 

@@ -15,24 +15,30 @@ const SHORTEST_PAUSE: Micros = Micros::from_millis(100);
 #[derive(Debug)]
 pub struct Scrub {
     /// The number of steps in a pass, and the time between two.
-    steps: u64,
+    steps_per_pass: u64,
     pause: Micros,
     due_at: Micros,
     /// The number of the next step within its pass.
-    step: u64,
+    next_step: u64,
     /// The key at which the next step begins.
-    start: Bytes,
+    next_key: Bytes,
 }
 
 impl Scrub {
     /// A scrub of `keys` that takes `period`. It begins at a place that `seed` chooses, so that a
     /// member which restarts often still reads everything in time.
     pub fn new(now: Micros, period: Micros, keys: &Keys, seed: u64) -> Scrub {
-        let steps = (period.0 / SHORTEST_PAUSE.0).clamp(1, MAX_STEPS);
-        let pause = Micros(period.0 / steps);
+        let steps_per_pass = (period.0 / SHORTEST_PAUSE.0).clamp(1, MAX_STEPS);
+        let pause = Micros(period.0 / steps_per_pass);
         let position = seed.checked_rem(keys.count() as u64).unwrap_or(0);
-        let start = Bytes::copy_from_slice(keys.key_at(position as usize).unwrap_or_default());
-        Scrub { steps, pause, due_at: now + pause, step: seed % steps, start }
+        let next_key = Bytes::copy_from_slice(keys.key_at(position as usize).unwrap_or_default());
+        Scrub {
+            steps_per_pass,
+            pause,
+            due_at: now + pause,
+            next_step: seed % steps_per_pass,
+            next_key,
+        }
     }
 
     pub const fn deadline(&self) -> Micros {
@@ -45,15 +51,15 @@ impl Scrub {
             return None;
         }
         self.due_at = now + self.pause;
-        self.step = (self.step + 1) % self.steps;
+        self.next_step = (self.next_step + 1) % self.steps_per_pass;
         Some(ScrubStep {
-            start: self.start.clone(),
-            keys: keys.count().div_ceil(self.steps as usize).max(1),
-            checks_files: self.step == 0,
+            start: self.next_key.clone(),
+            keys: keys.count().div_ceil(self.steps_per_pass as usize).max(1),
+            checks_files: self.next_step == 0,
         })
     }
 
     pub fn continue_at(&mut self, key: Bytes) {
-        self.start = key;
+        self.next_key = key;
     }
 }

@@ -57,12 +57,12 @@ fn fingerprint_of(state: &State) -> StateFingerprint {
 /// Schedules this member's own snapshots, and tracks the one that is being saved.
 #[derive(Debug)]
 pub struct Snapshotter {
-    stage: SaveState,
+    save_state: SaveState,
     /// The entries that were applied since the last snapshot was taken.
-    growth: LogGrowth,
+    log_growth: LogGrowth,
     /// The state's running total of values without a location, when the last snapshot was taken.
     memory_only_bytes: u64,
-    request: Option<GcRequest>,
+    gc_request: Option<GcRequest>,
     /// Whether repaired values wait for a garbage collection to write them to disk.
     is_storing_repair: bool,
     /// The state at the last garbage collection, unless that has failed. Another collection of the
@@ -97,10 +97,10 @@ impl Snapshotter {
     /// towards the next snapshot.
     pub fn new(replayed: LogGrowth) -> Snapshotter {
         Snapshotter {
-            stage: SaveState::None,
-            growth: replayed,
+            save_state: SaveState::None,
+            log_growth: replayed,
             memory_only_bytes: 0,
-            request: None,
+            gc_request: None,
             is_storing_repair: false,
             last_cleaned_state: None,
             paused_until: Micros(0),
@@ -111,12 +111,12 @@ impl Snapshotter {
 
     /// Counts entries that were added to the state.
     pub fn count_applied(&mut self, entries: &[Entry]) {
-        self.growth.add(entries);
+        self.log_growth.add(entries);
     }
 
     /// An operator asks for a snapshot that frees all that `keys` has compacted by now.
     pub fn request_defragmentation(&mut self, keys: &Keys) {
-        self.request =
+        self.gc_request =
             Some(GcRequest { purpose: SnapshotPurpose::Defragment, compacted: keys.compacted() });
         self.paused_until = Micros(0);
     }
@@ -146,8 +146,8 @@ impl Snapshotter {
 
     /// Requests a garbage collection, unless a snapshot is already requested or being saved.
     fn request_garbage_collection(&mut self, keys: &Keys) {
-        if self.request.is_none() && matches!(self.stage, SaveState::None) {
-            self.request = Some(GcRequest {
+        if self.gc_request.is_none() && matches!(self.save_state, SaveState::None) {
+            self.gc_request = Some(GcRequest {
                 purpose: SnapshotPurpose::CollectGarbage,
                 compacted: keys.compacted(),
             });
@@ -172,13 +172,13 @@ impl Snapshotter {
 
     /// The result of the last defragmentation. `None` while one is requested or in progress.
     pub fn defragmentation_result(&self) -> Option<Result<(), Error>> {
-        let purposes = [self.request.map(|request| request.purpose), self.purpose()];
+        let purposes = [self.gc_request.map(|request| request.purpose), self.purpose()];
         let is_pending = purposes.contains(&Some(SnapshotPurpose::Defragment));
         if is_pending { None } else { Some(self.defragmentation_result) }
     }
 
     fn purpose(&self) -> Option<SnapshotPurpose> {
-        match &self.stage {
+        match &self.save_state {
             SaveState::None => None,
             SaveState::WaitingForSync(job) => Some(job.purpose),
             SaveState::Saving(purpose) => Some(*purpose),
@@ -186,12 +186,12 @@ impl Snapshotter {
     }
 
     pub const fn is_waiting_for_sync(&self) -> bool {
-        matches!(self.stage, SaveState::WaitingForSync(_))
+        matches!(self.save_state, SaveState::WaitingForSync(_))
     }
 
     /// When a request stops waiting for the end of a pause.
     pub fn deadline(&self, now: Micros) -> Micros {
-        let is_paused = self.request.is_some() && now < self.paused_until;
+        let is_paused = self.gc_request.is_some() && now < self.paused_until;
         if is_paused { self.paused_until } else { Micros::NEVER }
     }
 
@@ -204,12 +204,12 @@ impl Snapshotter {
         settings: &Settings,
     ) -> Option<SnapshotPurpose> {
         // A state file is named by its index, and 0 stands for none.
-        if !matches!(self.stage, SaveState::None) || state.index == 0 {
+        if !matches!(self.save_state, SaveState::None) || state.index == 0 {
             return None;
         }
 
         let keys = &state.keys;
-        if let Some(request) = self.request
+        if let Some(request) = self.gc_request
             && now >= self.paused_until
             && is_swept(keys, request.compacted)
         {
@@ -221,11 +221,11 @@ impl Snapshotter {
         // The next start would replay too many bytes. Values that wait in memory for a snapshot
         // count too, or small puts with `ignore_value` could fill the memory.
         let memory_only_bytes = keys.values().total_memory_only_bytes() - self.memory_only_bytes;
-        let new_bytes = self.growth.bytes + memory_only_bytes;
+        let new_bytes = self.log_growth.bytes + memory_only_bytes;
         let has_large_log = new_bytes >= settings.snapshot_bytes.max(state_file_bytes);
 
         // The next start would replay too many entries, and a snapshot is cheap.
-        let has_many_entries = self.growth.entries >= settings.snapshot_entries.max(1);
+        let has_many_entries = self.log_growth.entries >= settings.snapshot_entries.max(1);
         let is_cheap = state_file_bytes <= new_bytes + CHEAP_SNAPSHOT_BYTES;
         (has_large_log || (has_many_entries && is_cheap)).then_some(SnapshotPurpose::ShortenLog)
     }
@@ -233,29 +233,29 @@ impl Snapshotter {
     /// Keeps a snapshot that was just taken, until the log is synced up to it.
     pub fn on_taken(&mut self, snapshot: Snapshot, purpose: SnapshotPurpose) {
         assert!(
-            matches!(self.stage, SaveState::None),
+            matches!(self.save_state, SaveState::None),
             "two snapshots are on their way to the disk"
         );
 
         self.reset_growth(&snapshot.state.keys);
         if purpose != SnapshotPurpose::ShortenLog {
-            self.request = None;
+            self.gc_request = None;
             self.last_cleaned_state = Some(fingerprint_of(&snapshot.state));
         }
-        self.stage = SaveState::WaitingForSync(Box::new(SaveJob { snapshot, purpose }));
+        self.save_state = SaveState::WaitingForSync(Box::new(SaveJob { snapshot, purpose }));
     }
 
     /// Returns the snapshot for saving, once the log is synced up to it. `synced` is the last
     /// synced index, if the term and the vote are synced too.
     pub fn begin_save(&mut self, synced: Option<Index>) -> Option<Box<SaveJob>> {
-        let SaveState::WaitingForSync(job) = &self.stage else { return None };
+        let SaveState::WaitingForSync(job) = &self.save_state else { return None };
         let is_synced = synced.is_some_and(|synced| synced >= job.snapshot.state.index);
         if !is_synced {
             return None;
         }
 
         let saving = SaveState::Saving(job.purpose);
-        match std::mem::replace(&mut self.stage, saving) {
+        match std::mem::replace(&mut self.save_state, saving) {
             SaveState::WaitingForSync(job) => Some(job),
             SaveState::None | SaveState::Saving(_) => unreachable!("the stage was just checked"),
         }
@@ -270,7 +270,8 @@ impl Snapshotter {
         result: SaveResult,
         removal: RemovalResult,
     ) {
-        let SaveState::Saving(purpose) = std::mem::replace(&mut self.stage, SaveState::None) else {
+        let SaveState::Saving(purpose) = std::mem::replace(&mut self.save_state, SaveState::None)
+        else {
             unreachable!("only a save that has begun can end")
         };
 
@@ -313,8 +314,8 @@ impl Snapshotter {
 
     /// Asks for another snapshot at once.
     fn request_again(&mut self, purpose: SnapshotPurpose, compacted: Revision) {
-        let other = self.request.filter(|other| other.purpose >= purpose);
-        self.request = Some(other.unwrap_or(GcRequest { purpose, compacted }));
+        let other = self.gc_request.filter(|other| other.purpose >= purpose);
+        self.gc_request = Some(other.unwrap_or(GcRequest { purpose, compacted }));
         self.paused_until = Micros(0);
     }
 
@@ -322,11 +323,11 @@ impl Snapshotter {
     /// `keys`. A snapshot that is being saved just runs to its end.
     pub fn on_snapshot_installed(&mut self, keys: &Keys) {
         // The log may never be synced up to a snapshot of the old state.
-        if let SaveState::WaitingForSync(job) = &self.stage {
+        if let SaveState::WaitingForSync(job) = &self.save_state {
             if job.purpose != SnapshotPurpose::ShortenLog {
                 self.request_again(job.purpose, keys.history_from());
             }
-            self.stage = SaveState::None;
+            self.save_state = SaveState::None;
         }
 
         self.reset_growth(keys);
@@ -340,7 +341,7 @@ impl Snapshotter {
 
     /// Resets the counters that trigger the next snapshot, after a snapshot with these `keys`.
     fn reset_growth(&mut self, keys: &Keys) {
-        self.growth = LogGrowth::default();
+        self.log_growth = LogGrowth::default();
         self.memory_only_bytes = keys.values().total_memory_only_bytes();
     }
 }
@@ -367,7 +368,7 @@ fn r65_frequent_snapshots_do_not_put_a_clean_up_off() {
     let state = State { index: 1, ..State::new(Default::default()) };
     let mut snapshotter = Snapshotter::new(LogGrowth::default());
     snapshotter.request_garbage_collection(&state.keys);
-    snapshotter.stage = SaveState::Saving(SnapshotPurpose::ShortenLog);
+    snapshotter.save_state = SaveState::Saving(SnapshotPurpose::ShortenLog);
     let now = Micros::from_seconds(5);
     snapshotter.end_save(now, &state, SaveResult::Done, RemovalResult::Done);
     let settings = Settings::new(crate::control::Goals::FAILOVER);

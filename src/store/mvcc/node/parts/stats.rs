@@ -11,8 +11,8 @@ use laconic_wal::Written;
 
 use crate::frame::{Body, DiskCounters};
 use crate::measure::{
-    Agreement, Bottleneck, CostCounters, DisjointRequests, ExpensiveWrite, ExtraFollowerReason,
-    LeaderChange, LeaderEvidence, LeaderWrite, Purpose, RequestProgress, RequestTimeline,
+    Bottleneck, CostCounters, DisjointRequests, ExpensiveWrite, ExtraFollowerReason, LeaderChange,
+    LeaderEvidence, LeaderWrite, Purpose, QuorumConfirmation, RequestProgress, RequestTimeline,
     UniqueEntryBytes,
 };
 use crate::node::settings::Settings;
@@ -28,7 +28,7 @@ pub struct FinishedRequest {
     /// The request's entry, if it is a write that was applied.
     pub index: Option<Index>,
     /// When the log write in progress began, if there is one.
-    pub writing_since: Option<Micros>,
+    pub log_write_started_at: Option<Micros>,
 }
 
 /// A member's statistics: its costs, their lower bound, and the evidence about changes of leader.
@@ -37,7 +37,7 @@ pub struct NodeStats {
     costs: CostCounters,
     /// The kernel's latest disk counters for this process.
     kernel_disk_counts: DiskCounters,
-    evidence: LeaderEvidence,
+    leader_evidence: LeaderEvidence,
     /// At a leader, the sets of non-overlapping requests for the lower bound: of all requests, and
     /// of writes alone.
     leader_rounds: DisjointRequests,
@@ -47,23 +47,23 @@ pub struct NodeStats {
     follower_rounds: DisjointRequests,
     read_rounds: DisjointRequests,
     /// At a follower: the commit index from the latest notice, until that is applied.
-    noticed_index: Option<Index>,
+    notified_commit_index: Option<Index>,
     /// The first revision that a notice has brought, until it has woken a watcher.
-    noticed_revision: Option<Revision>,
+    notified_revision: Option<Revision>,
     /// The entries that were sent to each member, and those that were written to the log.
     sent_entries: BTreeMap<Member, UniqueEntryBytes>,
     written_entries: UniqueEntryBytes,
     /// The size of the new commands in the write of the log that is in progress.
-    writing_bytes: u64,
+    log_write_bytes: u64,
     /// Since when a leader has needed no message.
     quiet_since: Micros,
     /// The source of the input that is being handled. A request that this input completes has
     /// waited for that source.
     input_source: Bottleneck,
     /// The commits that are not applied yet, by their last index.
-    commits: VecDeque<(Index, Agreement)>,
+    commits: VecDeque<(Index, QuorumConfirmation)>,
     /// When the last finished write of the log began and ended.
-    last_write: (Micros, Micros),
+    last_log_write_period: (Micros, Micros),
     /// When the last expensive write was applied, and that write.
     last_expensive_write: Option<(Micros, Arc<ExpensiveWrite>)>,
 }
@@ -93,11 +93,11 @@ impl NodeStats {
     }
 
     pub const fn evidence(&self) -> &LeaderEvidence {
-        &self.evidence
+        &self.leader_evidence
     }
 
     pub const fn evidence_mut(&mut self) -> &mut LeaderEvidence {
-        &mut self.evidence
+        &mut self.leader_evidence
     }
 
     pub const fn input_source(&self) -> Bottleneck {
@@ -137,17 +137,17 @@ impl NodeStats {
 
     /// A write of the log begins.
     pub fn on_write_begun(&mut self, unstored: &Unstored) {
-        self.writing_bytes = self.written_entries.add(unstored.after, &unstored.entries);
+        self.log_write_bytes = self.written_entries.add(unstored.after, &unstored.entries);
     }
 
     /// The write of the log that began at `since` is synced.
     pub fn on_synced(&mut self, now: Micros, since: Micros, written: Written) {
         self.input_source = Bottleneck::Disk;
-        self.last_write = (since, now);
+        self.last_log_write_period = (since, now);
         self.costs.syncs += 1;
         self.costs.sync_time += written.took;
         self.costs.log_bytes_written += written.bytes as u64;
-        self.costs.lower_bound.bytes_written += self.writing_bytes;
+        self.costs.lower_bound.bytes_written += self.log_write_bytes;
     }
 
     /// This leader lets a lease expire.
@@ -169,12 +169,13 @@ impl NodeStats {
         let is_own_sync_late = raft.is_leader() && raft.synced_through() < Some(through);
         let awaited = if is_own_sync_late { Bottleneck::Disk } else { self.input_source };
         let requests = through.saturating_sub(before).clamp(1, u32::MAX.into()) as u32;
-        self.commits.push_back((through, Agreement { at: now, bottleneck: awaited, requests }));
+        self.commits
+            .push_back((through, QuorumConfirmation { at: now, bottleneck: awaited, requests }));
     }
 
     /// A notice has committed the entries up to `through` at this follower.
     pub const fn on_notice(&mut self, through: Index) {
-        self.noticed_index = Some(through);
+        self.notified_commit_index = Some(through);
     }
 
     /// Records that the applied state has gone from `old` to `new`. `has_answered` is set if that
@@ -184,20 +185,20 @@ impl NodeStats {
             return;
         }
         // A watcher that is woken from now on may have waited for a later message.
-        self.noticed_revision = None;
-        if self.noticed_index.take_if(|index| *index <= new.index).is_none() {
+        self.notified_revision = None;
+        if self.notified_commit_index.take_if(|index| *index <= new.index).is_none() {
             return;
         }
         if has_answered {
             self.costs.lower_bound.notice_messages += 1;
         } else {
-            self.noticed_revision = Some(old.keys.revision() + 1);
+            self.notified_revision = Some(old.keys.revision() + 1);
         }
     }
 
     /// `revision` is the latest that has woken a watcher here.
     pub fn on_watchers_woken(&mut self, revision: Revision) {
-        if self.noticed_revision.take_if(|first| *first <= revision).is_some() {
+        if self.notified_revision.take_if(|first| *first <= revision).is_some() {
             self.costs.lower_bound.notice_messages += 1;
         }
     }
@@ -221,7 +222,7 @@ impl NodeStats {
         longest_wait: Micros,
     ) -> Option<LeaderChange> {
         self.quiet_since = now;
-        self.evidence.on_leader(now, leader, term, longest_wait)
+        self.leader_evidence.on_leader(now, leader, term, longest_wait)
     }
 
     /// This leader has committed a write.
@@ -237,7 +238,7 @@ impl NodeStats {
     /// quorum.
     fn count_quorum(&mut self, now: Micros, raft: &Raft, since: Micros) {
         self.quiet_since = now;
-        self.evidence.on_progress();
+        self.leader_evidence.on_progress();
         let is_new_round = self.leader_rounds.add(since, now);
         let others = followers_for_quorum(raft);
         if is_new_round && others > 0 {
@@ -276,7 +277,7 @@ impl NodeStats {
         let agreement = confirmed.or_else(|| self.commit_of(ended.index?));
         let is_free = ended.is_read && raft.is_leader() && reads == Reads::Lease;
         if agreement.is_none() {
-            self.evidence.on_failed_request(now.since(since));
+            self.leader_evidence.on_failed_request(now.since(since));
         } else if !ended.is_avoidable {
             if !raft.is_leader() {
                 self.count_follower_round(now, ended);
@@ -288,15 +289,15 @@ impl NodeStats {
 
         // A request that was neither committed nor confirmed has waited until now.
         let cluster = if raft.is_leader() { Bottleneck::Quorum } else { Bottleneck::Leader };
-        let Agreement { at: agreed_at, bottleneck: mut awaited, requests } =
-            agreement.unwrap_or(Agreement { at: now, bottleneck: cluster, requests: 1 });
+        let QuorumConfirmation { at: agreed_at, bottleneck: mut awaited, requests } =
+            agreement.unwrap_or(QuorumConfirmation { at: now, bottleneck: cluster, requests: 1 });
         let left_at = left_at.unwrap_or(agreed_at).min(agreed_at);
 
         // The leader does not say what it waited for. If this member was syncing for most of that
         // time, its disk is the likely cause.
-        let (sync_began, sync_ended) = match ended.writing_since {
+        let (sync_began, sync_ended) = match ended.log_write_started_at {
             Some(began) => (began, now),
-            None => self.last_write,
+            None => self.last_log_write_period,
         };
         let on_disk = sync_ended.min(agreed_at).since(sync_began.max(left_at));
         let was_mostly_syncing = on_disk + on_disk > agreed_at.since(left_at);
@@ -309,16 +310,16 @@ impl NodeStats {
             consensus_time: agreed_at.since(left_at),
             bottleneck: awaited,
             apply_time: now.since(agreed_at),
-            is_agreed: agreement.is_some(),
-            shared_by: if is_free { 0 } else { requests },
-            saw_election: self.evidence.leader_found_at() > since
+            has_reached_quorum: agreement.is_some(),
+            batch_size: if is_free { 0 } else { requests },
+            saw_election: self.leader_evidence.leader_found_at() > since
                 || raft.trusted_leader().is_none(),
             delayed_by: self.expensive_write_during(ended),
         }
     }
 
     /// The commit that had the entry at `index`.
-    fn commit_of(&self, index: Index) -> Option<Agreement> {
+    fn commit_of(&self, index: Index) -> Option<QuorumConfirmation> {
         let position = self.commits.partition_point(|(through, _)| *through < index);
         self.commits.get(position).map(|(_, agreement)| *agreement)
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use laconic_raft::{Index, Micros, Term};
 
-use super::notices::LONGEST_DELAY;
+use super::notices::LONGEST_NOTICE_DELAY;
 use crate::topics::Topics;
 
 /// A follower waits this long before it tells the leader that a key range is no longer watched. A
@@ -18,7 +18,7 @@ const REFRESH_INTERVAL: Micros = Micros::from_seconds(60);
 /// commits for this long.
 const SUBSCRIBE_ALL_DURATION: Micros = Micros::from_seconds(30);
 /// The messages that a watch progress request costs if it must ask the leader.
-const READ_MESSAGES: u64 = 2;
+const MESSAGES_PER_PROGRESS_REQUEST: u64 = 2;
 
 /// The key ranges that this member's clients watch, and those that its leader knows of.
 #[derive(Debug, Default)]
@@ -46,8 +46,9 @@ impl Subscription {
     /// cheaper to have those at once than to ask the leader before each notification.
     pub fn on_progress_request(&mut self, now: Micros, commit: Index) {
         let Some((then, commit_then)) = self.last_progress.replace((now, commit)) else { return };
-        let notices_anyway = now.since(then).0 / LONGEST_DELAY.0;
-        let are_rare = commit.saturating_sub(commit_then) <= notices_anyway + READ_MESSAGES;
+        let notices_anyway = now.since(then).0 / LONGEST_NOTICE_DELAY.0;
+        let are_rare =
+            commit.saturating_sub(commit_then) <= notices_anyway + MESSAGES_PER_PROGRESS_REQUEST;
         self.wants_all_until = if are_rare { now + SUBSCRIBE_ALL_DURATION } else { Micros(0) };
     }
 

@@ -63,7 +63,7 @@ impl Keys {
                 let is_deletion = change.new.metadata().is_deletion();
                 let deletion_bytes = if is_deletion { quota_bytes(&change.new) } else { 0 };
                 if let Some(position) = self.position_replaced_by(change) {
-                    let old = self.replaced.remove(position);
+                    let old = self.replaced_versions.remove(position);
                     self.count_dropped(&old.version);
                 }
 

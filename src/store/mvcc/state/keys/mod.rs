@@ -108,13 +108,13 @@ impl Marked for ReplacedVersion {
 #[derive(Clone, Debug)]
 pub struct Keys {
     /// The current versions, by key.
-    live: List<Version>,
+    live_versions: List<Version>,
     /// The earlier versions, by key and revision. Reads of earlier revisions need them.
-    replaced: List<ReplacedVersion>,
+    replaced_versions: List<ReplacedVersion>,
     /// The changes in the order in which they happened. Watchers need them.
     history: List<Change>,
     /// The current versions that have leases, by lease and key.
-    leased: List<LeasedVersion>,
+    leased_versions: List<LeasedVersion>,
     values: Values,
 
     /// The last revision that is complete.
@@ -125,14 +125,14 @@ pub struct Keys {
     compacted: Revision,
     history_from: Revision,
     /// The number of changes at the front of `history` whose old version has been removed from
-    /// `replaced`.
+    /// `replaced_versions`.
     swept_changes: usize,
 
     bytes: u64,
     state_file_bytes: u64,
     quota_bytes: u64,
     compacted_deletion_bytes: u64,
-    /// The wrapping sum of the digests of `live`. A sum needs no pass over the other keys.
+    /// The wrapping sum of the digests of `live_versions`. A sum needs no pass over the other keys.
     live_digest: u64,
 }
 
@@ -151,10 +151,10 @@ impl Keys {
     /// in `files`, or else in memory.
     pub fn new(compacted: Revision, files: Option<&Arc<ValueFiles>>) -> Keys {
         Keys {
-            live: List::default(),
-            replaced: List::default(),
+            live_versions: List::default(),
+            replaced_versions: List::default(),
             history: List::default(),
-            leased: List::default(),
+            leased_versions: List::default(),
             values: files.map(Values::on_disk).unwrap_or_default(),
             // The compacted revision itself can still be watched, so its changes come next.
             last_complete_revision: (compacted - 1).max(1),
@@ -244,7 +244,7 @@ impl Keys {
 
     /// The number of live keys.
     pub fn count(&self) -> usize {
-        self.live.len()
+        self.live_versions.len()
     }
 
     /// The length of the history.
@@ -257,17 +257,17 @@ impl Keys {
         self.live_digest.wrapping_add(self.last_complete_revision as u64)
     }
 
-    /// Where `live` has, or would have, `key`. Also the version at that position.
+    /// Where `live_versions` has, or would have, `key`. Also the version at that position.
     fn find_live(&self, key: &[u8]) -> (usize, Option<&Version>) {
-        self.live.search_key(key, |version| version.key() < key)
+        self.live_versions.search_key(key, |version| version.key() < key)
     }
 
-    /// Where `replaced` has, or would have, the version of `key` that `revision` has replaced.
-    /// Also that version.
+    /// Where `replaced_versions` has, or would have, the version of `key` that `revision` has
+    /// replaced. Also that version.
     fn find_replaced(&self, key: &[u8], revision: Revision) -> (usize, Option<&Version>) {
         let wanted = (key, revision);
         let is_before = |old: &ReplacedVersion| (old.version.key(), old.replaced_at) < wanted;
-        let (position, next) = self.replaced.search_key(key, is_before);
+        let (position, next) = self.replaced_versions.search_key(key, is_before);
         let found = next.filter(|old| (old.version.key(), old.replaced_at) == wanted);
         (position, found.map(|old| &old.version))
     }
@@ -298,8 +298,11 @@ impl Keys {
             self.swept_changes <= self.history.len(),
             "the sweep has passed the end of the history"
         );
-        assert!(self.leased.len() <= self.live.len(), "a deleted key is still on its lease");
-        let is_empty = self.live.is_empty() && self.replaced.is_empty();
+        assert!(
+            self.leased_versions.len() <= self.live_versions.len(),
+            "a deleted key is still on its lease"
+        );
+        let is_empty = self.live_versions.is_empty() && self.replaced_versions.is_empty();
         assert_eq!(is_empty, self.bytes == 0, "the size does not match the stored versions");
     }
 }

@@ -80,7 +80,7 @@ impl Keys {
 
     /// The key at this `position` among the current ones.
     pub(crate) fn key_at(&self, position: usize) -> Option<&[u8]> {
-        self.live.get(position).map(Version::key)
+        self.live_versions.get(position).map(Version::key)
     }
 
     /// All stored versions of `count` current keys from `start` on, and of the deleted keys between
@@ -93,20 +93,20 @@ impl Keys {
         let (first, _) = self.find_live(start);
         let next = self.key_at(first + count);
         let end = next.unwrap_or(&[0]);
-        let replaced = self.replaced.range(positions_in_range(
-            &self.replaced,
+        let replaced = self.replaced_versions.range(positions_in_range(
+            &self.replaced_versions,
             |old| old.version.key(),
             start,
             end,
         ));
-        let live = self.live.iter_from(first).take(count);
+        let live = self.live_versions.iter_from(first).take(count);
         (live.chain(replaced.map(|old| &old.version)).collect(), next)
     }
 
     /// The keys attached to `lease`, in order, from `start` on.
     pub fn keys_of_lease(&self, lease: i64, start: &[u8]) -> impl Iterator<Item = &[u8]> + use<'_> {
-        let (first, _) = self.leased.search(|other| other.is_before(lease, start));
-        let versions = self.leased.iter_from(first).map(|leased| &leased.0);
+        let (first, _) = self.leased_versions.search(|other| other.is_before(lease, start));
+        let versions = self.leased_versions.iter_from(first).map(|leased| &leased.0);
         versions.take_while(move |version| version.lease() == lease).map(Version::key)
     }
 
@@ -156,10 +156,12 @@ impl Keys {
         let positions = match end {
             [] if next.is_some_and(|version| version.key() == start) => first..first + 1,
             [] => first..first,
-            _ => first..self.live.len(),
+            _ => first..self.live_versions.len(),
         };
         let has_upper_end = !matches!(end, [] | [0]);
-        self.live.range(positions).take_while(move |version| !has_upper_end || version.key() < end)
+        self.live_versions
+            .range(positions)
+            .take_while(move |version| !has_upper_end || version.key() < end)
     }
 
     /// The versions in a range that were replaced after `revision`, whenever they were written.
@@ -171,19 +173,19 @@ impl Keys {
     ) -> impl Iterator<Item = &'a Version> + use<'a> {
         // Nothing was replaced after the current revision, so a usual read needs no search.
         let positions = if revision < self.revision() {
-            positions_in_range(&self.replaced, |old| old.version.key(), start, end)
+            positions_in_range(&self.replaced_versions, |old| old.version.key(), start, end)
         } else {
             0..0
         };
-        let candidates = self.replaced.marked(positions, move |latest| *latest > revision);
+        let candidates = self.replaced_versions.marked(positions, move |latest| *latest > revision);
         candidates.filter(move |old| old.replaced_at > revision).map(|old| &old.version)
     }
 
     /// The number of keys in [`Keys::range`], and how many versions had to be visited to count
     /// them. Only the versions that have changed since `revision` are visited.
     pub fn count_range(&self, start: &[u8], end: &[u8], revision: Revision) -> (usize, usize) {
-        let live = positions_in_range(&self.live, Version::key, start, end);
-        let candidates = self.live.marked(live.clone(), |newest| *newest > revision);
+        let live = positions_in_range(&self.live_versions, Version::key, start, end);
+        let candidates = self.live_versions.marked(live.clone(), |newest| *newest > revision);
         let newer = candidates.filter(|version| version.revision() > revision).count();
         let mut count = live.len() - newer;
         let mut visits = newer;
@@ -233,8 +235,8 @@ impl Keys {
 
     /// The versions that count for the quota, each with its size and whether it is current.
     pub fn stored_versions(&self) -> impl Iterator<Item = (&Version, u64, bool)> {
-        let live = self.live.iter().map(|version| (version, quota_bytes(version), true));
-        let replaced = self.replaced.iter().map(|old| &old.version);
+        let live = self.live_versions.iter().map(|version| (version, quota_bytes(version), true));
+        let replaced = self.replaced_versions.iter().map(|old| &old.version);
         let changed = self.history.iter().map(|change| &change.new);
         let old = replaced.chain(changed.filter(|version| version.metadata().is_deletion()));
         live.chain(old.map(|version| (version, quota_bytes(version), false)))
@@ -247,8 +249,11 @@ impl Keys {
         prefix: &'a [u8],
     ) -> impl Iterator<Item = (&'a Version, Option<Revision>)> {
         let is_under = move |version: &Version| version.key().starts_with(prefix);
-        let live = self.live.iter_from(self.find_live(prefix).0).take_while(move |it| is_under(it));
-        let replaced = self.replaced.iter_from(self.find_replaced(prefix, 0).0);
+        let live = self
+            .live_versions
+            .iter_from(self.find_live(prefix).0)
+            .take_while(move |it| is_under(it));
+        let replaced = self.replaced_versions.iter_from(self.find_replaced(prefix, 0).0);
         let replaced = replaced.take_while(move |old| is_under(&old.version));
         let visible = replaced.filter(|old| old.replaced_at > self.compacted);
         live.map(|it| (it, None)).chain(visible.map(|old| (&old.version, Some(old.replaced_at))))
@@ -263,7 +268,7 @@ impl Keys {
         revision: Revision,
     ) -> bool {
         let (first, _) = self.find_replaced(key, revision.max(self.compacted) + 1);
-        self.replaced.get(first + times - 1).is_some_and(|old| old.version.key() == key)
+        self.replaced_versions.get(first + times - 1).is_some_and(|old| old.version.key() == key)
     }
 
     /// Every version that a read or a watcher can still get from this state. Garbage collection

@@ -76,7 +76,8 @@ impl Keys {
             self.live_digest = self.live_digest.wrapping_add(new.digest());
             self.count_added(&new);
             if numbers.lease != 0 {
-                self.leased.insert(self.position_in_leased(&new), LeasedVersion(new.clone()));
+                self.leased_versions
+                    .insert(self.position_in_leased(&new), LeasedVersion(new.clone()));
             }
         }
 
@@ -109,10 +110,10 @@ impl Keys {
         debug_assert_eq!(slot, self.slot(new.key()).0, "a slot is outdated");
         let KeyPosition { position, key_exists: is_taken } = slot;
         match (is_taken, is_deletion) {
-            (true, false) => Some(self.live.replace(position, new.clone())),
-            (true, true) => Some(self.live.remove(position)),
+            (true, false) => Some(self.live_versions.replace(position, new.clone())),
+            (true, true) => Some(self.live_versions.remove(position)),
             (false, false) => {
-                self.live.insert(position, new.clone());
+                self.live_versions.insert(position, new.clone());
                 None
             }
             // A snapshot can begin with a deletion whose key was compacted away.
@@ -124,7 +125,7 @@ impl Keys {
     fn remove_from_indexes(&mut self, old: &Version) {
         self.live_digest = self.live_digest.wrapping_sub(old.digest());
         if old.lease() != 0 {
-            let LeasedVersion(removed) = self.leased.remove(self.position_in_leased(old));
+            let LeasedVersion(removed) = self.leased_versions.remove(self.position_in_leased(old));
             assert!(removed.key() == old.key(), "a key is missing from its lease");
         }
     }
@@ -141,13 +142,14 @@ impl Keys {
             return None;
         }
         let (position, _) = self.find_replaced(old.key(), at);
-        self.replaced.insert(position, ReplacedVersion { version: old.clone(), replaced_at: at });
+        self.replaced_versions
+            .insert(position, ReplacedVersion { version: old.clone(), replaced_at: at });
         Some(old.clone())
     }
 
     fn position_in_leased(&self, version: &Version) -> usize {
         let (lease, key) = (version.lease(), version.key());
-        let (position, _) = self.leased.search(|other| other.is_before(lease, key));
+        let (position, _) = self.leased_versions.search(|other| other.is_before(lease, key));
         position
     }
 

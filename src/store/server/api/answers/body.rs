@@ -44,7 +44,7 @@ impl ResponseReceiver {
         ResponseBody {
             source: Source::ResponseBuffer(self, ending),
             unauthenticated_call: None,
-            serving: None,
+            active_request: None,
         }
     }
 }
@@ -58,7 +58,7 @@ impl Drop for ResponseReceiver {
 pub struct ResponseBody {
     source: Source,
     unauthenticated_call: Option<Arc<UnauthenticatedCall>>,
-    serving: Option<ActiveRequest>,
+    active_request: Option<ActiveRequest>,
 }
 
 enum Source {
@@ -69,7 +69,11 @@ enum Source {
 
 impl From<Body> for ResponseBody {
     fn from(body: Body) -> ResponseBody {
-        ResponseBody { source: Source::Plain(body), unauthenticated_call: None, serving: None }
+        ResponseBody {
+            source: Source::Plain(body),
+            unauthenticated_call: None,
+            active_request: None,
+        }
     }
 }
 
@@ -89,7 +93,7 @@ impl ResponseBody {
 
     /// Keeps a connection of HTTP/1 from counting as idle until it has taken this whole body.
     pub fn keep_active(&mut self, serving: ActiveRequest) {
-        self.serving = Some(serving);
+        self.active_request = Some(serving);
     }
 
     fn chunk(&self, payload: Payload, origin: Option<ChunkOrigin>) -> Chunk {
@@ -97,7 +101,7 @@ impl ResponseBody {
             .unauthenticated_call
             .as_ref()
             .map(|unauthenticated_call| unauthenticated_call.count_unsent(payload.bytes()));
-        Chunk(Box::new(InFlightChunk { payload, sent_of_piece: 0, origin, _unauthenticated_bytes }))
+        Chunk(Box::new(InFlightChunk { payload, piece_offset: 0, origin, _unauthenticated_bytes }))
     }
 }
 
@@ -156,7 +160,7 @@ pub struct Chunk(Box<InFlightChunk>);
 struct InFlightChunk {
     payload: Payload,
     /// How many bytes of the payload's first piece have been sent.
-    sent_of_piece: usize,
+    piece_offset: usize,
     origin: Option<ChunkOrigin>,
     _unauthenticated_bytes: Option<UnsentBytes>,
 }
@@ -187,11 +191,11 @@ impl Drop for InFlightChunk {
 
 impl Buf for Chunk {
     fn remaining(&self) -> usize {
-        self.0.payload.bytes() - self.0.sent_of_piece
+        self.0.payload.bytes() - self.0.piece_offset
     }
 
     fn chunk(&self) -> &[u8] {
-        &self.0.payload.first[self.0.sent_of_piece..]
+        &self.0.payload.first[self.0.piece_offset..]
     }
 
     /// hyper puts the next buffer into the same write. So fill as many `slices` as possible, or the
@@ -223,9 +227,9 @@ impl Buf for Chunk {
         }
 
         let sending = &mut self.0;
-        sending.sent_of_piece += count;
-        while sending.payload.bytes() > 0 && sending.sent_of_piece >= sending.payload.first.len() {
-            sending.sent_of_piece -= sending.payload.first.len();
+        sending.piece_offset += count;
+        while sending.payload.bytes() > 0 && sending.piece_offset >= sending.payload.first.len() {
+            sending.piece_offset -= sending.payload.first.len();
             sending.free_piece();
         }
     }

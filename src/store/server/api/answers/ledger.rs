@@ -16,10 +16,10 @@ use super::response_buffer::{CallKind, ResponseBuffer};
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A client may read its streams in any order. So after this stall, a stream no longer holds back
 /// the other calls of its connection.
-const CONNECTION_BYPASS_STALL: Duration = Duration::from_secs(1);
+const STREAM_BYPASS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a client may stop reading if that delays only its own calls.
 const OWN_STALL_TIMEOUT: Duration = Duration::from_secs(30);
-const WARNING_PAUSE: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Accounts for the memory of all responses that a member's clients have not read yet.
 pub struct ResponseLedger {
@@ -33,7 +33,7 @@ pub struct ResponseLedger {
 }
 
 struct StallChecks {
-    last_at: Instant,
+    checked_at: Instant,
     warned_at: Option<Instant>,
 }
 
@@ -49,7 +49,7 @@ impl ResponseLedger {
             gates: PoolGates::for_member(),
             buffers_with_permit: Registry::new(),
             waiters: Registry::new(),
-            stall_check_lock: StallChecks { last_at: Instant::now(), warned_at: None }.into(),
+            stall_check_lock: StallChecks { checked_at: Instant::now(), warned_at: None }.into(),
         })
     }
 
@@ -62,16 +62,16 @@ impl ResponseLedger {
     pub(super) async fn evict_stalled(&self) -> ! {
         let mut looks = self.stall_check_lock.lock().await;
         loop {
-            sleep_until(looks.last_at + CHECK_INTERVAL).await;
-            let pause = std::mem::replace(&mut looks.last_at, Instant::now()).elapsed();
+            sleep_until(looks.checked_at + CHECK_INTERVAL).await;
+            let pause = std::mem::replace(&mut looks.checked_at, Instant::now()).elapsed();
             // If the member's process was paused, let its connections run first, so that they are
             // not mistaken for stalled.
-            if pause >= CONNECTION_BYPASS_STALL {
+            if pause >= STREAM_BYPASS_TIMEOUT {
                 continue;
             }
 
-            let has_reset = self.check_stalls(looks.last_at);
-            if has_reset && looks.warned_at.is_none_or(|at| at.elapsed() >= WARNING_PAUSE) {
+            let has_reset = self.check_stalls(looks.checked_at);
+            if has_reset && looks.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
                 looks.warned_at = Some(Instant::now());
                 tracing::warn!("unread answers take too much memory, so stalled streams are reset");
             }
@@ -83,7 +83,7 @@ impl ResponseLedger {
         let outlets =
             self.buffers_with_permit.items().into_iter().filter_map(|buffer| buffer.upgrade());
         let all = outlets.map(|buffer| StalledBuffer { stall: buffer.stall_duration(now), buffer });
-        let stalled = Vec::from_iter(all.filter(|it| it.stall >= CONNECTION_BYPASS_STALL));
+        let stalled = Vec::from_iter(all.filter(|it| it.stall >= STREAM_BYPASS_TIMEOUT));
 
         // gRPC libraries read the response of a unary call without being asked, so the order in
         // which a client uses those responses cannot block its connection.
@@ -92,11 +92,11 @@ impl ResponseLedger {
         }
 
         // A response waits for several pools at once, so freeing memory in one pool may be enough.
-        POOLS.into_iter().any(|pool| self.reset_in(pool, &stalled))
+        POOLS.into_iter().any(|pool| self.reset_stalled_streams(pool, &stalled))
     }
 
     /// Resets streams for the answers that wait for `pool`. Returns whether it has reset any.
-    fn reset_in(&self, pool: MemoryPool, stalled: &[StalledBuffer]) -> bool {
+    fn reset_stalled_streams(&self, pool: MemoryPool, stalled: &[StalledBuffer]) -> bool {
         let mut waiters = self.waiters.items();
         waiters.retain(|(wanted, _)| *wanted == pool);
         let has_stopped = |StalledBuffer { buffer, stall }: &&StalledBuffer| {

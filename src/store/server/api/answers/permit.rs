@@ -13,27 +13,27 @@ pub const UNCOUNTED_RESPONSE_BYTES: usize = 16 << 10;
 /// sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryPool {
-    position: usize,
+    index: usize,
     pub bytes: u64,
     max_response_bytes: u64,
 }
 
 /// The pool that is open to every answer.
 pub const COMMON_POOL: MemoryPool =
-    MemoryPool { position: 0, bytes: 192 << 20, max_response_bytes: u64::MAX };
+    MemoryPool { index: 0, bytes: 192 << 20, max_response_bytes: u64::MAX };
 
 /// An answer takes the first pool that has enough free memory, so the later pools stay free for as
 /// long as possible. Thus no answer waits because much larger answers are read slowly.
 pub const POOLS: [MemoryPool; 5] = [
     COMMON_POOL,
     // For a page of a list.
-    MemoryPool { position: 1, bytes: 32 << 20, max_response_bytes: 16 << 20 },
+    MemoryPool { index: 1, bytes: 32 << 20, max_response_bytes: 16 << 20 },
     // For the largest value.
-    MemoryPool { position: 2, bytes: 16 << 20, max_response_bytes: 2 << 20 },
+    MemoryPool { index: 2, bytes: 16 << 20, max_response_bytes: 2 << 20 },
     // For the events of a watcher that catches up.
-    MemoryPool { position: 3, bytes: 8 << 20, max_response_bytes: 512 << 10 },
+    MemoryPool { index: 3, bytes: 8 << 20, max_response_bytes: 512 << 10 },
     // For a usual value, or a part of a backup.
-    MemoryPool { position: 4, bytes: 8 << 20, max_response_bytes: 128 << 10 },
+    MemoryPool { index: 4, bytes: 8 << 20, max_response_bytes: 128 << 10 },
 ];
 
 /// The pools that are open to an answer with this many `bytes`.
@@ -55,7 +55,7 @@ impl PoolGates {
     }
 
     pub const fn of(&self, pool: MemoryPool) -> &Gate {
-        &self.0[pool.position]
+        &self.0[pool.index]
     }
 }
 
@@ -64,8 +64,8 @@ impl PoolGates {
 pub struct MemoryPermit {
     pub pool: MemoryPool,
     bytes: u64,
-    in_member: Option<AdmissionTicket>,
-    in_connection: Option<AdmissionTicket>,
+    member_ticket: Option<AdmissionTicket>,
+    connection_ticket: Option<AdmissionTicket>,
 }
 
 impl MemoryPermit {
@@ -76,7 +76,12 @@ impl MemoryPermit {
         in_member: AdmissionTicket,
         in_connection: AdmissionTicket,
     ) -> MemoryPermit {
-        MemoryPermit { pool, bytes, in_member: Some(in_member), in_connection: Some(in_connection) }
+        MemoryPermit {
+            pool,
+            bytes,
+            member_ticket: Some(in_member),
+            connection_ticket: Some(in_connection),
+        }
     }
 
     pub const fn bytes(&self) -> u64 {
@@ -85,21 +90,21 @@ impl MemoryPermit {
 
     pub fn resize(&mut self, bytes: u64) {
         self.bytes = bytes;
-        for ticket in self.in_member.iter_mut().chain(&mut self.in_connection) {
+        for ticket in self.member_ticket.iter_mut().chain(&mut self.connection_ticket) {
             ticket.set_cost(bytes);
         }
     }
 
     /// From now on, the permit no longer counts for the member.
     pub fn release_from_member(&mut self) {
-        self.in_member = None;
+        self.member_ticket = None;
     }
 
     /// From now on, a permit in the common pool no longer counts for its connection. The permits in
     /// the other pools still do, so that a single connection never fills those pools.
     pub fn release_from_connection(&mut self) {
         if self.pool == COMMON_POOL {
-            self.in_connection = None;
+            self.connection_ticket = None;
         }
     }
 }

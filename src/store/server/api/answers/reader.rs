@@ -20,7 +20,7 @@ const MAX_STALL_TIMEOUT: Duration = Duration::from_secs(20);
 const STALL_TIMEOUT_PER_BYTE_US: u64 = 10;
 /// A stream counts as skipped after it has missed this many rounds of its connection. h2 has
 /// several queues, so a stream whose window is open can miss a few rounds too.
-const MISSED_ROUNDS: usize = 8;
+const MAX_MISSED_ROUNDS: usize = 8;
 
 /// The protocol of a connection.
 pub enum Transport {
@@ -42,7 +42,7 @@ struct Progress {
     last_progress_at: Instant,
     /// When the latest rounds ended, the newest first. A round ends when the connection has sent a
     /// chunk that it got during that round, because that chunk has queued behind all other streams.
-    round_ends: [Instant; MISSED_ROUNDS],
+    round_ends: [Instant; MAX_MISSED_ROUNDS],
     /// How many bytes the connection has taken.
     bytes: u64,
 }
@@ -51,7 +51,7 @@ impl ClientReader {
     pub fn new(transport: Transport) -> ClientReader {
         let now = Instant::now();
         let progress =
-            Progress { last_progress_at: now, round_ends: [now; MISSED_ROUNDS], bytes: 0 };
+            Progress { last_progress_at: now, round_ends: [now; MAX_MISSED_ROUNDS], bytes: 0 };
         ClientReader { transport, progress: Mutex::new(progress) }
     }
 
@@ -74,7 +74,7 @@ impl ClientReader {
     /// How long a stream has been stalled, given that it last made progress at `moved_at`.
     pub fn stall_duration(&self, now: Instant, moved_at: Instant) -> Duration {
         let progress = locked(&self.progress);
-        let is_passed_over = moved_at < progress.round_ends[MISSED_ROUNDS - 1];
+        let is_passed_over = moved_at < progress.round_ends[MAX_MISSED_ROUNDS - 1];
         let since = if is_passed_over { moved_at } else { moved_at.max(progress.last_progress_at) };
         now.saturating_duration_since(since)
     }

@@ -21,12 +21,13 @@ pub fn to_protobuf(name: Name, json: &[u8]) -> Result<Vec<u8>, String> {
     // `MAX_DEPTH` bounds the recursion instead. The parser skips values without recursion.
     parser.disable_recursion_limit();
 
-    let parsed = Reader { expected: Expected::Request(name), depth: 0 }.deserialize(&mut parser);
+    let parsed =
+        Reader { expected: ExpectedValue::Request(name), depth: 0 }.deserialize(&mut parser);
     let encoded = parsed.and_then(|encoded| parser.end().map(|()| encoded));
-    encoded.map_err(|error| error.to_string())?.ok_or(NO_OBJECT)?.map(Vec::from)
+    encoded.map_err(|error| error.to_string())?.ok_or(NOT_AN_OBJECT)?.map(Vec::from)
 }
 
-const NO_OBJECT: &str = "must be an object";
+const NOT_AN_OBJECT: &str = "must be an object";
 
 /// A message inside more than this many others is read as empty. Each level of a transaction is two
 /// messages, and the store refuses a deeper transaction whatever it holds.
@@ -41,7 +42,7 @@ type Encoded = Option<Result<Buffer, String>>;
 
 /// The kind of value that the schema expects at the parser's position.
 #[derive(Clone, Copy)]
-enum Expected {
+enum ExpectedValue {
     /// A whole message with this name.
     Request(Name),
     /// One value of this field.
@@ -50,29 +51,29 @@ enum Expected {
     List(&'static Field),
 }
 
-impl Expected {
+impl ExpectedValue {
     /// Encodes a value that has no parts, or one whose parts are not wanted here.
     fn scalar(self, value: &Value) -> Encoded {
         Some(match self {
-            Expected::Item(field) if !SCHEMA.messages.contains_key(field.kind) => {
+            ExpectedValue::Item(field) if !SCHEMA.messages.contains_key(field.kind) => {
                 encode_scalar(field, value).map(Buffer::from)
             }
-            Expected::Request(_) | Expected::Item(_) => Err(NO_OBJECT.into()),
-            Expected::List(_) => Err("must be a list".into()),
+            ExpectedValue::Request(_) | ExpectedValue::Item(_) => Err(NOT_AN_OBJECT.into()),
+            ExpectedValue::List(_) => Err("must be a list".into()),
         })
     }
 
     fn is_integer(self) -> bool {
-        let Expected::Item(field) = self else { return false };
+        let ExpectedValue::Item(field) = self else { return false };
         matches!(field.kind, "int64" | "uint64") || SCHEMA.enums.contains_key(field.kind)
     }
 
     /// The fields, if a message is expected.
     fn fields(self) -> Option<&'static [Field]> {
         let name = match self {
-            Expected::Request(name) => name,
-            Expected::Item(field) => field.kind,
-            Expected::List(_) => return None,
+            ExpectedValue::Request(name) => name,
+            ExpectedValue::Item(field) => field.kind,
+            ExpectedValue::List(_) => return None,
         };
         SCHEMA.messages.get(name).map(Vec::as_slice)
     }
@@ -81,7 +82,7 @@ impl Expected {
 /// Reads the value at the parser's position.
 #[derive(Clone, Copy)]
 struct Reader {
-    expected: Expected,
+    expected: ExpectedValue,
     /// How many messages enclose the value.
     depth: usize,
 }
@@ -135,12 +136,12 @@ impl<'de> Visitor<'de> for Reader {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Encoded, A::Error> {
-        let Expected::List(field) = self.expected else {
+        let ExpectedValue::List(field) = self.expected else {
             IgnoredAny.visit_seq(items)?;
             return Ok(self.expected.scalar(&Value::Null));
         };
 
-        let item = Reader { expected: Expected::Item(field), ..self };
+        let item = Reader { expected: ExpectedValue::Item(field), ..self };
         let mut out = Buffer::new();
         while let Some(encoded) = items.next_element_seed(item)? {
             match encoded.or_else(|| item.expected.scalar(&Value::Null)) {
@@ -171,12 +172,12 @@ impl<'de> Visitor<'de> for Reader {
             };
             let field = &fields[place];
             let expected =
-                if field.is_list { Expected::List(field) } else { Expected::Item(field) };
+                if field.is_list { ExpectedValue::List(field) } else { ExpectedValue::Item(field) };
             values[place] = entries.next_value_seed(Reader { expected, depth: self.depth + 1 })?;
         }
 
         let message = join(fields, values);
-        let Expected::Item(field) = self.expected else { return Ok(Some(message)) };
+        let ExpectedValue::Item(field) = self.expected else { return Ok(Some(message)) };
         Ok(Some(message.map(|message| embed(field, message))))
     }
 }

@@ -19,7 +19,7 @@ use super::schema::Name;
 pub struct ObjectSplitter {
     max_bytes: usize,
     /// How many bytes of the current object were looked at.
-    scanned: usize,
+    scanned_bytes: usize,
     depth: usize,
     position: Position,
 }
@@ -35,7 +35,7 @@ enum Position {
 impl ObjectSplitter {
     /// Splits a body whose objects each have at most `max_bytes`.
     pub const fn new(max_bytes: usize) -> ObjectSplitter {
-        ObjectSplitter { max_bytes, scanned: 0, depth: 0, position: Position::Outside }
+        ObjectSplitter { max_bytes, scanned_bytes: 0, depth: 0, position: Position::Outside }
     }
 
     const fn scan(&mut self, byte: u8) {
@@ -57,20 +57,20 @@ impl Decoder for ObjectSplitter {
     type Error = io::Error;
 
     fn decode(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
-        if self.scanned == 0 {
+        if self.scanned_bytes == 0 {
             input.advance(input.len() - input.trim_ascii_start().len());
         }
-        while let Some(&byte) = input.get(self.scanned) {
-            self.scanned += 1;
-            if self.scanned > self.max_bytes {
+        while let Some(&byte) = input.get(self.scanned_bytes) {
+            self.scanned_bytes += 1;
+            if self.scanned_bytes > self.max_bytes {
                 let size = format!("more than {} bytes of JSON", self.max_bytes);
                 return Err(io::Error::new(io::ErrorKind::FileTooLarge, size));
             }
             self.scan(byte);
             // Anything but an object ends after its first byte, and the parser rejects it.
             if self.depth == 0 {
-                let object = input.split_to(self.scanned);
-                self.scanned = 0;
+                let object = input.split_to(self.scanned_bytes);
+                self.scanned_bytes = 0;
                 return Ok(Some(object));
             }
         }
@@ -80,10 +80,10 @@ impl Decoder for ObjectSplitter {
     /// Passes an incomplete last object on, so that the JSON parser reports what is wrong with it.
     fn decode_eof(&mut self, input: &mut BytesMut) -> io::Result<Option<BytesMut>> {
         let whole = self.decode(input)?;
-        if whole.is_some() || self.scanned == 0 {
+        if whole.is_some() || self.scanned_bytes == 0 {
             return Ok(whole);
         }
-        self.scanned = 0;
+        self.scanned_bytes = 0;
         Ok(Some(input.split()))
     }
 }

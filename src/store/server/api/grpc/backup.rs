@@ -31,7 +31,7 @@ const BLOB_BYTES: usize = 32 << 10;
 /// A backup whose reader has taken nothing for this long is ended, if it keeps old files.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limits the concurrent backups, because each holds a clone of the state and a thread.
-static BACKUPS: Semaphore = Semaphore::const_new(4);
+static BACKUP_PERMITS: Semaphore = Semaphore::const_new(4);
 
 /// Whether this member has no leader, and too few connections to get one.
 fn lacks_quorum(view: &View) -> bool {
@@ -107,7 +107,7 @@ pub async fn snapshot(
     if requests.has_failed() {
         return Ok(());
     }
-    let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
+    let _permit = BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?;
     let snapshot = take_snapshot(&api).await?.pin();
     // The state that admitted the call may have been older than the first user.
     access::check(&api, &snapshot.state, RequiredPermission::Root)?;
@@ -157,7 +157,7 @@ struct BackupReader<'a> {
     api: &'a Api,
     keys: &'a Keys,
     /// Whether a lost value may still be left out. The second pass must match the first.
-    may_leave_out: Cell<bool>,
+    may_omit_lost_values: Cell<bool>,
     /// The positions of the versions that are left out because their values are lost.
     omitted_positions: RefCell<BTreeSet<usize>>,
 }
@@ -172,7 +172,7 @@ impl BackupReader<'_> {
     fn load(&self, position: usize, version: &Version) -> Result<Option<KeyValue>, Error> {
         if !self.omitted_positions.borrow().contains(&position) {
             match RepairWait::new(&self.api.node).load(self.keys, version) {
-                Err(Error::Unreadable) if self.may_leave_out.get() => {}
+                Err(Error::Unreadable) if self.may_omit_lost_values.get() => {}
                 loaded => return loaded.map(Some),
             }
             self.omitted_positions.borrow_mut().insert(position);
@@ -199,15 +199,15 @@ fn send_backup(
         limits: state.limits.all().iter().map(|used| used.limit.clone()).collect(),
         is_closed: state.alarms.is_closed(),
     };
-    let may_leave_out = api.flags.backup_without_lost_values.into();
+    let may_omit_lost_values = api.flags.backup_without_lost_values.into();
     let reader = BackupReader {
         api,
         keys: &state.keys,
-        may_leave_out,
+        may_omit_lost_values,
         omitted_positions: RefCell::default(),
     };
     let layout = Layout::of(&head, reader.versions())?;
-    reader.may_leave_out.set(false);
+    reader.may_omit_lost_values.set(false);
     let mut remaining = layout.bytes() as usize;
     let mut hash = Context::new(&SHA256);
     // Single pages are much smaller than a message should be, so they are collected.

@@ -32,11 +32,11 @@ const OVERHEAD_BYTES: usize = 512 << 10;
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 // A lookup by text would parse this name again in each call.
-static HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
+static HAS_LEADER_HEADER: HeaderName = HeaderName::from_static("hasleader");
 
 /// Whether the client prefers an error to waiting for a leader.
 pub fn requires_leader(headers: &HeaderMap) -> bool {
-    headers.get(&HAS_LEADER).is_some_and(|value| value == "true")
+    headers.get(&HAS_LEADER_HEADER).is_some_and(|value| value == "true")
 }
 
 /// The largest gRPC message that this member reads from a user.
@@ -68,7 +68,7 @@ pub struct Call {
     /// The client prefers an error to waiting for a leader, because it can try another member.
     requires_leader: bool,
     is_go_client: bool,
-    learner_code: Code,
+    learner_refusal_code: Code,
     timeout: Option<Duration>,
 }
 
@@ -106,7 +106,7 @@ impl Call {
             method,
             requires_leader: requires_leader(headers),
             is_go_client,
-            learner_code: learner_code(go_client),
+            learner_refusal_code: learner_code(go_client),
             timeout: timeout_of(headers),
         };
         if method.operation == Operation::Login {
@@ -199,7 +199,7 @@ impl Call {
         }
         match (error, kind) {
             (Error::NotForLearner, CallKind::Unary) => {
-                Status::new(self.learner_code, error.to_string())
+                Status::new(self.learner_refusal_code, error.to_string())
             }
             // The call's account has the text that names the limit.
             (Error::PrefixFull | Error::PrefixTooFast, _) => {
@@ -245,7 +245,7 @@ impl Call {
         if let (CallKind::Unary, Some(timeout)) = (kind, self.timeout) {
             self.account.set_timeout(timeout);
         }
-        let series = (!self.api.profiler.is_off).then(|| self.method.series());
+        let series = (!self.api.profiler.is_disabled).then(|| self.method.series());
         CallMeter::start(series, self.timeout)
     }
 

@@ -27,7 +27,7 @@ const MIN_TTL: i64 = 2;
 /// The most renewals that wait for the leader. Further renewals wait in their connection, so they
 /// never use up the limit on waiting requests.
 const MAX_RENEWALS: usize = 4_096;
-static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
+static RENEWAL_PERMITS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
 /// A renewal takes a hundred times its size in memory until its response is sent. So each stream
 /// may have only this many unsent responses of its own, and all streams share a pool for more
 /// (rule R70).
@@ -89,7 +89,7 @@ pub async fn keep_alive(
                 room = own_unsent.clone().acquire_owned() => room,
                 room = SHARED_UNSENT_PERMITS.clone().acquire_owned() => room,
             };
-            let permit = RENEWALS.acquire().await;
+            let permit = RENEWAL_PERMITS.acquire().await;
             let renewal = CREDENTIALS.scope(CREDENTIALS.get(), renew(api.clone(), id));
             // The renewal runs in a task of its own, so it frees its permit even if the client
             // reads no responses.

@@ -112,7 +112,7 @@ async fn free_bytes(api: &Api) -> Option<u64> {
 }
 
 async fn defragment_once(api: &Api) -> Result<(), Error> {
-    api.node.tell_node(|node, _| node.defragment()).await;
+    api.node.post_to_node(|node, _| node.defragment()).await;
     loop {
         if let Some(result) = api.node.with_node(|node, _| node.defragmentation_result()).await? {
             return result;
@@ -149,6 +149,6 @@ pub async fn move_leader(api: Arc<Api>, request: MemberId) -> Result<(), Error> 
     if !view.configuration.voters.contains(rank) {
         return Err(Error::BadTransferee);
     }
-    api.node.tell_node(move |node, now| node.move_leader(now, rank)).await;
+    api.node.post_to_node(move |node, now| node.move_leader(now, rank)).await;
     api.node.wait_for_view(|view| view.leader == Some(rank)).await
 }

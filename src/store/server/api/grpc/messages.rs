@@ -22,7 +22,7 @@ pub trait CountedBody: hyper::body::Body<Data = Bytes, Error = Status> + Unpin {
 /// The messages in the body `B`, not decoded yet.
 pub struct Messages<B> {
     body: B,
-    unread: BytesMut,
+    unread_bytes: BytesMut,
     allows_gzip: bool,
     /// The limit for each message, both before and after it is unpacked.
     max_bytes: usize,
@@ -30,7 +30,7 @@ pub struct Messages<B> {
 
 impl<B: CountedBody> Messages<B> {
     pub fn new(body: B, allows_gzip: bool, max_bytes: usize) -> Messages<B> {
-        Messages { body, unread: BytesMut::new(), allows_gzip, max_bytes }
+        Messages { body, unread_bytes: BytesMut::new(), allows_gzip, max_bytes }
     }
 
     /// The next message; `None` if the client has ended or cancelled its call. Dropping this future
@@ -40,7 +40,7 @@ impl<B: CountedBody> Messages<B> {
         self.body.release();
         if !matches!(message, Ok(Some(_))) {
             // The stream may stay open until its client has read the last responses.
-            self.unread = BytesMut::new();
+            self.unread_bytes = BytesMut::new();
         }
         message?.map(|message| message.decompress(self.max_bytes)).transpose()
     }
@@ -52,9 +52,9 @@ impl<B: CountedBody> Messages<B> {
         let message = self.next_raw().await?;
         let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
         // Any further messages are ignored.
-        self.unread.clear();
+        self.unread_bytes.clear();
         while self.read_frame().await? {
-            self.unread.clear();
+            self.unread_bytes.clear();
         }
         message.decompress(self.max_bytes)
     }
@@ -74,19 +74,19 @@ impl<B: CountedBody> Messages<B> {
     async fn read_frame(&mut self) -> Result<bool, Status> {
         match self.body.frame().await {
             Some(Ok(frame)) => {
-                self.unread.extend_from_slice(&frame.into_data().unwrap_or_default());
+                self.unread_bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
                 Ok(true)
             }
             Some(Err(status)) if status.code() == Code::Cancelled => Ok(false),
             Some(Err(status)) => Err(status),
-            None if self.unread.is_empty() => Ok(false),
+            None if self.unread_bytes.is_empty() => Ok(false),
             None => Err(Status::internal("the request ends inside a message")),
         }
     }
 
     /// Takes the next message, if all of it has arrived.
     fn take(&mut self) -> Result<Option<RawMessage>, Status> {
-        let Some(&[flag, ref length @ ..]) = self.unread.first_chunk::<PREFIX_BYTES>() else {
+        let Some(&[flag, ref length @ ..]) = self.unread_bytes.first_chunk::<PREFIX_BYTES>() else {
             return Ok(None);
         };
         let is_packed = match flag {
@@ -101,15 +101,15 @@ impl<B: CountedBody> Messages<B> {
         }
         self.body.count(length);
         let size = PREFIX_BYTES + length;
-        if self.unread.len() < size {
-            self.unread.reserve(size - self.unread.len());
+        if self.unread_bytes.len() < size {
+            self.unread_bytes.reserve(size - self.unread_bytes.len());
             return Ok(None);
         }
-        let mut message = if self.unread.len() == size {
+        let mut message = if self.unread_bytes.len() == size {
             // An idle stream must not keep the buffer of its largest message.
-            std::mem::take(&mut self.unread)
+            std::mem::take(&mut self.unread_bytes)
         } else {
-            self.unread.split_to(size)
+            self.unread_bytes.split_to(size)
         };
         message.advance(PREFIX_BYTES);
         Ok(Some(RawMessage { bytes: message.freeze(), is_compressed: is_packed }))

@@ -14,11 +14,11 @@ use tonic::{Code, Status};
 use crate::telemetry::metrics::families::{CALL_SECONDS, CALLS_HANDLED, CALLS_STARTED};
 use crate::telemetry::metrics::{Latency, count_answer, histogram};
 
-static TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+static TIMEOUT_HEADER: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// The value of `grpc-timeout`: a number and a unit. A malformed one counts as none.
 pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get(&TIMEOUT)?.to_str().ok()?;
+    let text = headers.get(&TIMEOUT_HEADER)?.to_str().ok()?;
     let (count, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let unit = match unit {
         "H" => Duration::from_secs(3_600),
@@ -138,7 +138,7 @@ impl MethodSeries {
 pub struct CallMeter {
     /// The method's metrics. `None` if instrumentation is off.
     series: Option<&'static MethodSeries>,
-    began: Instant,
+    started_at: Instant,
     timeout: Option<Duration>,
     /// The call's status code. A call that is dropped before it has one was cancelled.
     code: OnceLock<Code>,
@@ -151,7 +151,7 @@ impl CallMeter {
         series.iter().for_each(|series| series.started.increment(1));
         CallMeter {
             series,
-            began: Instant::now(),
+            started_at: Instant::now(),
             timeout,
             code: OnceLock::new(),
             only_reads: AtomicBool::new(false),
@@ -166,7 +166,7 @@ impl CallMeter {
     /// Runs `call`, and drops it at the deadline.
     pub async fn run<T>(&self, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
         let result = match self.timeout {
-            Some(timeout) => timeout_at(self.began + timeout, call)
+            Some(timeout) => timeout_at(self.started_at + timeout, call)
                 .await
                 .unwrap_or_else(|_| Err(Status::deadline_exceeded("context deadline exceeded"))),
             None => call.await,
@@ -179,7 +179,7 @@ impl CallMeter {
 impl Drop for CallMeter {
     fn drop(&mut self) {
         let Some(series) = &self.series else { return };
-        let took = self.began.elapsed();
+        let took = self.started_at.elapsed();
         // The client's timer started before ours, so it usually cancels the call first.
         let has_timed_out = self.timeout.is_some_and(|timeout| took >= timeout / 10 * 9);
         let code = match self.code.get().copied().unwrap_or(Code::Cancelled) {

@@ -87,7 +87,8 @@ impl Route {
             }
             Handler::ServerStream(start) | Handler::BidiStream(start) => {
                 let reservation = reserve_for(CallKind::Stream);
-                let input = stream::Input { call, codec, body: request.into_body(), reservation };
+                let input =
+                    stream::HandlerInput { call, codec, body: request.into_body(), reservation };
                 Ok(Reply::Buffered(start(input)))
             }
             Handler::Unimplemented => {

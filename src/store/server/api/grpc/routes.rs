@@ -20,14 +20,14 @@ use Handler::*;
 /// How a method is served.
 #[derive(Clone, Copy)]
 pub enum Handler {
-    Unary(unary::Start),
-    ServerStream(stream::Start),
-    BidiStream(stream::Start),
+    Unary(unary::StartHandlerFn),
+    ServerStream(stream::StartHandlerFn),
+    BidiStream(stream::StartHandlerFn),
     Unimplemented,
 }
 
 /// The path and the handler, and then the fields of [`Method`].
-type Row = (
+type RouteRow = (
     &'static str,
     Handler,
     Permission,
@@ -39,7 +39,7 @@ type Row = (
 );
 
 #[rustfmt::skip]
-const TABLE: &[Row] = &[
+const ROUTE_TABLE: &[RouteRow] = &[
     ("/etcdserverpb.KV/Range", Unary(|it| it.pass_to(kv::range)),
         PerRequest, ReadsLocally, Short, Timed(Get), Operation::Range, None),
     ("/etcdserverpb.KV/RangeStream", ServerStream(|it| it.pass_to(range_stream::range_stream)),
@@ -167,7 +167,7 @@ const TABLE: &[Row] = &[
 ];
 
 /// The row for every other path.
-const UNKNOWN: Row =
+const UNKNOWN_METHOD: RouteRow =
     ("", Unimplemented, Root, RunsHandler, Short, NotCounted, Operation::Maintenance, None);
 
 /// A method with its handler.
@@ -180,14 +180,14 @@ impl Route {
     /// The route for a call of `path`.
     pub fn of(path: &str) -> &'static Route {
         static BY_PATH: LazyLock<FxHashMap<&str, Route>> = LazyLock::new(|| {
-            TABLE.iter().map(Route::new).map(|route| (route.method.path, route)).collect()
+            ROUTE_TABLE.iter().map(Route::new).map(|route| (route.method.path, route)).collect()
         });
-        static OTHER: LazyLock<Route> = LazyLock::new(|| Route::new(&UNKNOWN));
+        static UNKNOWN_ROUTE: LazyLock<Route> = LazyLock::new(|| Route::new(&UNKNOWN_METHOD));
 
-        BY_PATH.get(path).unwrap_or_else(|| &OTHER)
+        BY_PATH.get(path).unwrap_or_else(|| &UNKNOWN_ROUTE)
     }
 
-    fn new(row: &Row) -> Route {
+    fn new(row: &RouteRow) -> Route {
         let &(path, handler, permission, without_quorum, duration, counted, operation, act) = row;
         let shape = match handler {
             Unary(_) | Unimplemented => StreamingKind::Unary,

@@ -19,10 +19,10 @@ use crate::tasks::{self, BoxFuture};
 use crate::telemetry::metrics::SERIES;
 
 /// Starts a method's handler, and returns its stream of responses.
-pub type Start = fn(Input) -> ResponseReceiver;
+pub type StartHandlerFn = fn(HandlerInput) -> ResponseReceiver;
 
 /// A call whose streams are not open yet.
-pub struct Input {
+pub struct HandlerInput {
     pub call: Call,
     pub codec: Codec,
     pub body: Body,
@@ -31,7 +31,7 @@ pub struct Input {
 
 type Handler<Q, R, F> = fn(Arc<Api>, Requests<Q>, Responses<R>) -> F;
 
-impl Input {
+impl HandlerInput {
     /// Passes the streams to `handler`. The handler is dropped when the client disconnects.
     pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> ResponseReceiver
     where
@@ -39,7 +39,7 @@ impl Input {
         R: Message + 'static,
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let Input { call, codec, body, reservation } = self;
+        let HandlerInput { call, codec, body, reservation } = self;
         let failure = ReadFailure::default();
         let messages =
             codec.split(MeteredRequestBody::of_grpc(body, &call), call.max_message_bytes());

@@ -1,6 +1,6 @@
 //! Calls with one request and one response.
 //!
-//! Only [`Input`] knows a method's message types. The rest is compiled once for all methods.
+//! Only [`HandlerInput`] knows a method's message types. The rest is compiled once for all methods.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,13 +23,13 @@ use crate::tasks::BoxFuture;
 use crate::telemetry::metrics::SERIES;
 
 /// Decodes a method's request, and returns its handler's future.
-pub type Start = fn(Input) -> StartResult;
+pub type StartHandlerFn = fn(HandlerInput) -> StartResult;
 
 /// A handler that has not been polled yet, or the reason why its request is malformed.
-type StartResult = Result<BoxFuture<Result<Output, Error>>, Status>;
+type StartResult = Result<BoxFuture<Result<HandlerOutput, Error>>, Status>;
 
 /// A request that is not decoded yet.
-pub struct Input<'a> {
+pub struct HandlerInput<'a> {
     api: &'a Arc<Api>,
     reservation: &'a Arc<Reservation>,
     meter: &'a CallMeter,
@@ -37,19 +37,19 @@ pub struct Input<'a> {
 }
 
 /// A handler's response.
-pub struct Output {
+pub struct HandlerOutput {
     response: AnyResponse,
     bytes: usize,
 }
 
-impl Output {
-    fn new(response: impl Message + 'static) -> Output {
+impl HandlerOutput {
+    fn new(response: impl Message + 'static) -> HandlerOutput {
         let bytes = response.encoded_len();
-        Output { response: AnyResponse(Box::new(response)), bytes }
+        HandlerOutput { response: AnyResponse(Box::new(response)), bytes }
     }
 }
 
-impl Input<'_> {
+impl HandlerInput<'_> {
     /// Passes the request to `handler`.
     pub fn pass_to<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> StartResult
     where
@@ -87,7 +87,7 @@ impl Input<'_> {
         let reservation = self.reservation.clone();
         Ok(Box::pin(async move {
             loop {
-                let output = Output::new(handler(api.clone(), request.clone()).await?);
+                let output = HandlerOutput::new(handler(api.clone(), request.clone()).await?);
                 let bytes = output.bytes as u64;
                 if reservation.try_reserve(bytes) {
                     return Ok(output);
@@ -106,7 +106,7 @@ impl Input<'_> {
         F: Future<Output = Result<R, Error>> + Send + 'static,
     {
         let api = self.api.clone();
-        Ok(Box::pin(async move { Ok(Output::new(handler(api, request).await?)) }))
+        Ok(Box::pin(async move { Ok(HandlerOutput::new(handler(api, request).await?)) }))
     }
 }
 
@@ -114,7 +114,7 @@ impl Input<'_> {
 pub struct Unary<'a> {
     pub call: &'a Call,
     pub codec: Codec,
-    pub start: Start,
+    pub start: StartHandlerFn,
     pub reservation: Arc<Reservation>,
 }
 
@@ -140,7 +140,7 @@ impl Unary<'_> {
     }
 
     /// Handles the call within its deadline, and counts it in the metrics.
-    async fn run(&self, body: Body) -> Result<Output, Status> {
+    async fn run(&self, body: Body) -> Result<HandlerOutput, Status> {
         let meter = self.call.meter(CallKind::Unary);
         let handled = pin!(async {
             tokio::select! {
@@ -152,7 +152,7 @@ impl Unary<'_> {
         meter.run(handled).await
     }
 
-    async fn handle(&self, body: Body, meter: &CallMeter) -> Result<Output, Status> {
+    async fn handle(&self, body: Body, meter: &CallMeter) -> Result<HandlerOutput, Status> {
         let body = MeteredRequestBody::of_grpc(body, self.call);
         let mut requests = self.codec.split(body, self.call.max_message_bytes());
         let message =
@@ -164,7 +164,8 @@ impl Unary<'_> {
             return Err(self.call.status(Error::TooManyOps, CallKind::Unary));
         }
 
-        let handler = (self.start)(Input { api, reservation: &self.reservation, meter, message })?;
+        let handler =
+            (self.start)(HandlerInput { api, reservation: &self.reservation, meter, message })?;
         let served = pin!(self.call.serve(handler));
         let output = self.reservation.clone().scope(served).await;
         output.map_err(|error| self.call.status(error, CallKind::Unary))

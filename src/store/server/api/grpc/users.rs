@@ -40,8 +40,8 @@ pub async fn current(api: &Api) -> Result<State, Error> {
 /// The users and roles after the last entry of this member's log.
 async fn auth_at_log_end(api: &Api) -> Result<Arc<Auth>, Error> {
     /// Any client can trigger this with a login, so the result is cached for each end of the log.
-    static LAST: Mutex<Option<(Term, Index, Arc<Auth>)>> = Mutex::const_new(None);
-    let mut last = LAST.lock().await;
+    static CACHE: Mutex<Option<(Term, Index, Arc<Auth>)>> = Mutex::const_new(None);
+    let mut last = CACHE.lock().await;
     let end = api.node.with_node(|node, _| node.raft().log().last()).await?;
     if let Some((term, index, auth)) = &*last
         && (*term, *index) == (end.term, end.index)

@@ -27,7 +27,7 @@ pub struct WatchRequests {
     pending: VecDeque<WatchRequest>,
     /// The linearizable read that the pending requests wait for. It began after the last of them
     /// had arrived.
-    catching_up: Option<BoxFuture<()>>,
+    catch_up_read: Option<BoxFuture<()>>,
 }
 
 /// Brings this member up to date for new watchers, or else only for progress notifications.
@@ -39,7 +39,7 @@ async fn catch_up(api: Arc<Api>, has_new_watcher: bool) {
 
 impl WatchRequests {
     pub const fn new(api: Arc<Api>, requests: Requests<WatchRequest>) -> WatchRequests {
-        WatchRequests { api, requests, pending: VecDeque::new(), catching_up: None }
+        WatchRequests { api, requests, pending: VecDeque::new(), catch_up_read: None }
     }
 
     /// As [`Requests::next`]. A call that is cancelled loses nothing, so the stream can send events
@@ -56,11 +56,11 @@ impl WatchRequests {
             self.pending.push_back(request);
             self.take_arrived();
             let has_new_watcher = self.pending.iter().any(|request| request.create.is_some());
-            self.catching_up = Some(Box::pin(catch_up(self.api.clone(), has_new_watcher)));
+            self.catch_up_read = Some(Box::pin(catch_up(self.api.clone(), has_new_watcher)));
         }
-        if let Some(catching_up) = &mut self.catching_up {
+        if let Some(catching_up) = &mut self.catch_up_read {
             catching_up.await;
-            self.catching_up = None;
+            self.catch_up_read = None;
         }
         self.pending.pop_front()
     }

@@ -30,7 +30,7 @@ struct ForwardedWrite {
 struct AppendedWrite {
     request: u64,
     /// The span until the write's commit. `None` once the write is committed.
-    replicate: Option<Span>,
+    replication_span: Option<Span>,
 }
 
 /// The traced writes, mostly by their index.
@@ -39,9 +39,9 @@ pub struct TracedEntries {
     forwarded: VecDeque<ForwardedWrite>,
     appended: BTreeMap<Index, AppendedWrite>,
     /// The spans of the batches, by their last index.
-    batches: BTreeMap<Index, Span>,
-    unsynced: BTreeMap<Index, Span>,
-    committed: Index,
+    batch_spans: BTreeMap<Index, Span>,
+    sync_spans: BTreeMap<Index, Span>,
+    commit_index: Index,
 }
 
 fn insert_bounded<T>(map: &mut BTreeMap<Index, T>, index: Index, item: T) {
@@ -77,7 +77,7 @@ impl TracedEntries {
         insert_bounded(
             &mut self.appended,
             index,
-            AppendedWrite { request, replicate: Some(replicate) },
+            AppendedWrite { request, replication_span: Some(replicate) },
         );
     }
 
@@ -94,20 +94,21 @@ impl TracedEntries {
     fn await_sync(&mut self, node: &Node, index: Index, parent: &Parent) {
         let member = name_of(&node.state().members, node.raft().member());
         insert_bounded(
-            &mut self.unsynced,
+            &mut self.sync_spans,
             index,
             span_below!(parent, "sync", %member, index = index as i64),
         );
     }
 
     pub fn on_synced(&mut self, node: &Node) {
-        self.unsynced.retain(|index, _| Some(*index) > node.raft().synced_through());
+        self.sync_spans.retain(|index, _| Some(*index) > node.raft().synced_through());
     }
 
     /// This leader sends the entries from `first` to `last` together.
     pub fn on_batch(&mut self, first: Index, last: Index) {
         let writes = self.appended.range(first..).take_while(|(index, _)| **index <= last);
-        let writes = Vec::from_iter(writes.filter_map(|(_, write)| write.replicate.as_ref()));
+        let writes =
+            Vec::from_iter(writes.filter_map(|(_, write)| write.replication_span.as_ref()));
         if writes.is_empty() {
             return;
         }
@@ -118,7 +119,7 @@ impl TracedEntries {
             batch.follows_from(write);
             write.follows_from(&batch);
         }
-        insert_bounded(&mut self.batches, last, batch);
+        insert_bounded(&mut self.batch_spans, last, batch);
     }
 
     /// The traced writes among the entries at `indexes`.
@@ -126,18 +127,22 @@ impl TracedEntries {
         let traced = |(&index, write): (&Index, &AppendedWrite)| TracedWrite {
             request: write.request,
             index,
-            parent: write.replicate.as_ref().map(|it| Parent::of(it).header()).unwrap_or_default(),
-            is_committed: write.replicate.is_none(),
+            parent: write
+                .replication_span
+                .as_ref()
+                .map(|it| Parent::of(it).header())
+                .unwrap_or_default(),
+            is_committed: write.replication_span.is_none(),
         };
         self.appended.range(indexes).map(traced).collect()
     }
 
     /// The entries up to `through` are committed. The member `waited_for` has completed the quorum.
     pub fn on_committed(&mut self, through: Index, waited_for: &str) {
-        self.batches.retain(|last, _| *last > through);
-        let from = std::mem::replace(&mut self.committed, through).min(through);
+        self.batch_spans.retain(|last, _| *last > through);
+        let from = std::mem::replace(&mut self.commit_index, through).min(through);
         for (_, write) in self.appended.range_mut(from..=through) {
-            if let Some(replicate) = write.replicate.take() {
+            if let Some(replicate) = write.replication_span.take() {
                 replicate.record("waited_for", display(waited_for));
             }
         }

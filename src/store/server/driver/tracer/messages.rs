@@ -11,7 +11,7 @@ use crate::telemetry::account::name_of;
 use crate::telemetry::spans::{Parent, span_below, time_message};
 
 /// A rare type gets a sample after this time, so that a short report has its time too.
-const LONGEST_PAUSE: Micros = Micros::from_seconds(1);
+const MAX_SAMPLE_INTERVAL: Micros = Micros::from_seconds(1);
 
 /// A message that this member sends or receives.
 #[derive(Clone, Copy)]
@@ -25,20 +25,20 @@ pub struct TracedMessage {
 /// When the next message of one type is sampled: after so many others, or from this time on.
 #[derive(Clone, Copy, Default)]
 struct NextSample {
-    after: u64,
-    from: Micros,
+    messages_to_skip: u64,
+    due_at: Micros,
 }
 
 pub struct MessageSampler {
     /// One in this many messages is sampled. `None` if instrumentation is off.
-    every: Option<u64>,
+    sample_one_in: Option<u64>,
     /// The next sample for each side, kind, form and cause of a message.
-    next: [[[[NextSample; Cause::ALL.len()]; Form::COUNT]; Kind::ALL.len()]; 2],
+    next_samples: [[[[NextSample; Cause::ALL.len()]; Form::COUNT]; Kind::ALL.len()]; 2],
 }
 
 impl MessageSampler {
-    pub fn new(every: Option<u64>) -> MessageSampler {
-        MessageSampler { every, next: Default::default() }
+    pub fn new(sample_one_in: Option<u64>) -> MessageSampler {
+        MessageSampler { sample_one_in, next_samples: Default::default() }
     }
 
     fn should_sample(
@@ -46,14 +46,14 @@ impl MessageSampler {
         now: Micros,
         TracedMessage { side, kind, why, .. }: TracedMessage,
     ) -> bool {
-        let Some(every) = self.every else { return false };
-        let of_kind = &mut self.next[side as usize][kind as usize];
+        let Some(every) = self.sample_one_in else { return false };
+        let of_kind = &mut self.next_samples[side as usize][kind as usize];
         let next = &mut of_kind[why.form() as usize][why.cause() as usize];
-        if next.after > 0 && now < next.from {
-            next.after -= 1;
+        if next.messages_to_skip > 0 && now < next.due_at {
+            next.messages_to_skip -= 1;
             return false;
         }
-        *next = NextSample { after: every - 1, from: now + LONGEST_PAUSE };
+        *next = NextSample { messages_to_skip: every - 1, due_at: now + MAX_SAMPLE_INTERVAL };
         true
     }
 

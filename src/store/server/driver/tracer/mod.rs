@@ -40,7 +40,7 @@ pub struct Tracer {
     /// The record of the message that the node's next action sends.
     outgoing_record: Option<Record>,
     /// The member whose answer or whose sync the node is handling.
-    heard_from: Member,
+    input_source: Member,
     election: Option<Span>,
     compaction: Option<Span>,
     compacted: Revision,
@@ -75,7 +75,7 @@ impl Tracer {
             requests: Requests::default(),
             entries: TracedEntries::default(),
             outgoing_record: None,
-            heard_from: node.raft().member(),
+            input_source: node.raft().member(),
             election: None,
             compaction: None,
             compacted: node.state().keys.compacted(),
@@ -150,9 +150,9 @@ impl Tracer {
         match record.fact {
             Fact::Sent { .. } => self.outgoing_record = Some(*record),
             _ if !self.has_output => {}
-            Fact::Received { from, .. } => self.heard_from = from,
+            Fact::Received { from, .. } => self.input_source = from,
             Fact::Stored { .. } => {
-                self.heard_from = record.source;
+                self.input_source = record.source;
                 self.entries.on_synced(node);
             }
             Fact::Taken { request, index, .. } => {
@@ -170,7 +170,7 @@ impl Tracer {
         match event {
             Event::BatchSent { first, last } => self.entries.on_batch(first, last),
             Event::Committed { through } => {
-                self.entries.on_committed(through, &name(self.heard_from));
+                self.entries.on_committed(through, &name(self.input_source));
                 self.requests.on_committed(through);
             }
             Event::SteppedDown { .. } => self.entries = TracedEntries::default(),

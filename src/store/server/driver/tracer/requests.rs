@@ -24,17 +24,17 @@ enum RequestPhase {
 }
 
 struct Request {
-    stage: RequestPhase,
-    stage_span: Span,
+    phase: RequestPhase,
+    phase_span: Span,
     span: Span,
 }
 
 impl Request {
     fn begin(&mut self, stage: RequestPhase) {
-        self.stage = stage;
+        self.phase = stage;
         // The old stage must end first.
-        self.stage_span = Span::none();
-        self.stage_span = match stage {
+        self.phase_span = Span::none();
+        self.phase_span = match stage {
             RequestPhase::Queue => stage_of!(self.span, "queue"),
             RequestPhase::Commit(_) => stage_of!(self.span, "commit"),
             RequestPhase::Apply => stage_of!(self.span, "apply"),
@@ -50,13 +50,13 @@ pub struct Requests(BTreeMap<u64, Request>);
 impl Requests {
     pub fn add(&mut self, number: u64, kind: OperationKind, span: &Span) {
         if self.0.len() < MAX_REQUESTS {
-            let stage = if kind == OperationKind::Put {
+            let phase = if kind == OperationKind::Put {
                 RequestPhase::Queue
             } else {
                 RequestPhase::Confirm
             };
-            let mut request = Request { stage, stage_span: Span::none(), span: span.clone() };
-            request.begin(stage);
+            let mut request = Request { phase, phase_span: Span::none(), span: span.clone() };
+            request.begin(phase);
             self.0.insert(number, request);
         }
     }
@@ -65,10 +65,10 @@ impl Requests {
     /// continue their traces.
     pub fn on_forwarded(&mut self) -> Vec<TracedWrite> {
         let mut traced = Vec::new();
-        for (number, request) in self.0.iter_mut().filter(|(_, it)| it.stage == RequestPhase::Queue)
+        for (number, request) in self.0.iter_mut().filter(|(_, it)| it.phase == RequestPhase::Queue)
         {
             request.begin(RequestPhase::Commit(None));
-            let parent = Parent::of(&request.stage_span).header();
+            let parent = Parent::of(&request.phase_span).header();
             traced.push(TracedWrite { request: *number, parent, ..TracedWrite::default() });
         }
         traced
@@ -78,17 +78,17 @@ impl Requests {
     /// its stage.
     pub fn on_appended(&mut self, number: u64, index: Index) -> Option<Parent> {
         let request = self.0.get_mut(&number)?;
-        match request.stage {
+        match request.phase {
             RequestPhase::Queue => request.begin(RequestPhase::Commit(Some(index))),
-            RequestPhase::Commit(_) => request.stage = RequestPhase::Commit(Some(index)),
+            RequestPhase::Commit(_) => request.phase = RequestPhase::Commit(Some(index)),
             RequestPhase::Apply | RequestPhase::Confirm => return None,
         }
-        Some(Parent::of(&request.stage_span))
+        Some(Parent::of(&request.phase_span))
     }
 
     pub fn on_committed(&mut self, through: Index) {
         for request in self.0.values_mut() {
-            if matches!(request.stage, RequestPhase::Commit(Some(index)) if index <= through) {
+            if matches!(request.phase, RequestPhase::Commit(Some(index)) if index <= through) {
                 request.begin(RequestPhase::Apply);
             }
         }

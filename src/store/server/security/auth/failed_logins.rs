@@ -33,9 +33,9 @@ pub type Queue = Arc<Mutex<()>>;
 /// Why a password is not accepted.
 #[derive(Debug)]
 pub enum Refusal {
-    Wrong,
+    WrongPassword,
     /// This address and user have no guess left before this time.
-    Wait(Instant, Queue),
+    Throttled(Instant, Queue),
 }
 
 struct LoginFailures {
@@ -62,12 +62,12 @@ impl FailedLogins {
     ) -> Option<Refusal> {
         let record = self.0.get(login)?;
         if record.wrong_passwords.contains(&fingerprint) {
-            return Some(Refusal::Wrong);
+            return Some(Refusal::WrongPassword);
         }
         let allowed = if has_failed { MAX_GUESSES } else { MAX_GUESSES + RESERVED_GUESSES };
         let debt = record.guesses_expire_at.saturating_duration_since(now);
         let wait = debt.saturating_sub(GUESS_INTERVAL * (allowed - 1));
-        (!wait.is_zero()).then(|| Refusal::Wait(now + wait, record.queue.clone()))
+        (!wait.is_zero()).then(|| Refusal::Throttled(now + wait, record.queue.clone()))
     }
 
     /// Counts a password that was checked, and is wrong.

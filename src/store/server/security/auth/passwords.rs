@@ -99,10 +99,14 @@ impl Passwords {
         loop {
             match self.try_once(user, password, from).await? {
                 None => return Ok(()),
-                Some(Refusal::Wrong) => return Err(Error::AuthFailed),
-                Some(Refusal::Wait(..)) if from.has_failed() => return Err(Error::TooManyRequests),
-                Some(Refusal::Wait(until, _)) if turn.is_some() => sleep_until(until.into()).await,
-                Some(Refusal::Wait(_, queue)) => turn = Some(queue.lock_owned().await),
+                Some(Refusal::WrongPassword) => return Err(Error::AuthFailed),
+                Some(Refusal::Throttled(..)) if from.has_failed() => {
+                    return Err(Error::TooManyRequests);
+                }
+                Some(Refusal::Throttled(until, _)) if turn.is_some() => {
+                    sleep_until(until.into()).await
+                }
+                Some(Refusal::Throttled(_, queue)) => turn = Some(queue.lock_owned().await),
             }
         }
     }
@@ -140,7 +144,7 @@ impl Passwords {
             let name = printable(login.1.as_bytes());
             tracing::warn!("{} gave a wrong password for {name}", from.address);
             locked(&failed_logins).add(login, fingerprint, Instant::now());
-            Ok(Some(Refusal::Wrong))
+            Ok(Some(Refusal::WrongPassword))
         })
         .await
     }

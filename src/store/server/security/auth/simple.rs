@@ -39,7 +39,7 @@ pub struct SimpleTokens {
 
 /// The size of one record in the token file: a signature, and the time of its last use in
 /// nanoseconds.
-const USE_BYTES: usize = SHA256_OUTPUT_LEN + size_of::<u64>();
+const USE_RECORD_BYTES: usize = SHA256_OUTPUT_LEN + size_of::<u64>();
 
 /// A random key for the signatures of a whole cluster.
 pub fn new_key() -> Result<Bytes, Error> {
@@ -83,7 +83,7 @@ impl SimpleTokens {
     /// Takes over the uses that an earlier process has seen.
     pub fn restore_uses(&self, bytes: &[u8], now: Duration) {
         let mut used_at = locked(&self.used_at);
-        for one in bytes.chunks_exact(USE_BYTES) {
+        for one in bytes.chunks_exact(USE_RECORD_BYTES) {
             let (signature, time) = one.split_last_chunk().expect("a use ends with its time");
             let time = Duration::from_nanos(u64::from_le_bytes(*time));
             // A damaged time in the future would keep its token valid for ever.

@@ -228,7 +228,7 @@ fn wrong_passwords_block_one_address_for_one_user_for_a_while() {
     let root = login(1, "root");
     let waits = |failed_logins: &FailedLogins, login, has_failed, seconds| {
         let now = start + Duration::from_secs(seconds);
-        matches!(failed_logins.refusal(login, 99, has_failed, now), Some(Refusal::Wait(..)))
+        matches!(failed_logins.refusal(login, 99, has_failed, now), Some(Refusal::Throttled(..)))
     };
     for number in 0..10 {
         assert!(!waits(&failed_logins, &root, true, 0));

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use laconic_common::Failure;
 use laconic_common::tls::algorithms::provider;
 use laconic_common::tls::verify::{AllowedNames, TrustedAuthorities, Verifier};
-use laconic_common::tls::{Pair, client_config, der, files};
+use laconic_common::tls::{CertificateAndKey, client_config, der, files};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 use tokio_rustls::rustls::crypto::CryptoProvider;
@@ -32,7 +32,7 @@ pub struct TlsConfigs {
     /// Each file with certificates, and when it is valid.
     pub validity_periods: Vec<(String, der::Validity)>,
     /// When each file was last changed before it was read.
-    modified: Vec<Option<SystemTime>>,
+    modification_times: Vec<Option<SystemTime>>,
     /// Why newer files could not be read.
     failure: Option<String>,
 }
@@ -48,22 +48,22 @@ impl TlsConfigs {
 }
 
 /// The TLS files and options from the flags, for one kind of connection.
-struct Sources {
+struct TlsSources {
     /// The member's certificate. Without one, `is_auto` lets the member make its own.
-    own: Option<Pair>,
+    certificate_pair: Option<CertificateAndKey>,
     is_auto: bool,
     /// Another certificate for the connections that this member opens.
-    dialling_pair: Option<Pair>,
-    authorities: Option<PathBuf>,
-    revoked: Option<PathBuf>,
-    allowed: AllowedNames,
+    dialling_pair: Option<CertificateAndKey>,
+    ca_file: Option<PathBuf>,
+    crl_file: Option<PathBuf>,
+    allowed_names: AllowedNames,
     provider: Arc<CryptoProvider>,
 }
 
 /// The certificates for clients, or those for members.
 pub struct Tls {
-    sources: Sources,
-    loaded: Mutex<TlsConfigs>,
+    sources: TlsSources,
+    configs: Mutex<TlsConfigs>,
 }
 
 impl Tls {
@@ -72,13 +72,13 @@ impl Tls {
         if flags.client_cert_auth && flags.trusted_ca_file.is_none() {
             return Err(Failure::input("--client-cert-auth", "needs --trusted-ca-file"));
         }
-        let sources = Sources {
-            own: flags.cert_file.clone().zip(flags.key_file.clone()),
+        let sources = TlsSources {
+            certificate_pair: flags.cert_file.clone().zip(flags.key_file.clone()),
             is_auto: flags.auto_tls,
             dialling_pair: None,
-            authorities: flags.trusted_ca_file.clone(),
-            revoked: flags.client_crl_file.clone(),
-            allowed: AllowedNames {
+            ca_file: flags.trusted_ca_file.clone(),
+            crl_file: flags.client_crl_file.clone(),
+            allowed_names: AllowedNames {
                 common_names: flags.client_cert_allowed_cn.clone(),
                 hosts: flags.client_cert_allowed_hostname.clone(),
             },
@@ -92,16 +92,16 @@ impl Tls {
         if flags.peer_client_cert_auth && flags.peer_cert_file.is_none() {
             return Err(Failure::input("--peer-client-cert-auth", "needs --peer-cert-file"));
         }
-        let sources = Sources {
-            own: flags.peer_cert_file.clone().zip(flags.peer_key_file.clone()),
+        let sources = TlsSources {
+            certificate_pair: flags.peer_cert_file.clone().zip(flags.peer_key_file.clone()),
             is_auto: flags.peer_auto_tls,
             dialling_pair: flags
                 .peer_client_cert_file
                 .clone()
                 .zip(flags.peer_client_key_file.clone()),
-            authorities: flags.peer_trusted_ca_file.clone(),
-            revoked: flags.peer_crl_file.clone(),
-            allowed: AllowedNames {
+            ca_file: flags.peer_trusted_ca_file.clone(),
+            crl_file: flags.peer_crl_file.clone(),
+            allowed_names: AllowedNames {
                 common_names: flags.peer_cert_allowed_cn.clone(),
                 hosts: flags.peer_cert_allowed_hostname.clone(),
             },
@@ -111,13 +111,13 @@ impl Tls {
     }
 
     /// Loads `sources`; `None` if TLS is off. Messages name the flags that start with `prefix`.
-    fn new(sources: Sources, prefix: &str) -> Result<Option<Arc<Tls>>, Failure> {
-        let restricts = sources.revoked.is_some() || !sources.allowed.allows_all();
-        if restricts && sources.authorities.is_none() {
+    fn new(sources: TlsSources, prefix: &str) -> Result<Option<Arc<Tls>>, Failure> {
+        let restricts = sources.crl_file.is_some() || !sources.allowed_names.allows_all();
+        if restricts && sources.ca_file.is_none() {
             let cause = "must be set, or allowed names and revocation lists would have no effect";
             return Err(Failure::input(format!("{prefix}trusted-ca-file"), cause));
         }
-        match (&sources.own, sources.is_auto) {
+        match (&sources.certificate_pair, sources.is_auto) {
             (None, false) => return Ok(None),
             (None, true) => {
                 tracing::warn!("{prefix}auto-tls encrypts, but proves nobody's identity")
@@ -127,14 +127,14 @@ impl Tls {
             }
             (Some(_), false) => {}
         }
-        Ok(Some(Arc::new(Tls { loaded: Mutex::new(sources.load()?), sources })))
+        Ok(Some(Arc::new(Tls { configs: Mutex::new(sources.load()?), sources })))
     }
 
     /// The current settings. While the files are invalid, the previous ones stay in use.
     pub fn current(&self) -> TlsConfigs {
-        let modified = self.sources.modified();
-        let mut loaded = locked(&self.loaded);
-        if loaded.modified != modified {
+        let modified = self.sources.modification_times();
+        let mut loaded = locked(&self.configs);
+        if loaded.modification_times != modified {
             match self.sources.load() {
                 Ok(new) => *loaded = new,
                 // A change of the file's owner or mode can fix the error without a new modification
@@ -176,11 +176,14 @@ fn generate() -> Option<Arc<CertifiedKey>> {
     Some(CertifiedKey::new(vec![certificate], key).into())
 }
 
-impl Sources {
-    fn modified(&self) -> Vec<Option<SystemTime>> {
-        let pairs =
-            self.own.iter().chain(&self.dialling_pair).flat_map(|(chain, key)| [chain, key]);
-        let all = pairs.chain(&self.authorities).chain(&self.revoked);
+impl TlsSources {
+    fn modification_times(&self) -> Vec<Option<SystemTime>> {
+        let pairs = self
+            .certificate_pair
+            .iter()
+            .chain(&self.dialling_pair)
+            .flat_map(|(chain, key)| [chain, key]);
+        let all = pairs.chain(&self.ca_file).chain(&self.crl_file);
         all.map(|path| path.metadata().ok()?.modified().ok()).collect()
     }
 
@@ -191,11 +194,12 @@ impl Sources {
         };
         // A chain expires when its first certificate does. Of several authorities, one valid one is
         // enough.
-        let chains = self.own.iter().chain(&self.dialling_pair).map(|(chain, _)| chain);
+        let chains =
+            self.certificate_pair.iter().chain(&self.dialling_pair).map(|(chain, _)| chain);
         let chains =
             chains.map(|path| (path, periods_in(path).min_by_key(|validity| validity.until)));
         let trusted = self
-            .authorities
+            .ca_file
             .iter()
             .map(|it| (it, periods_in(it).max_by_key(|validity| validity.until)));
         let known = chains.chain(trusted).filter_map(|(path, validity)| Some((path, validity?)));
@@ -204,18 +208,19 @@ impl Sources {
 
     fn load(&self) -> Result<TlsConfigs, Failure> {
         // The times are taken first, so that a change during the reading is noticed later.
-        let modified = self.modified();
-        let read = |(chain, key): &Pair| files::identity(chain, key);
-        let own = match &self.own {
+        let modification_times = self.modification_times();
+        let read = |(chain, key): &CertificateAndKey| files::identity(chain, key);
+        let own = match &self.certificate_pair {
             Some(pair) => read(pair)?,
             None => {
                 generate().ok_or_else(|| Failure::environment("--auto-tls", "no random key"))?
             }
         };
         let calling = self.dialling_pair.as_ref().map_or(Ok(own.clone()), read)?;
-        let trust =
-            |path| TrustedAuthorities::load(path, self.revoked.as_deref(), self.allowed.clone());
-        let verifier = Verifier::new(self.authorities.as_deref().map(trust).transpose()?);
+        let trust = |path| {
+            TrustedAuthorities::load(path, self.crl_file.as_deref(), self.allowed_names.clone())
+        };
+        let verifier = Verifier::new(self.ca_file.as_deref().map(trust).transpose()?);
         let client = client_config(self.provider.clone(), verifier.clone(), Some(calling))?;
         let mut server = ServerConfig::builder_with_provider(self.provider.clone())
             .with_safe_default_protocol_versions()
@@ -230,7 +235,7 @@ impl Sources {
             acceptor: Arc::new(server).into(),
             connector: Arc::new(client).into(),
             validity_periods: self.validity_periods(),
-            modified,
+            modification_times,
             failure: None,
         })
     }

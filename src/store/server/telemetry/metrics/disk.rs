@@ -10,7 +10,7 @@ use crate::tasks::locked;
 /// The latest measurements of the member's disk.
 #[derive(Clone, Copy, Default)]
 pub struct DiskFigures {
-    pub room: Option<Room>,
+    pub space: Option<Room>,
     pub lost_values: u64,
     /// The damaged files since the start of the process, including those that the start has found.
     pub damaged_files: u64,
@@ -21,7 +21,7 @@ pub struct DiskFigures {
 }
 
 static FIGURES: Mutex<DiskFigures> = Mutex::new(DiskFigures {
-    room: None,
+    space: None,
     lost_values: 0,
     damaged_files: 0,
     lacks_room_for_snapshot: false,
@@ -35,7 +35,7 @@ impl DiskFigures {
 
     pub fn set_measured(room: Option<Room>, lost_values: u64) {
         let mut figures = locked(&FIGURES);
-        figures.room = room;
+        figures.space = room;
         figures.lost_values = lost_values;
     }
 

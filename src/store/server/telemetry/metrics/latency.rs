@@ -11,13 +11,14 @@ use laconic_records::MonotonicClock;
 /// Shorter times get no exemplar, so that the usual request takes no lock.
 const MIN_EXEMPLAR_LATENCY: Duration = Duration::from_millis(10);
 /// Under load, a whole batch of requests ends within this time. One exemplar of them is enough.
-const SAME_BATCH: Micros = Micros::from_millis(1);
+const MIN_EXEMPLAR_INTERVAL: Micros = Micros::from_millis(1);
 
 static CLOCK: OnceLock<MonotonicClock> = OnceLock::new();
 
 thread_local! {
     /// When this thread last kept an exemplar, and its sample.
-    static LAST: Cell<(Micros, Duration)> = const { Cell::new((Micros(0), Duration::ZERO)) };
+    static LAST_EXEMPLAR: Cell<(Micros, Duration)> =
+        const { Cell::new((Micros(0), Duration::ZERO)) };
 }
 
 /// Gives exemplars the time on this `clock`, which the member's records use too.
@@ -36,12 +37,12 @@ impl Latency {
             return;
         }
         let Some(now) = CLOCK.get().map(MonotonicClock::now) else { return };
-        let (last_at, last) = LAST.get();
+        let (last_at, last) = LAST_EXEMPLAR.get();
         let is_similar = (last / 2..last * 2).contains(&took);
-        if is_similar && now < last_at + SAME_BATCH {
+        if is_similar && now < last_at + MIN_EXEMPLAR_INTERVAL {
             return;
         }
-        LAST.set((now, took));
+        LAST_EXEMPLAR.set((now, took));
         let unix_seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
         self.0.set_exemplar(took, ("at_us", now.0.to_string()), unix_seconds);
     }

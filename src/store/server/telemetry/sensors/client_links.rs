@@ -33,12 +33,12 @@ pub struct ClientLinkStats {
     pub abrupt_closes: Vec<(IpAddr, Duration)>,
 }
 
-static OBSERVED: Mutex<ClientLinkStats> =
+static CLIENT_LINK_STATS: Mutex<ClientLinkStats> =
     Mutex::new(ClientLinkStats { links: BTreeMap::new(), abrupt_closes: Vec::new() });
 
 /// Takes the statistics since the last call.
 pub fn take() -> ClientLinkStats {
-    std::mem::take(&mut locked(&OBSERVED))
+    std::mem::take(&mut locked(&CLIENT_LINK_STATS))
 }
 
 /// Counts the calls on one connection that stay open, such as watches.
@@ -101,7 +101,7 @@ impl MeasuredStream {
         }
         client.measured_at = client.active_at;
         let figures = client.meter.take(&self.stream);
-        let links = &mut locked(&OBSERVED).links;
+        let links = &mut locked(&CLIENT_LINK_STATS).links;
         if links.len() < MAX_ADDRESSES || links.contains_key(&client.address) {
             links.entry(client.address).or_default().merge(&figures);
         }
@@ -110,7 +110,7 @@ impl MeasuredStream {
     fn on_closed(&self) {
         let Some(client) = self.client.as_ref().filter(|it| it.streams.count() > 0) else { return };
         let silence = client.active_at.elapsed();
-        let cuts = &mut locked(&OBSERVED).abrupt_closes;
+        let cuts = &mut locked(&CLIENT_LINK_STATS).abrupt_closes;
         if silence >= ORDERLY_CLOSE_TIME && cuts.len() < MAX_ABRUPT_CLOSES {
             cuts.push((client.address, silence));
         }

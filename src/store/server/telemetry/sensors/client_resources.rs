@@ -17,7 +17,7 @@ const MAX_HOLDERS: usize = 3;
 /// A stream is late if it has not been up to date for this many times the latency goal.
 const LATE_STREAM_FACTOR: u64 = 20;
 /// A client that takes a batch of events this quickly is reading.
-const QUICK_SEND: Micros = Micros::from_millis(50);
+const MAX_UNBLOCKED_SEND_TIME: Micros = Micros::from_millis(50);
 
 /// The backlog of a watch stream that is not up to date.
 #[derive(Clone, Copy)]
@@ -32,12 +32,12 @@ struct StreamDelay {
 }
 
 #[derive(Default)]
-struct State {
+struct ResourceState {
     amount: u64,
     /// The key prefix of most of the counted items, found by the Boyer-Moore majority vote, and its
     /// lead over the others.
     prefix: Box<[u8]>,
-    lead: u64,
+    majority_vote_count: u64,
     delay: Option<StreamDelay>,
     /// The revision up to which a watcher with a future start gets no event, and since when a
     /// watcher has been so far ahead.
@@ -46,7 +46,7 @@ struct State {
     streams: Option<OpenStreams>,
 }
 
-impl State {
+impl ResourceState {
     /// How far this stream is behind at `revision`, if it is. The client's names are left empty.
     fn lateness(&self, now: Micros, revision: Revision) -> Option<LateStream> {
         if let Some((skipped, since)) = self.future_start.filter(|(skipped, _)| *skipped > revision)
@@ -75,7 +75,7 @@ impl State {
 struct Entry {
     resource_kind: ResourceKind,
     client: Arc<str>,
-    state: Mutex<State>,
+    state: Mutex<ResourceState>,
 }
 
 /// The connections, watchers and other resources that clients hold in a member.
@@ -98,7 +98,7 @@ pub struct ResourceSnapshot {
     pub late_streams: Vec<LateStream>,
     pub late_watchers: u64,
     /// The connection with the most open streams.
-    pub most_streams: Holder,
+    pub busiest_connection: Holder,
     /// The certificate of a connected client that expires first.
     pub client_certificate: Option<(String, Validity)>,
 }
@@ -137,9 +137,9 @@ impl ClientResources {
                 snapshot.client_certificate = Some((printable(entry.client.as_bytes()), validity));
             }
             let amount = state.streams.as_ref().map_or(0, OpenStreams::count).into();
-            if amount > snapshot.most_streams.amount {
+            if amount > snapshot.busiest_connection.amount {
                 let who = printable(entry.client.as_bytes());
-                snapshot.most_streams = Holder { who, amount, ..Holder::default() };
+                snapshot.busiest_connection = Holder { who, amount, ..Holder::default() };
             }
             let late = state.lateness(now, revision);
             if let Some(late) = late.filter(|it| it.late_us >= LATE_STREAM_FACTOR * latency_goal.0)
@@ -185,11 +185,11 @@ impl ResourceGuard {
         let mut state = locked(&self.entry.state);
         state.amount += 1;
         if *state.prefix == *prefix {
-            state.lead += 1;
-        } else if state.lead == 0 {
+            state.majority_vote_count += 1;
+        } else if state.majority_vote_count == 0 {
             state.prefix = prefix.into();
         } else {
-            state.lead -= 1;
+            state.majority_vote_count -= 1;
         }
     }
 
@@ -231,7 +231,7 @@ impl ResourceGuard {
         let delay = &mut locked(&self.entry.state).delay;
         *delay = delay.and_then(|delay| {
             let took = now.since(delay.sending_since?);
-            let is_behind = has_more || took > QUICK_SEND;
+            let is_behind = has_more || took > MAX_UNBLOCKED_SEND_TIME;
             is_behind.then_some(StreamDelay {
                 blocked_time: delay.blocked_time + took,
                 sending_since: None,

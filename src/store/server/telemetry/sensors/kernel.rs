@@ -39,9 +39,9 @@ fn number_in_column(text: &str, place: usize) -> u64 {
 /// Replaces the log's counts in `spent` with all fsyncs and all writes of this process. The kernel
 /// counts whole pages, which is what wears the disk. The first call sets the zero point.
 pub fn count_disk_writes(spent: &mut Spent) {
-    static AT_START: OnceLock<u64> = OnceLock::new();
+    static WRITTEN_AT_START: OnceLock<u64> = OnceLock::new();
     let written = number_after_name(&read("/proc/self/io"), "write_bytes:").unwrap_or(0);
-    let since_start = written.saturating_sub(*AT_START.get_or_init(|| written));
+    let since_start = written.saturating_sub(*WRITTEN_AT_START.get_or_init(|| written));
     // A file system in memory counts nothing.
     spent.bytes_written = spent.bytes_written.max(since_start);
     spent.syncs = laconic_wal::syncs() + HISTORY_SYNCS.load(Ordering::Relaxed);
@@ -120,19 +120,19 @@ impl Counters {
 
 /// Reads the CPU and memory statistics of this process.
 pub struct ProcessStatsReader {
-    before: Counters,
+    previous_counters: Counters,
 }
 
 impl ProcessStatsReader {
     pub fn new() -> ProcessStatsReader {
-        ProcessStatsReader { before: Counters::read(&read("/proc/self/cgroup")) }
+        ProcessStatsReader { previous_counters: Counters::read(&read("/proc/self/cgroup")) }
     }
 
     /// The figures since the last call, and the memory.
     pub fn take(&mut self) -> (Processor, Level) {
         let cgroup_list = read("/proc/self/cgroup");
-        let before = std::mem::replace(&mut self.before, Counters::read(&cgroup_list));
-        let now = &self.before;
+        let before = std::mem::replace(&mut self.previous_counters, Counters::read(&cgroup_list));
+        let now = &self.previous_counters;
         let waited = now.run_queue_ns.iter().map(|(thread, waited)| {
             waited.saturating_sub(before.run_queue_ns.get(thread).copied().unwrap_or(0))
         });

@@ -40,7 +40,7 @@ struct NodeFigures {
 pub struct Meters {
     /// The writes of the log, and the jobs on the thread that applies entries.
     pub syncs: Mutex<WorkMeter>,
-    pub applying: Mutex<WorkMeter>,
+    pub apply_jobs: Mutex<WorkMeter>,
     pub client_resources: Arc<ClientResources>,
     pub locks: Locks,
     node: Mutex<NodeFigures>,
@@ -67,7 +67,7 @@ impl Meters {
         let figures = NodeFigures { reading: NodeReading::of(node, now), longest_turn: Micros(0) };
         let meters = Meters {
             syncs: Mutex::default(),
-            applying: Mutex::default(),
+            apply_jobs: Mutex::default(),
             client_resources: Arc::default(),
             locks: Locks::default(),
             node: Mutex::new(figures),
@@ -132,7 +132,7 @@ impl Meters {
 
     /// The syncs and the apply jobs since the last call.
     pub fn take_work(&self, now: Micros) -> (Work, Work) {
-        (locked(&self.syncs).take(now), locked(&self.applying).take(now))
+        (locked(&self.syncs).take(now), locked(&self.apply_jobs).take(now))
     }
 
     /// The members that this one calls from now on are told of `event`.

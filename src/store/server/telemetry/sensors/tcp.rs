@@ -8,11 +8,11 @@ use nix::sys::socket::sockopt::Get;
 use nix::{getsockopt_impl, libc, sockopt_impl};
 
 /// The first 160 bytes of `struct tcp_info`, as words.
-type Words = [u32; 40];
+type TcpInfoWords = [u32; 40];
 
-sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Words, Buffer);
+sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, TcpInfoWords, Buffer);
 
-/// The positions of the fields in [`Words`].
+/// The positions of the fields in [`TcpInfoWords`].
 const ROUND_TRIP_US: usize = 17;
 const RETRANSMISSIONS: usize = 25;
 /// This counter has two words, and only its changes matter.
@@ -21,15 +21,15 @@ const BYTES_UNSENT: usize = 36;
 const DATA_SEGMENTS: usize = 39;
 
 /// Takes as many bytes as the kernel has, and leaves the others zero. An old kernel or an emulator
-/// has fewer than [`Words`], at which nix's own buffer panics.
+/// has fewer than [`TcpInfoWords`], at which nix's own buffer panics.
 struct Buffer {
-    words: Words,
+    words: TcpInfoWords,
     length: libc::socklen_t,
 }
 
-impl Get<Words> for Buffer {
+impl Get<TcpInfoWords> for Buffer {
     fn uninit() -> Buffer {
-        Buffer { words: [0; 40], length: size_of::<Words>() as libc::socklen_t }
+        Buffer { words: [0; 40], length: size_of::<TcpInfoWords>() as libc::socklen_t }
     }
 
     fn ffi_ptr(&mut self) -> *mut libc::c_void {
@@ -41,19 +41,19 @@ impl Get<Words> for Buffer {
     }
 
     #[expect(unsafe_code, reason = "the trait has this signature; the body is safe")]
-    unsafe fn assume_init(self) -> Words {
+    unsafe fn assume_init(self) -> TcpInfoWords {
         self.words
     }
 }
 
 /// Reads the changes in one connection's TCP statistics.
 pub struct TcpMeter {
-    before: Words,
+    previous_info: TcpInfoWords,
 }
 
 impl TcpMeter {
     pub fn new(socket: &impl AsFd) -> TcpMeter {
-        let mut meter = TcpMeter { before: [0; 40] };
+        let mut meter = TcpMeter { previous_info: [0; 40] };
         // The handshake is no traffic of the link.
         meter.take(socket);
         meter
@@ -62,7 +62,7 @@ impl TcpMeter {
     /// The figures of its `socket` since the last call.
     pub fn take(&mut self, socket: &impl AsFd) -> Link {
         let Ok(now) = getsockopt(socket, TcpInfo) else { return Link::default() };
-        let before = std::mem::replace(&mut self.before, now);
+        let before = std::mem::replace(&mut self.previous_info, now);
         let added = |place: usize| u64::from(now[place].wrapping_sub(before[place]));
         let is_measured = added(BYTES_ACKNOWLEDGED) > 0;
         Link {

@@ -36,8 +36,8 @@ const FRAME_BYTES: usize = 5;
 const MAX_ANSWER_BYTES: usize = 64 << 10;
 /// A batch is sent again for this long, as in etcd. The pause between two attempts doubles.
 const RETRY_TIME: Duration = Duration::from_secs(60);
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(500);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
@@ -156,7 +156,7 @@ pub struct Collector {
     destination: Destination,
     resource: ResourceAttributesWithSchema,
     /// How many spans wait in the processor's queue.
-    queued: Arc<AtomicUsize>,
+    queued_spans: Arc<AtomicUsize>,
     link: Mutex<CollectorConnection>,
     runtime: Runtime,
 }
@@ -172,13 +172,13 @@ impl Collector {
     pub fn new(
         destination: Destination,
         resource: &Resource,
-        queued: Arc<AtomicUsize>,
+        queued_spans: Arc<AtomicUsize>,
     ) -> io::Result<Collector> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         Ok(Collector {
             destination,
             resource: resource.into(),
-            queued,
+            queued_spans,
             link: Mutex::default(),
             runtime,
         })
@@ -219,10 +219,10 @@ impl Collector {
 
 impl SpanExporter for Collector {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
-        self.queued.fetch_sub(batch.len(), Ordering::Relaxed);
+        self.queued_spans.fetch_sub(batch.len(), Ordering::Relaxed);
         let spans = batch.len() as u64;
         let message = self.encode(batch);
-        let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let (began, mut pause) = (Instant::now(), INITIAL_RETRY_DELAY);
         let rejected = loop {
             match self.try_export(message.clone()) {
                 Outcome::Accepted { rejected } => break rejected.min(spans),
@@ -236,7 +236,7 @@ impl SpanExporter for Collector {
                 }
             }
             std::thread::sleep(pause);
-            pause = LONGEST_PAUSE.min(2 * pause);
+            pause = MAX_RETRY_DELAY.min(2 * pause);
         };
         count("ok", spans - rejected);
         count("rejected", rejected);

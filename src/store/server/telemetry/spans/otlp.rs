@@ -32,7 +32,7 @@ const SHUTDOWN_EXPORT_TIMEOUT: Duration = Duration::from_millis(300);
 #[derive(Debug)]
 struct Queue {
     batches: BatchSpanProcessor,
-    queued: Arc<AtomicUsize>,
+    queued_spans: Arc<AtomicUsize>,
 }
 
 impl SpanProcessor for Queue {
@@ -44,10 +44,10 @@ impl SpanProcessor for Queue {
         if !span.span_context.is_sampled() {
             return;
         }
-        if self.queued.fetch_add(1, Ordering::Relaxed) < MAX_QUEUED_SPANS {
+        if self.queued_spans.fetch_add(1, Ordering::Relaxed) < MAX_QUEUED_SPANS {
             self.batches.on_end(span);
         } else {
-            self.queued.fetch_sub(1, Ordering::Relaxed);
+            self.queued_spans.fetch_sub(1, Ordering::Relaxed);
             count("dropped", 1);
         }
     }
@@ -77,8 +77,8 @@ impl Provider {
             .with_service_name(flags.distributed_tracing_service_name.clone())
             .with_attribute(KeyValue::new("service.instance.id", instance.clone()))
             .build();
-        let queued = Arc::new(AtomicUsize::new(0));
-        let collector = Collector::new(destination, &resource, queued.clone())?;
+        let queued_spans = Arc::new(AtomicUsize::new(0));
+        let collector = Collector::new(destination, &resource, queued_spans.clone())?;
         let batches = BatchConfigBuilder::default()
             .with_max_queue_size(MAX_QUEUED_SPANS)
             .with_scheduled_delay(EXPORT_INTERVAL);
@@ -86,7 +86,7 @@ impl Provider {
         // The member has sampled already, so that other work costs no span at all.
         let provider = SdkTracerProvider::builder()
             .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
-            .with_span_processor(Queue { batches: processor.build(), queued });
+            .with_span_processor(Queue { batches: processor.build(), queued_spans });
         Ok(Provider(provider.build()))
     }
 

@@ -34,7 +34,7 @@ const MAX_QUEUED_EVENTS: i64 = 20_000;
 const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records in one trace event. Such an event has 9 kB, so it fits into the smallest file.
 const MAX_RECORDS_IN_EVENT: usize = 100;
-const END: &str = "\n]\n";
+const FILE_TRAILER: &str = "\n]\n";
 
 /// The present Unix time.
 pub fn unix_time() -> Micros {
@@ -45,10 +45,10 @@ pub fn unix_time() -> Micros {
 struct Files {
     path: PathBuf,
     /// The beginning of each file. It is known once the library has started its clock.
-    head: Arc<OnceLock<String>>,
+    file_header: Arc<OnceLock<String>>,
     max_bytes_each: u64,
-    /// The present file, and its length without [`END`]. Only the first event opens one, so a start
-    /// that is refused leaves the files of a running member alone.
+    /// The present file, and its length without [`FILE_TRAILER`]. Only the first event opens one,
+    /// so a start that is refused leaves the files of a running member alone.
     current_file: Option<(File, u64)>,
 }
 
@@ -58,22 +58,22 @@ impl Files {
             fs::rename(&self.path, self.path.with_extension("previous.json"))?;
         }
         let mut file = File::create(&self.path)?;
-        let head = self.head.wait();
-        file.write_all(format!("{head}{END}").as_bytes())?;
+        let head = self.file_header.wait();
+        file.write_all(format!("{head}{FILE_TRAILER}").as_bytes())?;
         Ok((file, head.len() as u64))
     }
 
     /// Appends `events`, which each begin with a comma. If that fails, only they are lost.
     fn append(&mut self, events: &str) -> io::Result<()> {
-        let text = format!("{events}{END}");
+        let text = format!("{events}{FILE_TRAILER}");
         let present = match self.current_file.take() {
             Some(it) if it.1 + text.len() as u64 <= self.max_bytes_each => it,
             _ => self.begin_next()?,
         };
         let (file, length) = self.current_file.insert(present);
         if let Err(error) = file.write_all_at(text.as_bytes(), *length) {
-            file.set_len(*length + END.len() as u64)?;
-            file.write_all_at(END.as_bytes(), *length)?;
+            file.set_len(*length + FILE_TRAILER.len() as u64)?;
+            file.write_all_at(FILE_TRAILER.as_bytes(), *length)?;
             return Err(error);
         }
         *length += events.len() as u64;
@@ -85,21 +85,21 @@ impl Files {
 /// because the library's thread would panic.
 struct Writer {
     files: Files,
-    unwritten: Vec<u8>,
+    buffer: Vec<u8>,
     relabeller: Relabeller,
-    queued: Arc<AtomicI64>,
+    queued_events: Arc<AtomicI64>,
     has_warned: bool,
 }
 
 impl Writer {
     fn write_first(&mut self, bytes: usize) {
-        let lines = Vec::from_iter(self.unwritten.drain(..bytes));
+        let lines = Vec::from_iter(self.buffer.drain(..bytes));
         let mut events = String::new();
         for line in String::from_utf8_lossy(&lines).lines() {
             // The other lines have a bracket, or name a thread, which has no track here.
             let event = serde_json::from_str::<Value>(line.trim_end_matches(',')).ok();
             let Some(event) = event.filter(|event| event.get("ts").is_some()) else { continue };
-            self.queued.fetch_sub(1, Ordering::Relaxed);
+            self.queued_events.fetch_sub(1, Ordering::Relaxed);
             for event in self.relabeller.relabel(event) {
                 events += &format!(",\n{event}");
             }
@@ -135,14 +135,14 @@ impl Writer {
 
 impl Write for Writer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.unwritten.extend(bytes);
-        self.write_first(self.unwritten.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
+        self.buffer.extend(bytes);
+        self.write_first(self.buffer.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
         Ok(bytes.len())
     }
 
     /// The library flushes only between events.
     fn flush(&mut self) -> io::Result<()> {
-        self.write_first(self.unwritten.len());
+        self.write_first(self.buffer.len());
         self.write_records();
         Ok(())
     }
@@ -165,8 +165,12 @@ pub fn open(
     tempfile::tempfile_in(directory)?;
     let path = directory.join(format!("{}.json", name.replace('/', "_")));
     let head = Arc::new(OnceLock::new());
-    let files =
-        Files { path, head: head.clone(), max_bytes_each: max_bytes / 2, current_file: None };
+    let files = Files {
+        path,
+        file_header: head.clone(),
+        max_bytes_each: max_bytes / 2,
+        current_file: None,
+    };
 
     let queued = Arc::new(AtomicI64::new(0));
     let counted = queued.clone();
@@ -180,9 +184,9 @@ pub fn open(
     };
     let writer = Writer {
         files,
-        unwritten: Vec::new(),
+        buffer: Vec::new(),
         relabeller: Relabeller::default(),
-        queued: queued.clone(),
+        queued_events: queued.clone(),
         has_warned: false,
     };
     let (layer, guard) = ChromeLayerBuilder::new()

@@ -22,7 +22,7 @@ pub struct MemberTrace {
     /// The member's name.
     pub name: String,
     /// The Unix time from which the spans count. Version 0.3.0 did not write it, nor any records.
-    pub started: Option<Micros>,
+    pub started_at: Option<Micros>,
     /// The names that the member knew, by rank.
     pub names: Vec<String>,
     /// The records' times are Unix times.
@@ -61,8 +61,8 @@ impl Event {
 #[derive(Default)]
 struct Tree {
     /// The names of the open spans, and when they began, in nanoseconds.
-    open: Vec<(String, u64)>,
-    closed: Vec<ClosedSpan>,
+    open_spans: Vec<(String, u64)>,
+    closed_spans: Vec<ClosedSpan>,
 }
 
 impl MemberTrace {
@@ -98,14 +98,14 @@ impl MemberTrace {
     }
 
     fn begin(Event { name, args, .. }: Event) -> Option<MemberTrace> {
-        let started = match name.as_str() {
+        let started_at = match name.as_str() {
             MEMBER => Some(Micros(args["started_us"].as_u64().filter(|it| *it < MAX_TIME_US)?)),
             "process_name" => None,
             _ => return None,
         };
         Some(MemberTrace {
             name: args["name"].as_str()?.to_owned(),
-            started,
+            started_at,
             names: Vec::new(),
             records: Vec::new(),
             spans: Vec::new(),
@@ -120,7 +120,7 @@ impl MemberTrace {
         match event.ph.as_str() {
             "M" if event.name == RECORDS => self.add_records(&event.args)?,
             _ if event.cat == MESSAGE => {}
-            "b" => trees.entry(event.id).or_default().open.push((event.name, at_ns)),
+            "b" => trees.entry(event.id).or_default().open_spans.push((event.name, at_ns)),
             "e" => self.close(event, at_ns, trees),
             _ => {}
         }
@@ -130,14 +130,14 @@ impl MemberTrace {
     fn close(&mut self, event: Event, at_ns: u64, trees: &mut HashMap<Value, Tree>) {
         // The span may have begun in the file before this one.
         let Some(tree) = trees.get_mut(&event.id) else { return };
-        let Some(place) = tree.open.iter().rposition(|(name, _)| *name == event.name) else {
+        let Some(place) = tree.open_spans.iter().rposition(|(name, _)| *name == event.name) else {
             return;
         };
-        let (name, began_ns) = tree.open.remove(place);
+        let (name, began_ns) = tree.open_spans.remove(place);
         let name = message_label(&name, &event.args).unwrap_or(name);
-        tree.closed.push(ClosedSpan { name, fields: event.args, time: began_ns..at_ns });
-        if tree.open.is_empty() {
-            self.spans.extend(trees.remove(&event.id).map(|tree| tree.closed));
+        tree.closed_spans.push(ClosedSpan { name, fields: event.args, time: began_ns..at_ns });
+        if tree.open_spans.is_empty() {
+            self.spans.extend(trees.remove(&event.id).map(|tree| tree.closed_spans));
         }
     }
 
