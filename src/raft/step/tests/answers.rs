@@ -127,15 +127,15 @@ fn r13_a_refusal_is_news_only_if_it_answers_what_was_sent_since_the_last_one() {
     assert_eq!(questions[0].previous.index, 5);
     let of_three = Hint { term: 3, first: 4, last: 5 };
     let trusted = Event::Trusted { member: LAST };
-    let out = leading.on_leader_heard(LAST, refusal(&questions[0], of_three));
+    let out = leading.receive(LAST, refusal(&questions[0], of_three));
     assert!(events(&out).contains(&trusted));
     let next = appends(&out);
     assert_eq!((next.len(), next[0].previous.index), (1, 3), "none of term 3 agrees");
     for late in &questions {
-        let out = leading.on_leader_heard(LAST, refusal(late, of_three));
+        let out = leading.receive(LAST, refusal(late, of_three));
         assert_eq!(out, [], "round {}", late.round);
     }
-    let out = leading.on_leader_heard(LAST, refusal(&next[0], Hint { term: 2, first: 2, last: 3 }));
+    let out = leading.receive(LAST, refusal(&next[0], Hint { term: 2, first: 2, last: 3 }));
     let last = appends(&out);
     assert_eq!((last.len(), last[0].previous.index), (1, 1), "none of term 2 agrees");
     assert!(!events(&out).contains(&trusted), "it was trusted already");

@@ -11,7 +11,7 @@ use crate::types::MemberSet;
 #[test]
 fn r28_a_second_candidacy_in_vain_asks_each_of_the_silent_once() {
     let says_yes = |driven: &mut Driven, from: u8| {
-        driven.on_leader_heard(Member(from), pre_vote_reply((0, 1), true, Cause::Campaign, None));
+        driven.receive(Member(from), pre_vote_reply((0, 1), true, Cause::Campaign, None));
     };
     let mut driven = Driven::standing(5, direct(), 1);
     says_yes(&mut driven, 3);
@@ -30,7 +30,7 @@ fn r28_a_replica_that_met_a_quorum_asks_as_if_for_the_first_time() {
     let mut driven = Driven::standing(5, direct(), 1);
     for from in [2, 3] {
         let request = pre_vote(1, (0, 0), Cause::Campaign);
-        driven.on_leader_heard(Member(from), request);
+        driven.receive(Member(from), request);
     }
     while !asked(&driven.next()).contains(&Cause::Campaign) {}
     assert_eq!(retries(&mut driven), [4; 3]);
@@ -49,7 +49,7 @@ fn elected(mut driven: Driven) -> (Driven, Vec<Append>) {
     for _ in 0..2 {
         let yes = [2, 3].map(|rank| (Member(rank), driven.yes()));
         for (from, message) in yes {
-            let out = driven.on_leader_heard(from, message);
+            let out = driven.receive(from, message);
             if driven.raft.is_leader() {
                 return (driven, appends(&out));
             }
@@ -98,7 +98,7 @@ fn r18_a_failed_candidate_campaigns_when_a_shorter_log_asks() {
     let mut driven = follower(5, direct(), append(1, 2));
     until_it_stands(&mut driven);
     retries_until_silent(&mut driven);
-    let out = driven.on_leader_heard(Member(4), pre_vote(2, (1, 1), Cause::Campaign));
+    let out = driven.receive(Member(4), pre_vote(2, (1, 1), Cause::Campaign));
     assert_eq!(answers(&out), [(4, 1, false)]);
     let before = driven.now;
     let mut causes = asked(&out);
@@ -154,7 +154,7 @@ fn r18_a_candidate_with_a_shorter_log_is_refused_at_once_and_replaced() {
         let mut driven = follower(5, direct(), append(1, 2));
         for (from, index) in requests {
             let last = (u64::from(*index > 0), *index);
-            let out = driven.on_leader_heard(Member(*from), pre_vote(2, last, Cause::Campaign));
+            let out = driven.receive(Member(*from), pre_vote(2, last, Cause::Campaign));
             let no = (*index < 2).then_some((*from, 1, false));
             assert_eq!(answers(&out), no.into_iter().collect::<Vec<_>>(), "{requests:?}");
         }
@@ -177,7 +177,7 @@ fn r18_a_candidate_with_a_shorter_log_is_refused_at_once_and_replaced() {
 #[test]
 fn r28_a_pre_vote_for_a_term_that_has_begun_is_refused_at_once_and_names_the_leader() {
     let mut driven = follower(5, direct(), append(1, 2));
-    let out = driven.on_leader_heard(Member(2), pre_vote(1, (0, 0), Cause::Campaign));
+    let out = driven.receive(Member(2), pre_vote(1, (0, 0), Cause::Campaign));
     let Some(Output::Send { message: Message::PreVoteReply(reply), .. }) = out.first() else {
         panic!("{out:?}");
     };
@@ -191,7 +191,7 @@ fn r28_a_replica_that_learns_of_a_leader_of_a_later_term_asks_that_one() {
     let cases = [(Some(Member(3)), true), (Some(Member(0)), false), (None, false)];
     for (leader, expected) in cases {
         let mut driven = Driven::standing(5, direct(), 1);
-        driven.on_leader_heard(Member(2), pre_vote_reply((7, 1), false, Cause::Campaign, leader));
+        driven.receive(Member(2), pre_vote_reply((7, 1), false, Cause::Campaign, leader));
         assert_eq!(driven.raft.core.term, 7);
         let at = driven.now;
         let is_asked = asked(&driven.next()) == [Cause::Inquiry] && driven.now == at;
@@ -208,10 +208,7 @@ fn r28_a_replica_without_a_leader_in_its_term_asks_the_one_that_a_refusal_names(
     let is_asked = |known: Option<Member>, term| {
         let mut driven = Driven::standing(3, direct(), 1);
         (driven.raft.core.term, driven.raft.core.term_state.leader) = (4, known);
-        driven.on_leader_heard(
-            OTHER,
-            pre_vote_reply((term, 5), false, Cause::Campaign, Some(Member(2))),
-        );
+        driven.receive(OTHER, pre_vote_reply((term, 5), false, Cause::Campaign, Some(Member(2))));
         let at = driven.now;
         asked(&driven.next()) == [Cause::Inquiry] && driven.now == at
     };
@@ -245,13 +242,9 @@ fn r25_of_two_that_have_just_asked_for_the_last_time_the_lower_rank_goes_on() {
     retries_until_silent(&mut driven);
     let other = pre_vote(2, (0, 0), Cause::Retry);
     driven.now += ms(2);
-    assert_eq!(answers(&driven.on_leader_heard(Member(4), other.clone())), [(4, 1, false)]);
+    assert_eq!(answers(&driven.receive(Member(4), other.clone())), [(4, 1, false)]);
     driven.now += ms(2);
-    assert_eq!(
-        answers(&driven.on_leader_heard(Member(4), other)),
-        [(4, 1, true)],
-        "nobody has answered"
-    );
+    assert_eq!(answers(&driven.receive(Member(4), other)), [(4, 1, true)], "nobody has answered");
 }
 
 /// Rule R28: after a grant from a member that it has not met, it immediately asks those that it has
@@ -261,7 +254,7 @@ fn r28_when_somebody_else_says_yes_to_a_repeated_candidacy_the_others_are_asked_
     let mut driven = Driven::standing(5, direct(), 1);
     let says_yes = |driven: &mut Driven, from: u8| {
         let yes = driven.yes();
-        driven.on_leader_heard(Member(from), yes);
+        driven.receive(Member(from), yes);
     };
     says_yes(&mut driven, 3);
     retries_until_silent(&mut driven);
@@ -283,13 +276,12 @@ fn r28_a_leader_that_says_it_leads_no_more_is_asked_like_the_others() {
     let mut driven = follower(5, direct(), append(1, 0));
     until_it_stands(&mut driven);
     retries_until_silent(&mut driven);
-    driven.on_leader_heard(Member(4), pre_vote(2, (0, 0), Cause::Campaign));
+    driven.receive(Member(4), pre_vote(2, (0, 0), Cause::Campaign));
     let mut out = Vec::new();
     while !asked(&out).contains(&Cause::Campaign) {
         out = driven.next();
         if asked(&out) == [Cause::Inquiry] {
-            out =
-                driven.on_leader_heard(OTHER, pre_vote_reply((1, 2), false, Cause::Inquiry, None));
+            out = driven.receive(OTHER, pre_vote_reply((1, 2), false, Cause::Inquiry, None));
         }
     }
     let to = |output: &Output| match output {
@@ -317,6 +309,23 @@ fn r25_the_last_retry_comes_before_the_next_candidacy() {
     }
 }
 
+/// The first retry is delayed, because the voters check the old leader before they reply. With this
+/// resend timeout, that delay alone would outlast the election timeout.
+#[test]
+fn r25_the_first_retry_comes_before_the_next_candidacy() {
+    let tuning = Tuning {
+        election_timeout_min_us: 300_000,
+        election_timeout_max_us: 301_000,
+        resend_timeout_us: 140_000,
+        inquiries: 4,
+        ..direct()
+    };
+    let mut driven = follower(5, tuning, append(1, 0));
+    until_it_stands(&mut driven);
+
+    assert_eq!(asked(&driven.next()), [Cause::Retry; 4]);
+}
+
 /// The members that `out` sends requests for votes or pre-votes to.
 fn asked_members(out: &[Output]) -> Vec<u8> {
     let to = |output: &Output| match output {
@@ -342,7 +351,7 @@ fn r28_whom_it_has_said_yes_to_it_has_met_and_the_silent_leader_is_still_spared(
     driven.raft.role = Role::Follower;
     driven.raft.core.term_state.reachable = None;
     for from in [2, 3] {
-        let out = driven.on_leader_heard(Member(from), pre_vote(2, (0, 0), Cause::Campaign));
+        let out = driven.receive(Member(from), pre_vote(2, (0, 0), Cause::Campaign));
         assert_eq!(answers(&out), [(from, 1, true)]);
     }
     assert_eq!(
@@ -366,10 +375,7 @@ fn r28_whom_it_has_said_yes_to_it_has_met_and_the_silent_leader_is_still_spared(
 #[test]
 fn r28_a_leader_that_is_named_is_not_asked_by_who_asks_none() {
     let mut driven = Driven::standing(5, unasked(), 1);
-    driven.on_leader_heard(
-        Member(2),
-        pre_vote_reply((7, 1), false, Cause::Campaign, Some(Member(3))),
-    );
+    driven.receive(Member(2), pre_vote_reply((7, 1), false, Cause::Campaign, Some(Member(3))));
     assert_eq!((driven.raft.core.term, driven.raft.leader()), (7, None));
     assert!(driven.raft.core.term_state.leader_check.is_none());
 }

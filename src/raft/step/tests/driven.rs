@@ -36,7 +36,7 @@ impl Driven {
     /// `member` grants its request.
     pub fn is_granted_by(&mut self, member: Member) {
         let message = yes(&self.raft);
-        self.on_leader_heard(member, message);
+        self.receive(member, message);
     }
 
     /// A yes to what it asks for.
@@ -77,7 +77,7 @@ impl Driven {
         out
     }
 
-    pub fn on_leader_heard(&mut self, from: Member, message: Message) -> Vec<Output> {
+    pub fn receive(&mut self, from: Member, message: Message) -> Vec<Output> {
         self.step(Input::Message { from, message })
     }
 
@@ -126,7 +126,7 @@ impl Driven {
     /// All hops of `append` accept it, and the last one replies.
     pub fn answer(&mut self, append: &Append) -> Vec<Output> {
         let last = append.route.iter().last().expect("a hop");
-        self.on_leader_heard(last, Message::AppendReply(acceptance(append)))
+        self.receive(last, Message::AppendReply(acceptance(append)))
     }
 
     /// Sets its long-term loss estimate to `lost` in `of` messages.

@@ -48,7 +48,7 @@ pub(super) fn append(round: Round, entries: usize) -> Append {
 pub(super) fn follower(count: u8, tuning: Tuning, heard: Append) -> Driven {
     let mut driven = Driven::new(count, tuning, 1);
     driven.now = ms(500);
-    driven.on_leader_heard(OTHER, Message::Append(heard));
+    driven.receive(OTHER, Message::Append(heard));
     assert_eq!(driven.raft.leader(), Some(OTHER));
     driven
 }
@@ -122,7 +122,7 @@ fn r25_after_a_late_yes_the_others_are_asked_once_more_a_resend_timeout_later() 
         assert_eq!(asked(&driven.next()), [Cause::Retry; 4]);
     }
     driven.now += ms(1);
-    driven.on_leader_heard(Member(3), pre_vote_reply((0, 1), true, Cause::Retry, None));
+    driven.receive(Member(3), pre_vote_reply((0, 1), true, Cause::Retry, None));
     assert_eq!(driven.raft.deadline(), driven.now + ms(3));
     assert_eq!(retries(&mut driven), [3]);
 }
@@ -133,7 +133,7 @@ fn only_an_answer_to_the_first_request_of_a_candidacy_is_a_round_trip() {
     let mut driven = Driven::standing(5, direct(), 1);
     for (from, cause) in [(1, Cause::Campaign), (2, Cause::Retry), (1, Cause::Campaign)] {
         driven.now += ms(2);
-        driven.on_leader_heard(Member(from), pre_vote_reply((0, 1), false, cause, None));
+        driven.receive(Member(from), pre_vote_reply((0, 1), false, cause, None));
     }
     let trips = [1, 2].map(|rank| driven.raft.core.round_trips[rank].smoothed());
     assert_eq!(trips, [Some(ms(2)), None]);
@@ -149,7 +149,7 @@ fn r25_after_a_split_vote_candidates_try_again_at_times_that_are_far_apart() {
             for rank in [1, 2, 3] {
                 let (granted, heard_commit, cause) = (false, 0, Cause::Campaign);
                 let reply = VoteReply { term: 1, granted, heard_commit, cause };
-                driven.on_leader_heard(Member(rank), Message::VoteReply(reply));
+                driven.receive(Member(rank), Message::VoteReply(reply));
             }
             assert_eq!(driven.raft.status().role, RoleName::Follower);
             driven.raft.deadline() - driven.now
@@ -164,9 +164,9 @@ fn r25_after_a_split_vote_candidates_try_again_at_times_that_are_far_apart() {
 fn r07_a_no_to_a_pre_vote_from_a_higher_term_raises_the_own() {
     let mut driven = Driven::standing(5, direct(), 1);
     let reply = |term| pre_vote_reply((term, 1), false, Cause::Campaign, None);
-    driven.on_leader_heard(Member(2), reply(0));
+    driven.receive(Member(2), reply(0));
     assert_eq!((driven.raft.term(), driven.raft.status().role), (0, RoleName::PreCandidate));
-    driven.on_leader_heard(Member(3), reply(7));
+    driven.receive(Member(3), reply(7));
     assert_eq!((driven.raft.term(), driven.raft.status().role), (7, RoleName::Follower));
 }
 
@@ -191,7 +191,7 @@ fn a_candidate_has_voted_for_itself() {
     driven.is_granted(RoleName::PreCandidate);
     assert_eq!((driven.raft.status().role, driven.raft.term()), (RoleName::Candidate, 1));
     let request = Vote { term: 1, last: Position::default(), cause: Cause::Campaign };
-    let out = driven.on_leader_heard(Member(3), Message::Vote(request));
+    let out = driven.receive(Member(3), Message::Vote(request));
     assert_eq!(answers(&out), [(3, 1, false)]);
 }
 
@@ -199,8 +199,8 @@ fn a_candidate_has_voted_for_itself() {
 fn r07_a_candidate_of_a_lower_term_is_told_the_own_term() {
     let mut driven = Driven::new(5, direct(), 1);
     let vote = |term| Message::Vote(Vote { term, last: Position::default(), cause: Cause::Retry });
-    assert_eq!(answers(&driven.on_leader_heard(Member(3), vote(5))), [(3, 5, true)]);
-    assert_eq!(answers(&driven.on_leader_heard(Member(2), vote(3))), [(2, 5, false)]);
+    assert_eq!(answers(&driven.receive(Member(3), vote(5))), [(3, 5, true)]);
+    assert_eq!(answers(&driven.receive(Member(2), vote(3))), [(2, 5, false)]);
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn one_of_two_asks_the_other_although_that_was_its_leader() {
 fn a_leader_grants_no_pre_vote_also_without_a_promise() {
     let mut leading = Driven::leading(5, Tuning { check_quorum: false, ..unasked() });
     leading.now += ms(2_000);
-    let out = leading.on_leader_heard(Member(3), pre_vote(2, (1, 9), Cause::Campaign));
+    let out = leading.receive(Member(3), pre_vote(2, (1, 9), Cause::Campaign));
     assert_eq!(answers(&out), [(3, 1, false)]);
     assert!(leading.raft.is_leader());
 }
@@ -249,10 +249,10 @@ fn a_leader_grants_no_pre_vote_also_without_a_promise() {
 #[test]
 fn r28_a_follower_asked_whether_it_leads_says_no() {
     let mut driven = Driven::new(5, direct(), 1);
-    let out = driven.on_leader_heard(Member(3), pre_vote(1, (0, 0), Cause::Inquiry));
+    let out = driven.receive(Member(3), pre_vote(1, (0, 0), Cause::Inquiry));
     assert_eq!(answers(&out), [(3, 0, false)]);
     let mut driven = follower(5, direct(), append(1, 0));
-    let out = driven.on_leader_heard(Member(3), pre_vote(2, (0, 0), Cause::Inquiry));
+    let out = driven.receive(Member(3), pre_vote(2, (0, 0), Cause::Inquiry));
     assert_eq!(answers(&out), [(3, 1, false)], "at once, although it knows a leader");
 }
 
@@ -261,9 +261,9 @@ fn r21_a_copy_of_the_newest_round_ends_no_campaign() {
     let mut driven = follower(5, unasked(), append(4, 0));
     driven.next();
     assert_eq!(driven.raft.status().role, RoleName::PreCandidate);
-    driven.on_leader_heard(OTHER, Message::Append(append(4, 0)));
+    driven.receive(OTHER, Message::Append(append(4, 0)));
     assert_eq!(driven.raft.status().role, RoleName::PreCandidate);
-    driven.on_leader_heard(OTHER, Message::Append(append(5, 0)));
+    driven.receive(OTHER, Message::Append(append(5, 0)));
     assert_eq!(driven.raft.status().role, RoleName::Follower);
 }
 
@@ -342,7 +342,7 @@ fn r28_the_way_to_the_leader_is_measured_from_the_question_that_was_answered() {
         assert_eq!(asked(&driven.next()), [Cause::Inquiry]);
         driven.now = began + ms(16);
         let answer = Append { cause: Cause::Inquiry, question, ..append(2, 0) };
-        driven.on_leader_heard(OTHER, Message::Append(answer));
+        driven.receive(OTHER, Message::Append(answer));
         driven.raft.core.round_trips[1].smoothed()
     };
     assert_eq!([1, 2].map(measured), [Some(ms(16)), Some(ms(2))]);
@@ -354,18 +354,14 @@ fn r28_a_waiting_candidate_is_refused_once_when_the_leader_is_heard() {
     let mut driven = follower(5, direct(), append(1, 0));
     for (from, index) in [(2, 0), (3, 0), (2, 1)] {
         let request = pre_vote(2, (u64::from(index > 0), index), Cause::Campaign);
-        assert_eq!(
-            answers(&driven.on_leader_heard(Member(from), request)),
-            [],
-            "it asks its leader first"
-        );
+        assert_eq!(answers(&driven.receive(Member(from), request)), [], "it asks its leader first");
     }
     assert_eq!(asked(&driven.next()), [Cause::Inquiry]);
-    let out = driven.on_leader_heard(OTHER, Message::Append(append(2, 0)));
+    let out = driven.receive(OTHER, Message::Append(append(2, 0)));
     let mut refused = answers(&out);
     refused.sort_unstable();
     assert_eq!(refused, [(2, 1, false), (3, 1, false)]);
-    assert_eq!(answers(&driven.on_leader_heard(OTHER, Message::Append(append(3, 0)))), []);
+    assert_eq!(answers(&driven.receive(OTHER, Message::Append(append(3, 0)))), []);
 }
 
 /// An older chain that comes late tells less (rule R32).
@@ -385,12 +381,12 @@ fn r32_a_hop_remembers_the_newest_chain_whichever_comes_first() {
         let mut driven = follower(5, direct(), append(1, 0));
         for round in rounds {
             let (entries, before) = if round == 5 { (3, 2) } else { (2, 3) };
-            driven.on_leader_heard(Member(before), Message::Append(chain(round, entries, before)));
+            driven.receive(Member(before), Message::Append(chain(round, entries, before)));
         }
         let route = Route::through(&[Member(0), Member(2)]).unwrap();
         let again =
             Append { route, cause: Cause::Resend, accepted: MemberSet::EMPTY, ..chain(6, 3, 2) };
-        let out = driven.on_leader_heard(OTHER, Message::Append(again));
+        let out = driven.receive(OTHER, Message::Append(again));
         assert_eq!(appends(&out), [], "{rounds:?}: member 2 is known to hold them");
     }
 }

@@ -41,7 +41,7 @@ fn r28_a_follower_with_replaced_entries_is_sent_what_follows_the_common_part() {
         let mut asked = Driven { raft: leading.raft.clone(), now: leading.now };
         asked.leader().progress[3].next = 4;
         let request = PreVote { term: 4, last, cause: Cause::Inquiry, question: 0 };
-        let sent = appends(&asked.on_leader_heard(Member(3), Message::PreVote(request)));
+        let sent = appends(&asked.receive(Member(3), Message::PreVote(request)));
         let is_it = (sent.len(), sent[0].previous.index, sent[0].entries.len());
         assert_eq!(is_it, (1, previous, entries), "{last:?}");
     }
@@ -71,7 +71,7 @@ fn r28_a_returning_replica_is_sent_what_its_log_lacks_and_nothing_else() {
     leader.progress[3].is_suspected = true;
     let last = Position { term: 1, index: 2 };
     let request = PreVote { term: 2, last, cause: Cause::Inquiry, question: 0 };
-    let sent = appends(&leading.on_leader_heard(Member(3), Message::PreVote(request)));
+    let sent = appends(&leading.receive(Member(3), Message::PreVote(request)));
     assert_eq!((sent.len(), sent[0].previous, sent[0].entries.len()), (1, last, 2));
     assert!(sent[0].wants_answer);
 }

@@ -107,8 +107,6 @@ fn the_store_hears_of_a_leader_that_a_third_member_has_named_first() {
     follower.raft.core.term_state.leader = Some(leader);
 
     let heard = Event::LeaderHeard { leader, term };
-    assert!(
-        events(&follower.on_leader_heard(leader, Message::Append(append.clone()))).contains(&heard)
-    );
-    assert!(!events(&follower.on_leader_heard(leader, Message::Append(append))).contains(&heard));
+    assert!(events(&follower.receive(leader, Message::Append(append.clone()))).contains(&heard));
+    assert!(!events(&follower.receive(leader, Message::Append(append))).contains(&heard));
 }
