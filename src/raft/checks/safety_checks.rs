@@ -19,8 +19,8 @@ pub struct SafetyChecks {
     /// For each member, the latest time until which it has promised not to vote, by its own clock.
     promised_until: Vec<Micros>,
     /// For each member, the end of its promise not to vote, its term and its newest accepted round
-    /// of appends, as of its last complete fsync. No other member may have seen any later state,
-    /// because replies wait for the fsync (rule R34).
+    /// of appends, as of its last complete fsync. It is possible that no other member has seen any
+    /// later state, because replies wait for the fsync (rule R34).
     synced_states: Vec<(Micros, Term, Round)>,
     /// The newest round of each term that each member had accepted before a restart.
     accepted_rounds: BTreeMap<(Member, Term), Round>,

@@ -22,7 +22,8 @@ pub struct Configuration {
     /// The removed members (rule R41).
     pub gone: MemberSet,
     /// For each member, by rank, the first incarnation (numbered start of its process) whose
-    /// messages are accepted. Earlier incarnations ran on a disk that the member has lost.
+    /// messages are accepted. Earlier incarnations ran on a disk that the member has lost, or
+    /// belong to a removed member that had the same rank.
     pub since: Vec<u32>,
 }
 

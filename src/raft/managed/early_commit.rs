@@ -39,7 +39,8 @@ impl Raft {
 
     /// Sets whether this leader sends each batch to all healthy followers, and not only to a
     /// quorum. Both followers then sync the entries while the leader does. So an entry that one
-    /// follower commits before the leader (rule R93) is also on the third member's disk.
+    /// follower commits before the leader (rule R93) usually has a third copy too, although no
+    /// commit waits for that copy.
     #[doc(hidden)]
     pub fn set_third_copy(&mut self, is_sent: bool) {
         if let Some(leader) = self.leadership_mut() {

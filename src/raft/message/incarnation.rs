@@ -36,7 +36,8 @@ pub enum StaleDiskEvidence {
         /// The random mark in the request.
         request_mark: u32,
     },
-    /// The member's log no longer reaches this index, although the member has acknowledged it.
+    /// The member has acknowledged the log up to this index, but the log that it reported at its
+    /// start is shorter, or ends in an older term.
     LacksAcknowledged(Index),
     /// The member has all entries that it acknowledged, but lacks later ones up to this index,
     /// which the leader had allowed it to commit before the leader did (rule R93).

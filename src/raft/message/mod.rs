@@ -256,8 +256,8 @@ pub struct Append {
     /// rate exceeds `silence_is_loss_above_per_mille` (rule R29).
     pub loss_ppm: u64,
     /// The longest round trip from the leader to a healthy follower, from which followers derive
-    /// their timeouts for an election. It is zero if the round trip is below the minimum resend
-    /// timeout (rule R29).
+    /// their timeouts for an election (rule R29). It is zero if the round trip does not exceed the
+    /// minimum resend timeout, or if the leader does not derive timeouts from round trips.
     pub round_trip: Micros,
     /// The number of the follower's liveness check that this append answers (rule R28), counted
     /// from 1. 0 if it answers none.

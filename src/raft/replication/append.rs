@@ -310,8 +310,9 @@ impl Leader {
     }
 
     /// The round trip that appends report to followers: the longest from this leader to a healthy
-    /// follower, or zero if that is below the minimum resend timeout (rule R29). Followers need it
-    /// for the timeouts of an election, because they have not measured the links among themselves.
+    /// follower (rule R29). It is zero if that does not exceed the minimum resend timeout, or if
+    /// timeouts are not derived from round trips. Followers need it for the timeouts of an
+    /// election, because they have not measured the links among themselves.
     pub fn round_trip_to_report(&self, core: &Core) -> Micros {
         let mut longest = Micros(0);
         for member in core.other_voters().iter() {

@@ -294,8 +294,9 @@ impl Leader {
         // the same index in every log. So if this log has an entry of that term at or before
         // `last.index`, the follower holds that entry too.
         let row = Hint { term: last.term, first: 1, last: last.index };
-        // Resend only to an unresponsive follower, and never on a stream, where the entries that it
-        // lacks may still be in flight.
+        // Resend only to a follower that is not healthy (it has not replied yet, is suspected to be
+        // down, or is being probed). Never resend on a stream, where the entries that it lacks may
+        // still be in flight.
         let may_repeat = !is_healthy && !context.core.policies.has_streams();
         let is_new = |index: &Index| may_repeat && progress.matched <= *index;
         let agreement = context.core.log.agreement(row).filter(is_new);

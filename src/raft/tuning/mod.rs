@@ -260,8 +260,8 @@ pub struct Tuning {
     /// Most followers in one chain; several chains run side by side. 0 means all f in one chain.
     pub chain_length: u64,
     /// A batch with more entries than this goes to each follower directly instead of along a chain,
-    /// unless another batch is in flight. That is faster, and several clients are waiting for such
-    /// a batch. 0 means no limit.
+    /// because that is faster and several clients wait for such a batch. The chain is kept if
+    /// another batch is in flight, or if the network is lossy. 0 means no limit.
     #[serde(default)]
     pub chain_most_entries: u64,
     /// Above this loss rate, in thousandths, a timeout counts as a lost message and not as a crash.

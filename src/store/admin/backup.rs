@@ -48,7 +48,7 @@ pub fn read(path: &Path) -> Result<State, Failure> {
 /// # Errors
 /// If none can, or the disk fails. An earlier file of that name stays then.
 pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
-    // The rename would replace a device or a pipe.
+    // Refuse a device or a pipe, because the final rename would replace it with a regular file.
     if path.exists() && !path.is_file() {
         return Err(Failure::input(path.display(), "is no plain file"));
     }
@@ -69,7 +69,8 @@ pub fn rotate(
     let failed = |error: io::Error| Failure::environment(directory.display(), error);
     DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
     let lock = File::open(directory).map_err(failed)?;
-    // A network file system may have no such locks.
+    // Fail only if the lock is taken. Other errors are ignored, because a network file system may
+    // not support `flock`.
     if flock(&lock, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::AGAIN) {
         let cause = "another backup is running, or a member has its data here";
         return Err(Failure::environment(directory.display(), cause));
@@ -186,12 +187,12 @@ fn backups_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
 fn delete_old(directory: &Path, new: &BackupName, kept: NonZeroUsize) -> io::Result<String> {
     let mut names = names_in(directory)?;
     names.retain(|name| name != new);
-    // Backups of a store that was wiped must not replace those that have its data.
+    // Never delete a backup with a higher revision than the new one. The store may have been wiped,
+    // and that backup may have its data.
     let (older, ahead) = names.split_at(names.partition_point(|it| it.revision <= new.revision));
     let mut lines = String::new();
     for path in ahead.iter().map(|name| name.path_in(directory)) {
-        // Under this name, the backup also stays when the store has passed the backup's revision
-        // again.
+        // Rename the backup, so that it is also kept after the store has passed its revision again.
         let spared = path.with_extension("kept.db");
         fs::rename(path, &spared)?;
         lines += &format!("{}: kept for good, as it is ahead of the store\n", spared.display());

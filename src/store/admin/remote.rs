@@ -69,7 +69,8 @@ impl PageError {
     }
 
     fn may_be_etcd(&self) -> bool {
-        // A proxy for gRPC may also answer with an error of its own, or reset the stream.
+        // etcd behind a gRPC proxy may also answer with the proxy's own error page, or with a
+        // stream reset.
         matches!(self, PageError::NoSuchPage(_) | PageError::Foreign)
             || self.cause() == Cause::StreamReset
     }
@@ -346,7 +347,8 @@ impl Remote {
             absent.retain(|absent| evidence.member(absent.rank).is_none());
         }
         evidence.foreign.clone_from(&self.foreign_endpoints);
-        // An endpoint can be another name of a member that is down.
+        // Report dead endpoints only if all members answered. Otherwise such an endpoint may just
+        // be another name of a member that is down.
         if absent.is_empty() {
             let is_known = |url: &Url| self.members.values().any(|it| it.url.as_ref() == Some(url));
             let dead = self.failed_endpoints.iter().filter(|(url, _)| !is_known(url));

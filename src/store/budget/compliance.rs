@@ -38,7 +38,8 @@ const fn limit_of(balance: &LimitCompliance) -> Limit {
 
 /// Advice that names the setting which caps the batch wait of writes at `wait`.
 fn remedy_for_wait(wait: Micros, settings: &Settings) -> &'static str {
-    // A write may wait for half of the latency goal, and for about a quarter of the timeout.
+    // Find the limit that caps the wait. A write may wait for half of the latency goal, and for
+    // about a quarter of the election timeout.
     let suits_latency = 2 * wait.0 < settings.latency_goal.0;
     let is_near_timeout = 5 * wait.0 >= settings.election_timeout.0;
 
@@ -135,8 +136,8 @@ pub fn budget_events(evidence: &Evidence, period: Period) -> Vec<BudgetEventRow>
             let Event::Budget { news } = *event else { continue };
             match news {
                 BudgetEvent::Decision(it) if it.measured_saving.is_some() => {
-                    // The measurement repeats an earlier decision, and replaces the event in that
-                    // row.
+                    // This event repeats an earlier decision with its measured saving, so it
+                    // replaces that decision's row.
                     let writes_per_second = (it.writes_per_second.0, None);
                     let made = BudgetDecision { measured_saving: None, writes_per_second, ..it };
                     let made = BudgetEvent::Decision(made);
@@ -222,7 +223,8 @@ fn shortfall(
         _ => None,
     });
 
-    // A shortfall may have begun before the period, or have ended in it.
+    // Consider the period's events and the last one before it, because a shortfall may have begun
+    // before the period, or have ended within it.
     let relevant = said.clone().filter(|(at, _)| *at >= period.from.0).count() + 1;
     let present = present.iter().copied().filter(|it| limit_of(it) == limit);
     present.chain(said.take(relevant).map(|(_, it)| it)).find_map(|it| it.shortfall)

@@ -124,7 +124,8 @@ impl Curve {
             panel.add(rule.set("class", format!("dashed stroke-{colour}")));
             panel.add(disc(across.share(x), height(y), 5.0).set("class", format!("fill-{colour}")));
 
-            // The label keeps away from the edges, and otherwise from the curve.
+            // Put the label on the side away from the curve, unless that is too close to the
+            // chart's edge.
             let rises = series.values.last() > series.values.first();
             let is_left = across.share(x) > if rises { 0.1 } else { 0.9 };
             let (side, shift) = if is_left { ("end", -8) } else { ("", 8) };

@@ -49,7 +49,7 @@ pub fn doctor_json(report: &Report) -> Value {
         for name in ["requests", "expired_leases"] {
             answer["verdict"][name] = Value::Null;
         }
-        // A snapshot has no request at all.
+        // With only a snapshot, nothing is known about requests, so these counts are null too.
         for name in ["failed", "slow"].into_iter().filter(|_| rows.is_empty()) {
             answer["verdict"][name] = Value::Null;
         }

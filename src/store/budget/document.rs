@@ -178,7 +178,8 @@ pub fn brief(report: &Report, ending: &[Block]) -> Vec<Block> {
 fn within(report: &Report, room: Room) -> Vec<Block> {
     let mut blocks = opening_blocks(report);
     blocks.extend(list(INCOMPLETE_HEADING, room.shorten(report.problems.clone())));
-    // The first change is the answer, so it stays when all other lists must go.
+    // Always keep the first suggested change, even if no other list has room, because it is the
+    // report's main result.
     let changes = Room { items: room.items.max(1), ..room };
     blocks.extend(what_to_change(
         report,

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::shares::{READ_PURPOSES, WRITE_PURPOSES};
 use super::totals::{Totals, is_latest, leader_of};
 
-/// A smaller part of the messages or syncs is not worth a change of settings.
+/// The smallest share of the messages or fsyncs whose saving is worth a suggestion.
 pub const MIN_SAVING_SHARE: f64 = 0.2;
 /// A client's behaviour is reported as a habit if it occurs this often in all, and this often in a
 /// second.
@@ -131,8 +131,8 @@ fn unchanged_values(totals: &Totals) -> Option<Finding> {
 
 fn polling_finding(totals: &Totals) -> Option<Finding> {
     let all = &totals.tally;
-    // Any client reads an unchanged key twice now and then, and so does one whose compare-and-swap
-    // has failed.
+    // Do not count the reads that follow a failed compare-and-swap. Any client also rereads an
+    // unchanged key now and then, so only frequent repeats are reported.
     let polls = all.polls.saturating_sub(all.conflicts);
     if !is_recurring_pattern(polls, totals) || part(polls, all.requests) < MIN_SAVING_SHARE {
         return None;

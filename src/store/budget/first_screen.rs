@@ -109,7 +109,8 @@ pub fn waterfall(report: &Report) -> Option<Chart> {
     }
     for finding in report.findings.iter().filter(|it| it.saved_messages >= 1.0 && what_if.is_none())
     {
-        // The replays build on each other, but any other saving was estimated for all messages.
+        // A replayed saving already allows for the earlier changes. Any other saving was estimated
+        // for all messages, so scale it to those that are left.
         let share = if finding.verified.is_some() { 1.0 } else { left / all };
         let saved = (finding.saved_messages * share).min(left);
         steps.push(Step {

@@ -18,8 +18,8 @@ pub struct BudgetsInForce {
 /// Whether the budget of `member` counts during its `slice`. Only the leader's budget does, but if
 /// the leader's history is missing, the first member with a history for that time stands in.
 fn counts(evidence: &Evidence, member: &MemberHistory, slice: &Slice) -> bool {
-    // If all members have the same budget, the leader need not be known. The last slice before a
-    // stop often has none.
+    // If all members have the same budget, the leader need not be known. That matters because the
+    // last time slice before a stop often names no leader.
     let mut simultaneous = evidence.members.iter().flat_map(|other| other.during(slice.period));
     if simultaneous.all(|other| other.budget == slice.budget) {
         return true;

@@ -151,16 +151,19 @@ impl Coverage {
             return;
         }
         let quorum = self.voters / 2 + 1;
-        // The leader's own sync is not enough for a commit, but it always makes one.
+        // Assume that the missing members made some of each commit's fsyncs, but count at least one
+        // per commit, because a leader always syncs.
         let syncing = quorum.saturating_sub(self.missing_voters).max(1);
         spent.min_syncs = spent.min_syncs / quorum * syncing;
-        // Of the messages in a round, one is a follower's answer.
+        // One of the messages of each quorum round is a follower's reply, which a missing member
+        // may have sent.
         spent.min_quorum_messages = spent.min_quorum_messages / quorum * (quorum - 1);
         // Up to half of these messages are answers of a leader, which may be the missing member.
         spent.min_follower_messages = spent.min_follower_messages.div_ceil(2);
         // Followers count the minimum of commit notices, but the leader sends the notices.
         spent.min_notice_messages = 0;
-        // Up to half of the idle messages are answers of followers.
+        // Up to half of the idle messages are replies of followers, which may be the missing
+        // members.
         spent.min_idle_messages = spent.min_idle_messages.div_ceil(2);
     }
 }

@@ -29,7 +29,7 @@ use crate::minimum::min_messages;
 
 /// How many of the latest slow requests and decisions are listed.
 const MAX_LISTED_EVENTS: usize = 5;
-/// A smaller part of all messages is not explained as a trade-off.
+/// The smallest share of all messages for which the report explains what they are good for.
 const MIN_TRADE_OFF_SHARE: f64 = 0.05;
 
 /// The cost report of a cluster: its messages, syncs and bytes, who causes them, and what to
@@ -176,7 +176,8 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
     };
     let mut costs = Vec::from_iter(MESSAGE_CATEGORIES.iter().map(cost));
 
-    // The leader also counts the answers of followers that may be missing from the report.
+    // Cap each surplus at the messages above the minimum, because the leader also counts the
+    // replies of followers that may be missing from the report.
     for surplus in &SURPLUSES {
         let quorum = &mut costs[0];
         let spent = (surplus.spent)(&totals.spent).min(quorum.spent.saturating_sub(quorum.minimum));

@@ -85,7 +85,8 @@ impl HotKey {
             }
         }
         keys.retain(|key| key.tally.requests > 1);
-        // Failures and delays are left out, because the key of the only slow request is not busy.
+        // Rank the keys without their failures and delays. Otherwise the key of the only slow
+        // request would count as busy.
         for UsageRow { tally, .. } in &mut keys {
             *tally = Tally { failed: 0, slow: 0, read_us: 0, ..*tally };
         }

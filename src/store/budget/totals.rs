@@ -103,7 +103,8 @@ pub struct ObservedArrival {
 /// the length of that period.
 pub fn arrivals(all: &[Observation]) -> (Vec<ObservedArrival>, Micros) {
     let latest = || all.iter().enumerate().filter(|(_, one)| is_latest(one, all));
-    // The members were observed at about the same time, so count back from there.
+    // Find how far back each member's list of arrivals is complete. The members were observed at
+    // about the same time, so these lengths are comparable.
     let known = latest().map(|(_, one)| match one.arrivals.first() {
         Some((first, _)) if one.arrivals.len() >= MAX_ARRIVALS => one.until.since(*first),
         _ => one.length(),

@@ -75,17 +75,19 @@ const DETECTORS: [fn(&Context) -> Vec<Suspect>; 12] = [
 
 fn suspects(context: &Context) -> Vec<Suspect> {
     let mut suspects = Vec::from_iter(DETECTORS.iter().flat_map(|find| find(context)));
-    // A quota and the load that fills it are one suspect.
+    // This detector runs after the others, because it merges a filling quota into the suspect for
+    // the load that fills it.
     space::add_suspects(context, &mut suspects);
     // The detectors look a little beyond the period, but what they find there must explain nothing
     // within it.
     suspects.retain(|suspect| suspect.was_seen_in(context.period));
     own_settings::downgrade_distant_learners(context, &mut suspects);
-    // A split brain replaces the suspects for members that seem missing, before those absorb any
-    // effect.
+    // Detect a split brain before effects are merged. It replaces the suspects for members that
+    // only seem to be missing, and those must not have absorbed other suspects.
     split_brain::add_suspects(context, &mut suspects);
     effects::merge_effects_into_causes(context, &mut suspects);
-    // These are troubles of their own only if none of the causes above explains them.
+    // Outages and bad settings are reported separately only if none of the causes above explains
+    // them.
     outages::add_suspects(context, &mut suspects);
     settings::add_suspects(context, &mut suspects);
     match context.etcd() {
@@ -100,7 +102,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
 fn troubles(context: &Context, expected: &[ExpectedTrouble]) -> Vec<Trouble> {
     let mut suspects = suspects(context);
     let left = blame::assign_symptoms_to_causes(&mut suspects, symptoms::all(context));
-    // An error is its own cause only if no suspect has claimed it.
+    // Errors that no suspect explains become suspects themselves.
     let (delays, errors) = left.into_iter().partition(Symptom::is_delay);
     suspects.extend(refusals::suspects(context, errors, expected));
     let mut groups = groups::groups(context, suspects, delays, expected);
@@ -143,7 +145,8 @@ impl Diagnosis {
         let context = Context::new(evidence, period);
         let troubles = troubles(&context, expected);
         let has_logs = context.etcd().is_some_and(|etcd| !etcd.logged.is_empty());
-        // Where one source ends and another begins, every figure seems to change.
+        // Skip the search for changes if the evidence mixes several sources. Every figure would
+        // seem to change where one source ends and another begins.
         let is_mixed =
             context.etcd().is_some_and(|it| it.sampled.is_some() && it.contents.is_some());
         let changes = if has_logs || is_mixed { None } else { changes::largest(&context) };

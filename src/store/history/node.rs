@@ -42,7 +42,8 @@ fn sent_messages(node: &Node) -> Vec<Sent> {
             messages: traffic.messages,
             bytes: traffic.bytes + FRAMING_BYTES * traffic.messages,
         };
-        // Acknowledgements and refusals share a row.
+        // Merge equal rows, because acknowledgements and rejections of appends have the same type
+        // and cause.
         sent.add_to(&mut rows);
     }
     rows

@@ -31,7 +31,7 @@ fn start_of(slice: &Slice) -> Option<Micros> {
 /// `state`.
 fn observation_of(state: &Observation, slices: &[Slice]) -> Observation {
     let sum = Slice::sum(slices);
-    // If the start is not among the slices, the times count from 1970.
+    // If the slices do not include the process's start, the times stay Unix times.
     let started = start_of(&slices[0]).unwrap_or_default().min(sum.period.from);
     let events = sum.events.into_iter().filter_map(|(at, event)| {
         let at = at.since(started);
@@ -141,7 +141,8 @@ impl Evidence {
             let mut slices = Vec::from_iter(starts.iter().map(|one| slice_of(one, all)));
             let mut end = Micros(0);
             for slice in &mut slices {
-                // The clock may have gone back between two starts.
+                // Keep the slices in order, although the wall clock may have gone back between two
+                // starts.
                 slice.period = Period::new(slice.period.from.max(end), slice.period.until.max(end));
                 end = slice.period.until;
             }

@@ -318,7 +318,7 @@ impl ApplyResult {
                 index: self.state.index,
                 origin: Member(command.origin as u8),
                 operation,
-                // A slice would keep the whole entry in memory.
+                // Copy the key, because a slice would keep the whole log entry in memory.
                 key: Bytes::copy_from_slice(&key),
                 changed_keys: keys,
                 bytes,

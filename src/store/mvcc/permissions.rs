@@ -138,7 +138,7 @@ impl State {
             return Err(Error::OldAuthRevision);
         }
         match (user, need) {
-            // A trusted certificate is enough for this, as in etcd.
+            // As in etcd, a trusted certificate satisfies "any user" even if no user has its name.
             (_, RequiredPermission::User) => Ok(None),
             (Some(user), _) if user.has_role(ROOT) => Ok(None),
             (Some(user), RequiredPermission::OwnUser(name)) if user.name == name => Ok(None),

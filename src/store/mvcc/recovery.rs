@@ -107,7 +107,8 @@ pub fn start_from<F: Files>(
         has_caught_up: true,
     })?;
     disk.sync()?;
-    // The members that have known a later state are gone.
+    // Clear the flags that mark the directory as outdated. The members that knew a later state are
+    // no longer in the cluster.
     for flag in [Flag::Outdated, Flag::Forked] {
         flag.clear(disk.files()).map_err(|source| file_error(disk.files(), flag.name(), source))?;
     }

@@ -285,7 +285,8 @@ impl Watchers {
                     Some(WatchResponse { canceled: true, cancel_reason, ..response(id, through) })
                 }
                 Err(obstacle) if responses.is_empty() => return Err(obstacle),
-                // The next poll meets this obstacle first.
+                // Return the responses so far. The next poll starts with this watcher, and reports
+                // the error then.
                 Err(_) => break,
             };
 
@@ -330,7 +331,8 @@ impl Watchers {
     fn schedule(&mut self) {
         for FiredTrigger { id, serial, first_revision } in std::mem::take(&mut self.fired_triggers)
         {
-            // The watcher may be cancelled, and another may have its ID.
+            // Skip a stale trigger. Its watcher may have been cancelled, and a new watcher may have
+            // reused the ID.
             let Some(watcher) = self.watchers.get_mut(&id) else { continue };
             if watcher.trigger.serial != serial {
                 continue;
@@ -370,7 +372,8 @@ impl Watchers {
         let before_latest_start = self.before_latest_start();
         let wanted = self.progress_requested_at?.max(before_latest_start);
         if before_latest_start > keys.revision() {
-            // As in etcd, the request then stays unanswered.
+            // A watcher starts at a future revision. As in etcd, the progress request then gets no
+            // response.
             self.progress_requested_at = None;
             return None;
         }

@@ -11,7 +11,7 @@ use crate::api::SharedEvent;
 use crate::key_range::KeyRange;
 use crate::state::Revision;
 
-/// Larger events are not kept, because an idle member would hold them for good.
+/// The most bytes of events that are cached. An idle member would hold a larger result for ever.
 const MAX_BYTES: usize = 64 << 10;
 
 /// Everything that decides which events a watcher gets.

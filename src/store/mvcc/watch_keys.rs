@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A watcher is usual if its key and the end of its range have at most this size together.
+/// A watcher's keys count as short if its key and its range end together have at most this size.
 const LONG_KEY_THRESHOLD_BYTES: usize = 1 << 10;
 /// The most bytes that the keys of all watchers with long keys may take together.
 const LONG_KEY_BUDGET_BYTES: usize = 32 << 20;

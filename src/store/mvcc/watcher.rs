@@ -157,7 +157,8 @@ impl PollContext<'_> {
     fn event(&self, planned: &PlannedEvent) -> Result<SharedEvent, Error> {
         let kv = Some(self.load(planned.new)?);
         let prev_kv = match planned.old.map(|old| self.load(old)) {
-            // Replacing a lost value must not end the watchers of its key.
+            // If the previous value is lost, send the event without it. Overwriting a lost value
+            // must not cancel the watchers of its key.
             Some(Err(Error::Unreadable)) => None,
             loaded => loaded.transpose()?,
         };
@@ -207,7 +208,8 @@ impl Watcher {
             return Ok(Some(compacted(id, keys)));
         }
         let events = match self.take_events(reading, span, oldest) {
-            // The other members have dropped what is compacted, so they cannot repair it.
+            // Report a lost value before the compacted revision as a compaction. The other members
+            // have dropped that version, so it cannot be repaired.
             Err(PollError::Failed(Error::Unreadable)) if span.first < keys.compacted() => {
                 return Ok(Some(compacted(id, keys)));
             }

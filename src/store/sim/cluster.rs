@@ -175,8 +175,8 @@ pub struct Link {
     pub was_refused: bool,
     /// The term and index of the last entry that was sent on this connection.
     pub last_sent_entry: LogEnd,
-    /// How many more times the leader may resend entries on this connection. Each rejected append
-    /// allows one resend.
+    /// How many more times the leader may resend entries on this connection. A rejected append or a
+    /// new learner allows one resend. These add up only while the connection is closed.
     pub allowed_resends: u32,
     /// The frames that wait for the connection to open, each with the time at which it was queued.
     pub queued_frames: Vec<(Micros, Vec<u8>)>,

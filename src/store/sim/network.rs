@@ -81,9 +81,9 @@ impl Cluster {
         let usual = self.random_time_up_to_double(self.setup.latency) + self.distance(from, to);
         let Some(trips) = self.round_trips.get(&(from, to)) else { return usual };
 
-        // The samples are round trips, which have two messages. So give every other message the
-        // full deviation of a sample. Simulated round trips then keep both the spread and the rare
-        // long delays of the samples.
+        // The samples are round trips, which have two messages. So give a random half of the
+        // messages the full deviation of a sample. Simulated round trips then keep both the spread
+        // and the rare long delays of the samples.
         if self.random.below(2) == 0 {
             return usual;
         }

@@ -1,6 +1,7 @@
-//! Checks that idle watchers and unused permissions cost no work (rules R62 and R69). The check
-//! counts algorithmic steps on a copy of a member's state, with many more keys than the reference
-//! model could handle.
+//! Checks that the work for watchers grows with the events that they get, and that permission
+//! checks stay quick for a user with many permissions (rules R62 and R69). The check counts
+//! algorithmic steps on a copy of a member's state, with many more keys than the reference model
+//! could handle.
 
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Caller, Write};

@@ -54,7 +54,7 @@ pub fn start_of(content: &mut dyn Read) -> io::Result<Vec<u8>> {
 
 /// Whether `path` is an intact zip that holds more than a snapshot.
 pub fn is_zip_of_logs(path: &Path) -> bool {
-    // Opening a pipe again could wait for ever.
+    // Open only regular files, because opening a pipe a second time could block for ever.
     let file = path.is_file().then(|| File::open(path).ok()).flatten();
     let Some(mut archive) = file.and_then(|file| ZipArchive::new(file).ok()) else { return false };
     (0..archive.len()).any(|index| {

@@ -75,7 +75,8 @@ impl Input {
         if is_snapshot {
             return database_if_stopped(path.to_owned());
         }
-        // The key `absent` comes first if a program has sorted the JSON keys.
+        // Saved evidence normally begins with the key `laconic_evidence`, but with `absent` if a
+        // tool has sorted the JSON keys.
         let is_saved = contains(&start, "\"laconic_evidence\"") || contains(&start, "\"absent\":");
         let text: Stream = Box::new(Cursor::new(start).chain(text));
         Ok(if is_saved {

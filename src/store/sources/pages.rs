@@ -43,7 +43,7 @@ pub fn add_levels(page: &Metrics, slice: &mut Slice) {
         ),
         (ResourceKind::Keys, page.count("etcd_debugging_mvcc_keys_total"), None),
         (ResourceKind::Watchers, page.count("etcd_debugging_mvcc_watcher_total"), None),
-        // This count lacks the leases from before the member's start.
+        // This count misses the leases that were granted before the member's start.
         (
             ResourceKind::Leases,
             difference("etcd_debugging_lease_granted_total", "etcd_debugging_lease_revoked_total"),
@@ -82,7 +82,8 @@ impl PageLines {
         if !is_transfer && !starts.any(|start| line.starts_with(start)) {
             return false;
         }
-        // Compose has prefixes such as `etcd_1 |`.
+        // The line may only look like a metric, because Docker Compose prefixes log lines with
+        // names such as `etcd_1 |`.
         let Some(sample) = samples(line).next() else {
             return false;
         };
@@ -125,7 +126,8 @@ pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: P
         });
     }
 
-    // A running member knows its levels better than an old page does.
+    // Use the saved page's levels only if no running member was sampled, because those samples are
+    // newer.
     let member = evidence.members.iter_mut().find(|it| it.state.rank == rank && !evidence.is_live);
     if let Some(slice) = member.and_then(|member| member.slices.last_mut()) {
         add_levels(page, slice);

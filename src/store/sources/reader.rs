@@ -75,7 +75,8 @@ impl Reader {
 
             let text = unwrap(text);
             let decoded = decode(&text);
-            // systemd and the kernel report that etcd was killed.
+            // Keep the lines of systemd and the kernel that mention etcd, because they report when
+            // it was killed.
             let is_of_etcd = |name| matches!(name, "systemd" | "kernel") && text.contains("etcd");
             let names = [&section[..]]
                 .into_iter()
@@ -154,7 +155,8 @@ pub fn add_logs(evidence: &mut Evidence, sources: Vec<LogSource>) -> Result<(), 
     let mut reader = Reader { members, streams: Vec::new(), pages: Vec::new(), lines: 0 };
     let problems = Vec::from_iter(sources.into_iter().flat_map(|source| reader.search(source)));
 
-    // Beside dated lines, the present would be the wrong guess for lines without a time.
+    // Date the lines without a timestamp at the end of the dated ones. That is a better guess than
+    // the current time.
     if let Some(end) = reader.streams.iter().filter_map(Stream::end).max() {
         reader.streams.iter_mut().for_each(|stream| stream.assume_time(end));
     }

@@ -64,7 +64,8 @@ impl Migration {
         report: &mut Report,
     ) -> Result<(), Failure> {
         let mut problems = problems_of_settings(flags);
-        // etcd accepts some certificates of clients that Laconic refuses.
+        // Try a TLS handshake with Laconic's settings, because etcd accepts some client
+        // certificates that Laconic refuses.
         let (_, credentials) = self.access()?;
         if let Ok(Some(tls)) = Tls::for_clients(flags)
             && let Some(connector) = credentials.connector()?.filter(|_| client.url().is_tls)
@@ -151,7 +152,8 @@ impl Migration {
             Program::Etcd => file.as_file().metadata().map_err(failed)?.len(),
         };
         check_quota(bytes, flags.quota(), report);
-        // Both stores are compared with the snapshot, which reads two snapshots each time.
+        // Verifying the old and the new store takes about four times as long as saving a snapshot,
+        // because each comparison reads two snapshots.
         let pause = began.elapsed() + 4 * saving + RESTART_TIME;
         report.good(format!("clients will be refused for about {} s", pause.as_secs()));
         Ok(())
@@ -171,7 +173,8 @@ fn hash_at(
     }
     alarms(client)?;
     let hash = client.call("Maintenance/HashKV", &HashRequest { revision });
-    // A store that has compacted its latest revision may refuse to name it.
+    // Fall back on the current revision, because a store that has compacted its latest revision may
+    // refuse a request for it by number.
     let hash = hash.or_else(|_| client.call("Maintenance/HashKV", &HashRequest::default()))?;
     Ok((version, hash))
 }

@@ -107,7 +107,8 @@ pub fn changes_while_closed(directory: &Path) -> io::Result<Option<Vec<AuthChang
         paths.push(entry?.path());
     }
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "wal"));
-    // A name begins with the file's number, in 16 digits.
+    // Sorting by name gives the log's order, because each name begins with the file's number in 16
+    // digits.
     paths.sort();
     let mut changes = None;
     for path in paths {

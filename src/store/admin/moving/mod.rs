@@ -289,7 +289,7 @@ fn etcds_last_users(saved: &Auth, log: &Path) -> Result<Option<Auth>, Failure> {
     };
     let mut auth = saved.clone();
     for change in changes {
-        // etcd has refused an invalid change too.
+        // Errors are ignored, because etcd has refused an invalid change too.
         let _ = auth.change(change);
     }
     Ok(Some(auth))

@@ -76,7 +76,7 @@ pub fn load(report: &Report) -> Element {
 /// sections.
 fn tables(name: &str, blocks: &[Block]) -> Element {
     let parts = blocks.chunk_by(|_, next| !matches!(next, Block::Heading(_)));
-    // A wide table scrolls on a phone, so the keyboard must reach it.
+    // Make each section focusable, so that a wide table can be scrolled with the keyboard.
     let parts = parts.enumerate().map(|(place, part)| {
         let section = tag("section").set("tabindex", 0).set("data-key", format!("{name}-{place}"));
         section.with(Html::of_blocks(part))

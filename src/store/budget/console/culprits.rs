@@ -8,7 +8,7 @@ use crate::console::markup::{Element, progress_bar, tag};
 use crate::console::series::{Unit, slices, total};
 
 const MAX_ROWS: usize = 4;
-/// A smaller part is not worth a row.
+/// Clients with a smaller share of the requests and the bytes get no row.
 const MIN_SHARE: f64 = 0.01;
 
 fn bytes(tally: &Tally) -> u64 {

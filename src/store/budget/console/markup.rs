@@ -114,7 +114,8 @@ pub fn sentence(element: Element, words: &str) -> Element {
     let parts = words.split('`').enumerate().map(|(place, part)| {
         if place % 2 == 1 { tag("code").with(part).into() } else { Html::from(part) }
     });
-    // A name may contain a backtick, and must then be shown as it is.
+    // An odd number of backticks means that one is part of a name. The text is then shown
+    // unchanged.
     let is_paired = words.matches('`').count().is_multiple_of(2);
     if is_paired { element.with_all(parts) } else { element.with(words) }
 }

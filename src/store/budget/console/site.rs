@@ -48,7 +48,8 @@ impl Source {
                 (following.since(needed.from)?, USUAL_WINDOW)
             }
             Source::Saved(evidence) => {
-                // A file has more history than the period that `laconic doctor` was asked about.
+                // By default, show only the period that `laconic doctor` was asked about. The file
+                // also has earlier history.
                 let known = evidence.period();
                 let start = evidence.asked.map_or(known.from, |asked| asked.from.max(known.from));
                 (&*evidence, known.until.since(start))
@@ -132,7 +133,8 @@ impl Console {
 
     async fn route(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Refusal> {
         let rest = self.below_secret(request.uri().path())?;
-        // A link may lead to the page. A script or an image of another page may not load it.
+        // Another site may link to the console's page, but may not load it from a script or as an
+        // image.
         let mode = request.headers().get("sec-fetch-mode");
         let is_opened = rest.is_empty() && mode.is_some_and(|mode| mode == "navigate");
         self.guard.check(request.headers(), is_opened)?;

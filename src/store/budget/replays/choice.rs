@@ -19,15 +19,18 @@ use crate::price::Settings;
 /// The batch waits and the failover goals that are tried, in milliseconds.
 const BATCH_WAITS_MS: [u64; 7] = [0, 5, 10, 20, 30, 50, 100];
 const FAILOVER_GOALS_MS: [u64; 6] = [500, 1_000, 2_000, 3_000, 6_000, 10_000];
-/// Saving fewer syncs a second is not worth any delay.
+/// The fewest fsyncs per second that a batching delay must save to be advised.
 const MIN_SAVED_SYNCS: f64 = 20.0;
-/// A longer wait must save this share of the present syncs more than a shorter one.
+/// A longer batching delay is preferred to a shorter one only if it saves a further such share of
+/// the fsyncs.
 const MIN_FURTHER_SAVING: f64 = 0.05;
-/// Fewer requests say too little about how they arrive.
+/// The fewest observed requests from which advice is derived. Fewer say too little about their
+/// arrival pattern.
 const MIN_REQUESTS: usize = 50;
-/// More writes a second than this, one after the other, are from clients that write all they can.
+/// Above this many writes per second, a busy leader is assumed to have clients that write as fast
+/// as they can.
 const SATURATED_WRITE_RATE: f64 = 200.0;
-/// One election takes fewer messages than this.
+/// The fewest election messages that count as an election storm. A single election takes fewer.
 const MIN_STORM_MESSAGES: u64 = 30;
 /// A cluster fails its clients if this share of their requests times out.
 pub const FAILING_SHARE: f64 = 0.01;
@@ -214,7 +217,8 @@ impl Search<'_> {
             promised.map_or(0, |mean| mean + self.measure.request_overhead.0)
         };
 
-        // A replay that overstates the costs must not promise to save more than was spent.
+        // Scale the saving down if the replay has higher costs than the real cluster, so that it
+        // never exceeds what was really spent.
         let saved = |[before, after]: [f64; 2], spent: u64| {
             (before - after).max(0.0) * (spent as f64 / before).min(1.0)
         };
@@ -257,7 +261,8 @@ impl Search<'_> {
             best = if saves(&best, &looser) { looser } else { best };
         }
 
-        // A cluster whose timeout is already longer than the goal would not gain by that goal.
+        // Elections are blamed on a pinned timeout only if it is clearly too short: shorter even
+        // than the advised heartbeat interval.
         let is_short = goals.failover.is_none()
             && self.basis.settings.election_timeout < best.result.heartbeat;
         let storm = self.election_storm().filter(|_| is_short);
@@ -366,8 +371,9 @@ impl Search<'_> {
         let writes = totals.operations.values().filter(|row| row.commits > 0 && row.reads == 0);
         let busy_us: u64 = writes.map(|row| row.busy_us).sum();
 
-        // Independent writes overlap as often as one is in progress. A lone client's never do, and
-        // clients that keep the leader busy would only be slowed down.
+        // Independent writes overlap about as often as one is in progress, while a single serial
+        // client's writes never overlap. Clients that saturate the leader are excluded too, because
+        // a batching delay would only slow them down.
         let busy = busy_us as f64 / 1e6 / totals.seconds;
         let is_saturated =
             busy > 0.5 && spent.commits as f64 > SATURATED_WRITE_RATE * totals.seconds;
@@ -383,10 +389,12 @@ impl Search<'_> {
         waits: &'a [Trial],
         goal: Micros,
     ) -> Option<&'a Trial> {
-        // Whatever the replay does not explain of the observed p99 would remain.
+        // The part of the observed p99 latency that the replay does not reproduce would remain with
+        // any batching delay, so add it to each result.
         let observed = self.observed.figures.p99_us.unwrap_or_default();
         let unexplained = observed.since(present.latency(0.99)).max(self.measure.request_overhead);
-        // The server would raise its goal to make room for a longer wait.
+        // A wait must also fit into the latency goal by itself, or the server would raise the goal
+        // to allow for it.
         let meets_goal = |trial: &&Trial| {
             let least_goal = Goals::min_latency_goal(trial.goals().batch_wait);
             least_goal <= goal && trial.write_p99() + unexplained <= goal
@@ -444,7 +452,8 @@ impl Search<'_> {
     /// Shortens the operator's own batch wait, but only if that wait hurts the clients.
     fn shorter_wait(&self, present: &Trial, waits: &[Trial]) -> Option<((Finding, Trial), Micros)> {
         let (wait, stated) = (present.goals().batch_wait, self.basis.settings.latency_goal);
-        // The server raises its goal for a long wait, but the clients keep their deadlines.
+        // The server raises its latency goal for a long batching delay, but clients keep their own
+        // deadlines. So use the default goal if their requests time out.
         let is_failing = self.basis.timeout_share >= FAILING_SHARE;
         let is_raised = stated == Goals::min_latency_goal(wait);
         let goal = if is_failing && is_raised { stated.min(Goals::LATENCY) } else { stated };

@@ -12,7 +12,7 @@ use super::measure::Accuracy;
 use super::what_if::WhatIf;
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
-/// A smaller saving is within the error of a replay.
+/// The smallest relative change that is reported. A smaller one is within the error of a replay.
 const NOTABLE_SAVING: f64 = 0.1;
 
 fn or_dash(length: Option<Micros>) -> String {
@@ -105,7 +105,8 @@ impl Replays {
         };
 
         let before = &self.unchanged;
-        // The lower end of an unsteady median neither overstates a gain nor understates a price.
+        // If the present median is unstable, use the lower end of its range. That neither
+        // overstates a gain nor understates a loss.
         let median = self.accuracy.unsteady_median_us.map(|(low, _)| low).or(before.p50_us);
         let medians = median.zip(advised.p50_us).unwrap_or_default();
         let costs = [

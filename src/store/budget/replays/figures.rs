@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use crate::totals::Totals;
 
-/// Chance moves about this share of a few hundred requests across the median.
+/// The median is considered to lie within this distance of the 50th percentile, because chance
+/// moves about this share of a few hundred requests across it.
 const MEDIAN_SLACK: f64 = 0.04;
 
 /// The traffic from one member to another.
@@ -63,7 +64,8 @@ impl Figures {
         let mut latencies = Histogram::default();
         all.iter().for_each(|one| latencies.merge(&one.latencies.clone().into()));
 
-        // The other requests need no other member, so they are taken to be the fastest ones.
+        // Only writes and linearizable reads are replayed. The other requests need no other member,
+        // so assume that they are the fastest ones, and leave them out of the quantiles.
         let tally = &totals.tally;
         let replayed = part(tally.commits.saturating_add(tally.reads), latencies.count()).min(1.0);
         let quantile = |share: f64| {

@@ -8,11 +8,13 @@ use serde::Serialize;
 use super::figures::{Figures, LinkBytes, median_range, quantile};
 use super::observed::ObservedCluster;
 
-/// A replay is true if its counts are within this share of the observed ones.
+/// A replay counts as accurate if its numbers of messages and fsyncs are within this share of the
+/// observed ones.
 const COUNT_ERROR: f64 = 0.2;
 /// The edges of a period can add or hide this many messages or syncs.
 const BOUNDARY_COUNT_ERROR: f64 = 12.0;
-/// Its median must be within this factor or this time, and so must its p99.
+/// A replay's latency counts as accurate if its median is within this factor or this time of the
+/// observed one. The next constant is the same for the p99.
 const MEDIAN_ERROR: (f64, Micros) = (1.25, Micros::from_millis(1));
 const P99_ERROR: (f64, Micros) = (2.0, Micros::from_millis(5));
 

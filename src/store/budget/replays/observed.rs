@@ -1,5 +1,5 @@
-//! Turns the members' observations into a replay. Where a member has not measured something, as one
-//! of 0.5.0 or a history has not, its sums stand in.
+//! Turns the members' observations into a replay. If a member has not measured a detail, as in
+//! version 0.5.0 or in a history, its totals are used instead.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +20,18 @@ use crate::totals::{ObservedArrival, Totals, arrivals, is_latest, leader_of};
 const MAX_ARRIVALS: usize = 3_000;
 const MAX_HEARTBEATS: u64 = 1_000;
 const SHORTEST_SPAN: Micros = Micros::from_millis(100);
-/// Fewer samples say nothing about a tail. A single late one would count as a regular event.
+/// With fewer samples than this, only their median is used. A single outlier would otherwise be
+/// replayed as a regular event.
 const MIN_SAMPLES: u64 = 20;
-/// A link with fewer probes may only seem long, as after one pause.
+/// The fewest probes with which a link's round trip counts as measured. With fewer, one process
+/// pause can make the link look slow.
 const MIN_PROBES: u64 = 10;
-/// One spare follower of three members makes half of the messages for quorums. A leader with this
-/// share has had one for about half of the time.
+/// A replay uses spare followers (beyond the quorum) if they caused at least this share of the
+/// observed quorum messages. With three members one spare causes half, so this means a spare for
+/// about half of the time.
 const MIN_SPARE_SHARE: f64 = 0.25;
-/// These stand in for a disk that has made no sync, and for a link that was never timed.
+/// The defaults for a disk that has made no fsync, and for a link whose round trip was never
+/// measured.
 const USUAL_SYNC: Micros = Micros::from_millis(1);
 const SHORTEST_ROUND_TRIP: Micros = Micros(200);
 
@@ -121,7 +125,8 @@ impl Voters<'_> {
         };
         let watched = table::longest(totals.prefixes.iter().map(row).collect(), |it| it.events > 0);
 
-        // A key without a slash has no prefix but the empty one.
+        // Watchers of keys without a slash are reported to the leader under the empty prefix, which
+        // matches every write.
         let events: u64 =
             watched.iter().filter(|it| it.0.contains('/')).map(|it| it.1.events).sum();
         if events < own.total.events {
@@ -141,7 +146,8 @@ impl Voters<'_> {
             let drawn = part(random.below(1 << 20), 1 << 20);
             let renewals = observer.operations.get(Operation::KeepAlive.name());
             let renewals = renewals.map(|row| row.tally).unwrap_or_default();
-            // With users, a renewal is two confirmed reads in one arrival.
+            // With authentication, one lease renewal counts as two linearizable reads, but as only
+            // one arrival.
             let other_reads = observer.total.reads.saturating_sub(renewals.reads);
             let renewed = renewals.requests.min(renewals.reads);
 
@@ -240,8 +246,9 @@ impl ObservedCluster {
         let mut settings = Settings::with(leader.goals, leader.timeout);
         settings.latency_goal = latency_goal;
         settings.tuning.reads = if leader.has_lease_reads { Reads::Lease } else { Reads::Confirm };
-        // A pause that all members share makes no follower later than the others, but a replay
-        // draws each delay by itself. It would ask spare followers that the real leader did not.
+        // Use spare followers (beyond the quorum) only if the real leader did. A replay draws each
+        // delay independently, so a pause that all members shared would look like one late
+        // follower.
         let for_quorums = totals.messages(&[Purpose::Write, Purpose::Confirm]);
         settings.uses_spare_followers =
             part(totals.spent.spare_messages, for_quorums) >= MIN_SPARE_SHARE;

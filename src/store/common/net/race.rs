@@ -128,7 +128,8 @@ impl Race {
         self.background_lookups.spawn(async move { (host, current.await) });
         self.lookups.spawn(async move {
             sleep(RESOLVER_DELAY).await;
-            // A quick answer has replaced the earlier addresses by now.
+            // If the resolver has answered by now, these are already its new addresses. Otherwise
+            // they are the cached ones.
             (host, Ok(names::last_good(&name).unwrap_or_default()))
         });
     }

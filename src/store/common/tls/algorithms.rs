@@ -124,7 +124,8 @@ pub fn provider() -> CryptoProvider {
         let WebPkiSupportedAlgorithms { all, mapping } = usual.signature_verification_algorithms;
         // rustls wants static lists. They are leaked once for the whole process.
         let added = Vec::from_iter(EXTRA_ALGORITHMS.iter().map(|one| one as _)).leak();
-        // TLS 1.3 uses only the first algorithm of a scheme. TLS 1.2 allows any curve.
+        // List all three curves for this signature scheme. TLS 1.3 uses only the first algorithm of
+        // a scheme, but TLS 1.2 allows any curve.
         let mapping = [mapping, &[(P521_SCHEME, &added[..3])]].concat().leak();
         let all = [all, added].concat().leak();
         let signature_verification_algorithms = WebPkiSupportedAlgorithms { all, mapping };

@@ -75,9 +75,9 @@ fn explained_share(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
     let time: u64 = near().map(|occurrence| occurrence.period.length().0).sum();
     let is_enough = match suspect.severity {
         _ if suspect.resource == Resource::Load || delay >= SECOND.0 => true,
-        // A lasting fault can build up a queue of any length.
+        // A fault that lasts can build up a queue, and so explains delays far longer than its own.
         Some(_) => QUEUEING_FACTOR * delay >= symptom.delay || 2 * time >= symptom.delay + SECOND.0,
-        // A request needs the CPU at each of its steps.
+        // A request needs the CPU at each of its steps, so it can suffer a CPU delay several times.
         None if matches!(suspect.resource, Resource::Processor(_)) => {
             (1..=QUEUEING_FACTOR * delay).contains(&symptom.delay)
         }
@@ -105,7 +105,9 @@ fn causes_of_delay(suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
     let lacks_quorum = followers.len() > symptom.spare_voters;
     fitting.retain(|(place, _, index)| match place {
         PathPosition::OnThePath | PathPosition::Load => true,
-        // The leader waits for a follower that has just failed, before it turns to another.
+        // A faulty follower delays a request only if no quorum remains without it, if the request
+        // waited for it, or if the fault is new. The leader waits briefly for a follower that has
+        // just failed, before it turns to another.
         PathPosition::Follower(rank) => {
             let onset = suspects[*index].span().from;
             let is_new = symptom.window().overlaps(Period::new(onset, onset + SECOND + SECOND));
@@ -130,7 +132,8 @@ fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
     let around = symptom.period.widened(SECOND + SECOND, SECOND);
     let named = suspects.iter().position(|it| it.errors.contains(&kind) && it.was_seen_in(around));
     named.or_else(|| {
-        // A client that could not renew its lease finds that out later.
+        // For a lost lease, also look at earlier outages, because a client notices a missed renewal
+        // only later.
         let earlier = match kind {
             ErrorKind::LeaseLost => symptom.period.widened(MAX_INCIDENT_GAP, Micros(0)),
             ErrorKind::ShortDeadline => symptom.period,
@@ -159,7 +162,8 @@ pub fn assign_symptoms_to_causes(suspects: &mut [Suspect], symptoms: Vec<Symptom
         let kind = symptom.failures.as_ref().map(|failures| failures.kind);
         let is_handshake = matches!(kind, Some(ErrorKind::Tls | ErrorKind::Stranger));
         match causes.last() {
-            // These failed handshakes are calls between the members, and not from a client.
+            // Drop failed handshakes that a fault of the cluster explains. They are connections
+            // between members, and did not affect a client.
             Some(index) if is_handshake && suspects[*index].resource != Resource::None => {}
             Some(index) => suspects[*index].symptoms.push(symptom),
             None => left.push(symptom),

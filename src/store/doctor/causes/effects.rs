@@ -85,8 +85,8 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
                 .then(|| format!("As a result, {}", effect.description))
         }
         _ if effect.may_be_load && cause.resource == Resource::Load => {
-            // A short strain of the machine is not worth a sentence, and neither is a second
-            // effect.
+            // Mention the effect only if it is worth reporting by itself, and is the first effect
+            // of this cause.
             let is_told = effect.severity.is_some() && cause.effects.is_empty();
             Some(if is_told {
                 format!("As a result, {}", effect.description)
@@ -95,14 +95,16 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
             })
         }
         Kind::MassDeletion if cause.kind == Kind::HugeWrite => Some(effect.description.clone()),
-        // The member is running, because otherwise the suspect's resource would be its process.
+        // `Resource::None` means that the member is running, although the doctor cannot reach it. A
+        // member that is down has `Resource::Process`.
         Kind::MissingMember if is_on_its_links && effect.resource == Resource::None => {
             Some(format!("{member} does not answer at its client URL either."))
         }
         Kind::Restart if cause.kind == Kind::CertificateExpired && cause.culprit == *member => {
             Some(format!("{member} was restarted, which does not help."))
         }
-        // A member reads its certificates and resolves names anew when it starts.
+        // A restart can expose a connection problem, because a starting member rereads its
+        // certificates and resolves its peers' names again.
         Kind::Restart if is_on_its_links && cause.kind == Kind::PeerUnreachable => {
             let could_not_serve = effect.span().length() > SECOND + SECOND;
             could_not_serve.then(|| format!("{member} could not serve after a restart."))
@@ -169,7 +171,8 @@ fn cause_of_change(
             (Resource::Links(pairs), _) => pairs.iter().any(|(a, b)| is_leader(a) || is_leader(b)),
             _ => return None,
         };
-        // The leader also steps down if it loses its followers.
+        // A fault elsewhere can also cause the change, because a leader steps down if it loses its
+        // followers.
         (is_own || (delay >= SECOND.0 && cause == Kind::Partition))
             .then_some((is_own, delay, index))
     });
@@ -188,7 +191,8 @@ fn unexplained_leader_change(context: &Context, change: &ExplainedChange) -> Sus
     let is_planned = change.cause == ChangeCause::Transfer;
     suspect.description.clone_from(&change.words);
     if context.etcd().is_some() {
-        // etcd does not measure how long the clients have waited.
+        // The usual description says how long clients waited. etcd does not measure that, so use a
+        // shorter one.
         let why = if is_planned { "on request" } else { "for a reason that was not seen" };
         suspect.description =
             format!("{} took over from {} in term {}, {why}.", change.to, change.from, change.term);

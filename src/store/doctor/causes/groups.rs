@@ -221,8 +221,8 @@ pub fn groups(
         left.extend(group.symptoms);
         slight.extend(group.suspects);
     }
-    // An incident has further symptoms that fit no request path, such as the requests behind its
-    // backlog.
+    // Also blame a group that has hurt clients for the unexplained symptoms near it in time. Those
+    // fit no request path, but may be requests that queued behind its backlog.
     for Group { suspects, symptoms, .. } in
         groups.iter_mut().filter(|group| group.has_client_impact)
     {

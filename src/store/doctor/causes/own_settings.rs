@@ -87,7 +87,8 @@ impl LimitDifference {
     /// Whether the low value has caused the trouble of `group`.
     fn explains(&self, context: &Context, group: &Group) -> bool {
         if self.flag == QUOTA_FLAG {
-            // Any member can raise the alarm, and all then refuse puts.
+            // A low quota on any one member is enough, because that member raises the NOSPACE alarm
+            // for the whole cluster.
             return true;
         }
         let errors = group.symptoms.iter().flat_map(|symptom| &symptom.failures);
@@ -164,7 +165,8 @@ fn blame_batch_wait(context: &Context, suspect: &mut Suspect, symptoms: &[Sympto
         format!("With its --batch-wait, the leader holds a write for up to {}.", time(wait.0));
     let step = "Lower --batch-wait on all members, to well below the time that clients may wait.";
     if suspect.kind == Kind::ShortDeadline {
-        // The first sentence blames the client, and the rest has its errors.
+        // Replace the start of the description, which blames the client, and keep the part that
+        // lists its errors.
         let errors = suspect.description.strip_prefix(&format!("{}: ", suspect.subject));
         suspect.description = format!("{words} {}", errors.unwrap_or(&suspect.description));
         suspect.advice =

@@ -128,8 +128,8 @@ fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
     if let Some(sources) = context.etcd() {
         return etcd::describe_evidence_sources(context, sources);
     }
-    // A member that only reports which peers it reaches has no history, and may have had any
-    // requests.
+    // A member that only reports which peers it reaches has no history, so a count of 0 does not
+    // mean that there were no requests.
     let has_history = context.members().any(|member| !member.version.is_empty());
     if !has_history && sum.total.requests == 0 {
         return String::new();

@@ -118,7 +118,7 @@ impl Figure {
             Figure::Watchers => of("Watchers", Levels, Count, 10.0),
             Figure::Connections => of("Connections", Levels, Count, 10.0),
             Figure::Requests => of("Requests", Load, PerSecond, 0.3),
-            // The doctor opens some connections too.
+            // The noise floor is higher here, because the doctor itself opens some connections.
             Figure::Connects => of("New connections", Load, PerSecond, 2.0),
             Figure::Events => of("Events", Load, PerSecond, 1.0),
             Figure::BytesWritten => of("Bytes written", Load, BytesPerSecond, 20e3),

@@ -23,7 +23,7 @@ const MAX_PER_GROUP: usize = 3;
 /// The bonus in the score for each name in a change's subject. Of two equal changes, the one that
 /// names a client or a prefix says more.
 const BONUS_PER_NAME: f64 = 0.05;
-/// A slice with this many sources may have left some out.
+/// A time slice with this many rows of request sources may have dropped further rows.
 const FULL_TABLE_ROWS: usize = 12;
 
 /// A figure that differs much from before.
@@ -106,7 +106,8 @@ impl Candidate<'_> {
         let Shift { baseline_steps, steps, before, after, .. } = &self.shift;
         let is_summed = self.group() == FigureGroup::Load
             || matches!(self.figure, Figure::Watchers | Figure::Connections);
-        // The clients of a member that does not answer have come to the others.
+        // If a member does not answer, a rise at the others may just be its clients that have moved
+        // there.
         if is_summed && self.shift.is_rise() && !context.evidence.absent.is_empty() {
             return true;
         }
@@ -117,7 +118,8 @@ impl Candidate<'_> {
         if self.group() != FigureGroup::Load {
             return false;
         }
-        // A source can drop out of a full table, but that does not change its operation's sum.
+        // A client can seem to change only because it was dropped from a full table. The total for
+        // its operation is not affected by that, so check whether the total has changed too.
         let whole = Subject { operation: self.subject.operation, ..Subject::default() };
         let sum = all.get(&(self.figure, whole));
         let moved =

@@ -127,7 +127,8 @@ pub fn all<'a>(context: &Context<'a>, axis: &TimeAxis) -> AllSeries<'a> {
         .members()
         .flat_map(|it| it.during(whole).iter().map(|slice| (it.state.rank, slice)));
     let mut slices = Vec::from_iter(slices);
-    // If there are too many names, the latest count.
+    // Process the newest slices first, so that the newest names are kept if there are too many
+    // series.
     slices.sort_by_key(|(_, slice)| std::cmp::Reverse(slice.period));
     // For a `Sample::Amount`, the list of weights stays empty.
     let mut steps = FxHashMap::<_, (Vec<f64>, Vec<f64>)>::default();

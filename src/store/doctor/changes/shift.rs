@@ -12,7 +12,7 @@ use crate::model::context::{DAY, HOUR, LOOKBACK};
 /// A change needs this many steps before it, and this many of its own.
 pub const MIN_STEPS_BEFORE: usize = 6;
 pub const MIN_STEPS: usize = 2;
-/// A figure must grow or shrink by this factor.
+/// A figure counts as changed only if it grows or shrinks by at least this factor.
 const MIN_RATIO: f64 = 2.5;
 /// Two values within this factor are alike.
 const SIMILAR_RATIO: f64 = 1.5;
@@ -51,7 +51,8 @@ impl ShiftSearch<'_> {
         let before = self.series.mean(&baseline_steps)?;
         let after = self.series.mean(&steps)?;
         let ratio = self.ratio(after, before);
-        // Fewer errors or a faster disk explain no trouble.
+        // A decrease counts only for load and fill levels. Fewer errors or a faster disk cannot
+        // explain a problem.
         let may_fall = matches!(self.properties.group, FigureGroup::Load | FigureGroup::Levels);
         if ratio < MIN_RATIO && !(may_fall && ratio * MIN_RATIO <= 1.0) {
             return None;
@@ -109,7 +110,8 @@ impl ShiftSearch<'_> {
             let Some(mean) = self.series.mean(&window).filter(|_| window.end <= all.end) else {
                 return false;
             };
-            // An old step is long, so the same burst would move its mean less.
+            // Older time steps are longer, so the same burst would raise their mean less. Scale the
+            // expected mean down accordingly.
             let share = (length.as_seconds() / self.axis.period(&window).seconds()).min(1.0);
             let diluted = shift.before + (shift.after - shift.before) * share;
             if shift.is_rise() {

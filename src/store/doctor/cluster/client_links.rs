@@ -62,7 +62,8 @@ fn client_link_suspect(
     suspect.advice =
         format!("Check the route with `mtr {client}`, and any proxy in between.").into();
     if is_local_client(client) {
-        // A process that lacks the CPU acknowledges late, and TCP takes that for a loss.
+        // A local client has no network that could lose packets. More likely a process without
+        // enough CPU sends late acknowledgements, which TCP mistakes for loss.
         suspect.is_normal = true;
         suspect.advice = "That client is on the member's machine. Look there for a lack of CPU, \
                           or for a rule of tc."
@@ -119,7 +120,8 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
     let (_, usual) = cuts[cuts.len() / 2];
     cuts.retain(|(_, silent_us)| silent_us.abs_diff(usual) <= usual / 10);
     let periods = Vec::from_iter(cuts.iter().map(|(at, _)| Period::new(*at, *at + SECOND)));
-    // A process that ends closes all its connections at once.
+    // Require closes that are spread over time. Many closes at one moment are just a client process
+    // that has ended.
     let is_repeated = cuts.len() >= IDLE_DISCONNECTS
         && span(periods.iter().copied()).length().0 >= usual + SECOND.0;
     let occurrences = periods.into_iter().map(Occurrence::of).collect();
@@ -132,7 +134,8 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
         ),
         advice: "Raise that timeout, or let the client send keep-alive pings more often.".into(),
         severity: warning_if(true),
-        // A member cannot tell the two apart, and no request has failed.
+        // This is only a note: no request has failed, and a member cannot tell a proxy's idle
+        // timeout from a job that always ends after the same time.
         is_normal: true,
         ..Suspect::new(Kind::IdleTimeout, client.to_owned(), occurrences)
     })

@@ -79,19 +79,22 @@ fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option
     let mut occurrence = Occurrence::of_delay(slice.period, link.longest_probe_us);
     let earlier =
         occurrence.period.widened(if is_broken { RECONNECT_TIME } else { Micros(0) }, Micros(0));
-    // A paused receiver delays its acknowledgements, and the sender then repeats a segment.
+    // Check whether a process pause explains the figures. A paused receiver acknowledges late,
+    // which makes the sender retransmit as on a bad link.
     let explained =
         if is_broken { delay } else { link.longest_probe_us.max(context.us(DISTANT_ROUND_TRIP)) };
     let is_excused = |rank| {
         let turns = context.during(rank, earlier).iter().map(|it| it.processor.longest_turn_us);
         context.lacked_cpu(rank, earlier, explained) || 2 * turns.max().unwrap_or(0) >= explained
     };
-    // A member that ends or starts closes and opens its connections itself.
+    // Do not blame the link around a restart, because a member that stops or starts closes and
+    // opens its connections itself.
     let before = if is_broken { SECOND + SECOND } else { SECOND };
     let around =
         occurrence.period.widened(before, if link.closes > 0 { SECOND } else { Micros(0) });
     let is_away = |rank| !was_running(context, rank, around);
-    // A peer whose history begins later may still be distant, but it is not known to have run.
+    // A peer whose history begins later is not known to have been running. Its link can still be
+    // reported for a long round trip.
     let has_history =
         !context.during(to, Period::new(Micros(0), around.until + RECONNECT_TIME)).is_empty();
     let is_judged = has_history || is_broken || is_silent(context, link);
@@ -172,7 +175,8 @@ fn outage_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
 
 fn faulty(context: &Context, fault: Fault, run: &[LinkSample]) -> FaultyLink {
     let mut directions = BTreeMap::<(u8, u8), (Link, f64)>::new();
-    // The first and the last second of a long round trip also have fast probes.
+    // For a long round trip, skip the samples that also have fast probes. Those are the seconds in
+    // which the fault began or ended.
     for one in run.iter().filter(|it| {
         fault != Fault::Distant || it.link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP)
     }) {
@@ -336,7 +340,8 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
     let worst = &all[0];
     let leaders = context.leaders(worst.occurrences[0].period);
     let common = members.iter().filter(|it| pairs.iter().all(|(a, b)| a == *it || b == *it));
-    // Of a single pair, the follower is the one that the cluster loses.
+    // Find the member that all faulty links have in common. If both ends of a single link qualify,
+    // blame the follower, because the cluster continues without it.
     let common = common.min_by_key(|rank| leaders.contains(rank)).copied();
     let common = common.filter(|rank| {
         let is_doubtful = worst.fault == Fault::Distant && pairs.len() > 1;
@@ -372,7 +377,8 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
     let is_short = worst.fault == Fault::Cut
         && worst.link.down_us == 0
         && worst.link.longest_probe_us < context.us(LONG_SILENCE);
-    // Loopback drops nothing. A process that lacks the CPU acknowledges late, and TCP repeats.
+    // Loopback loses no packets. Retransmissions there come from a process that lacks CPU time and
+    // acknowledges late.
     let is_false_loss = worst.fault == Fault::Lossy && context.is_on_one_machine();
     let mut suspect = Suspect {
         members,

@@ -109,7 +109,8 @@ fn is_proven(context: &Context, suspects: &[Suspect], period: Period, down: &BTr
         let own = |it: &Suspect| it.resource == Resource::Process(*rank) && it.was_seen_in(period);
         suspects.iter().any(|it| it.kind == Kind::Crash && own(it))
     };
-    // A reporting member that stops too, or whose log ends soon, may have seen a planned shutdown.
+    // A missing leader proves no outage if the reporting member stops too, or its log ends soon
+    // after. That may be a planned shutdown of the whole cluster.
     let is_cut_short = period.overlaps(context.end()) && period.length() < MAX_INCIDENT_GAP;
     let had_no_leader = |rank: &u8| {
         let sum = Slice::sum(context.during(*rank, period));
@@ -127,7 +128,8 @@ fn is_proven(context: &Context, suspects: &[Suspect], period: Period, down: &BTr
 fn past_outages(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     let is_voter = |rank: u8| context.peers().any(|(it, peer)| it == rank && !peer.is_learner);
     let mut absences = Vec::new();
-    // Most logs of etcd begin with a start, and say nothing about the time before it.
+    // Ignore a start at the very beginning of an etcd log. The log does not show that the member
+    // was down before it.
     let begins_log = |it: &&Suspect| {
         context.etcd().is_some() && it.kind == Kind::Restart && it.has_unknown_start
     };
@@ -143,7 +145,8 @@ fn past_outages(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
         let ranks = BTreeSet::from_iter(down.iter().map(|(rank, _)| *rank));
         let period = Period::new(*from, down.iter().map(|(_, period)| period.until).min()?);
         let is_over = period.until + SECOND < context.period.until;
-        // Logs can end in the middle of an outage, and then no running member shows it.
+        // With only etcd's logs, count an outage even if it has not ended. No running member is
+        // there to report it as a current one.
         let is_logged = context.etcd().is_some() && !context.is_now();
         let counts = (is_over || is_logged) && period.overlaps(context.period);
         let is_majority = ranks.len() > context.spare_voters().max(1);

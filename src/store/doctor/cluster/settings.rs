@@ -38,7 +38,8 @@ fn impossible_goal(context: &Context, suspects: &mut [Suspect]) -> Option<Suspec
         time(delays.round_trip.0),
         time(delays.sync.0),
     );
-    // The delays vary, so a goal that is just met would soon be missed again.
+    // Advise twice the needed time. The delays vary, so a goal that is only just met would soon be
+    // missed again.
     let enough = (2 * plan.failover.0).div_ceil(SECOND.0);
     suspect.advice =
         format!("Set `--failover-goal={enough}s` on all members, or shorten those delays.").into();

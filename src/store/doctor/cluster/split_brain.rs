@@ -106,7 +106,8 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     }
     split.occurrences.sort_by_key(|occurrence| occurrence.period);
     split.advice = Procedure::Reunite.steps().iter().copied().collect();
-    // The clients that use these endpoints get different data.
+    // If the given endpoints lead to different clusters right now, clients are affected, because
+    // they get different data.
     if context.is_now() && !context.evidence.foreign.is_empty() {
         split.severity = Some(Severity::Hurt);
     }

@@ -133,7 +133,8 @@ pub fn suspect_for_unexplained_delays(
         suspect.severity = Some(Severity::Hurt);
         suspect.symptoms = run;
     } else {
-        // An excerpt of a log has no calm time that would show these requests to be rare.
+        // An excerpt of a log cannot show that such requests are rare, so they get a warning there
+        // instead of a note.
         suspect.severity = Some(if etcd.is_excerpt() { Severity::Warning } else { Severity::Note });
         suspect.impact = symptoms::words(context, &run);
     }
@@ -171,7 +172,7 @@ fn slow_disk_in_totals(context: &Context, rank: u8, totals: &MetricTotals) -> Op
     }
     suspect.advice = Advice::from([TEST_DISK, "Give the doctor the log, which shows the times."]);
 
-    // Any disk collects some long syncs in a year.
+    // A few long fsyncs are normal, because any disk has some if the member runs for long enough.
     suspect.is_normal =
         !is_always_slow && !LONG_SYNC_SHARE.is_reached(long_syncs.count, syncs.count);
     Some(suspect)

@@ -212,7 +212,8 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
         let outage = Outage::of(context, &run);
         let has_cause = suspects.iter().any(|suspect| outage.is_caused_by(suspect));
 
-        // The samples know more about an outage that goes on.
+        // Skip the logged outage if sampling the running members has already found a current one,
+        // because that finding has more detail.
         let is_sampled = |it: &Suspect| context.is_now() && it.was_seen_in(context.end());
         let is_known = suspects.iter().any(|it| it.kind == Kind::LostMajority && is_sampled(it));
         if is_known || (outage.is_early(context) && !has_cause) {

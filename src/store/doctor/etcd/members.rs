@@ -105,7 +105,7 @@ fn clock_drift(context: &Context, etcd: &Etcd) -> Option<Suspect> {
         for (at, event) in member.during(context.period).iter().flat_map(|slice| &slice.events) {
             if let Event::ClockDrift { other, drift_us } = *event {
                 pairs.insert((rank.min(other), rank.max(other)), drift_us);
-                // etcd repeats this warning every 30 seconds.
+                // Let each warning cover the 30 seconds until etcd repeats it.
                 occurrences.push(Occurrence::of(
                     Period::new(*at, *at + MAX_INCIDENT_GAP).widened(Micros(0), MAX_INCIDENT_GAP),
                 ));
@@ -120,7 +120,8 @@ fn clock_drift(context: &Context, etcd: &Etcd) -> Option<Suspect> {
         Vec::from_iter(ranks.iter().map(|it| context.name(*it))),
         occurrences,
     );
-    // A single late probe looks like a drift too.
+    // etcd also warns of clock drift after a single late probe, so one or two warnings of a small
+    // drift prove nothing.
     let is_certain =
         suspect.occurrences.len() > 2 || drift_us > LONGEST_PROBE_US || etcd.is_inconclusive;
     suspect.severity = Some(if is_certain { Severity::Warning } else { Severity::Note });

@@ -39,7 +39,7 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
 
 /// The first sentence of a verdict without trouble. A source that sees little cannot prove health.
 pub fn healthy_first_sentence(context: &Context, etcd: &Etcd) -> &'static str {
-    // A few of the doctor's own calls can count as requests.
+    // Allow one request per member, because a few of the doctor's own calls can count as requests.
     let is_unused = |sampled| context.sum(sampled).total.requests <= context.peers().count() as u64;
     match (etcd.sampled.is_some(), etcd.logged.is_empty(), etcd.contents.is_some()) {
         (true, ..) if etcd.measured.is_empty() => {
@@ -72,7 +72,7 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
             sampled.until.min(context.period.until),
         );
         let sum = context.sum(period);
-        // Only the doctor's own reads have times.
+        // Latencies are known only for the doctor's own reads, and not for the clients' requests.
         words += &format!(
             " In {}, etcd got {}, and {} failed. Of the doctor's own {}, {} took longer than {}.",
             about(period.seconds()),

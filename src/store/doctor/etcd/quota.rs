@@ -220,7 +220,8 @@ pub fn add_quota_breakdown(
     if is_live_data && !is_mostly_free {
         suspect.advice.push_step(step_for_live_data(etcd, quota));
     }
-    // A second compaction of the same revision fails.
+    // Advise no compaction if the current revision is already compacted, because the command would
+    // fail.
     if value(ResourceKind::History) != Some(0) && (is_full || !is_mostly_free) {
         let compact = format!(
             "etcdctl compact --physical --command-timeout=10m {CURRENT_REVISION_EXPRESSION}"

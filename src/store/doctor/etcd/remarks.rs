@@ -82,7 +82,8 @@ fn suspect_for_known_message(
     if let Some(procedure) = row.procedure {
         suspect.advice.extend(&procedure.advice(context, remark.rank));
     }
-    // A member checks a certificate by its own clock, so the peer's clock plays no part.
+    // Blame the member that logged the error and not its peer, because a member checks certificates
+    // against its own clock.
     if suspect.kind == Kind::ClockSkew {
         suspect.culprit = context.name(remark.rank).into();
     }
@@ -90,7 +91,7 @@ fn suspect_for_known_message(
         suspect.errors = &[ErrorKind::Tls];
     }
 
-    // An excerpt has no room for many lines.
+    // In an excerpt of a log, a single line is enough, because it may stand for many.
     let is_excerpt = context.etcd().is_some_and(Etcd::is_excerpt);
     (remark.count >= row.min_lines || is_excerpt).then_some(suspect)
 }
@@ -160,7 +161,8 @@ fn is_effect(other: &Suspect, cause: &Suspect) -> bool {
 
 /// Adds the causes that the logs name. They replace the suspects that only see their effects.
 pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
-    // The lines that name the other member say more, so they become the main suspects.
+    // Handle the messages that name a peer first. They are more informative, and so should become
+    // the main suspects.
     let mut remarks = Vec::from_iter(messages_in_period(context, etcd));
     remarks.sort_by_key(|remark| remark.peer.is_none());
     let mut causes = Vec::<Suspect>::new();
@@ -212,11 +214,13 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
         let has_ended = !remark.is_open || remark.period.until + MAX_INCIDENT_GAP < log_end;
         let is_brief = has_ended && remark.period.length() < MINUTE;
         match Row::of(remark) {
-            // Each restart of the peer has these lines.
+            // A briefly unreachable peer is not reported, because every restart of that peer causes
+            // such lines.
             Some(row) if row.trouble == Some(Kind::PeerUnreachable) && is_brief => None,
             // These lines are symptoms, which have been assigned to a cause already.
             Some(row) if row.is_failed_request => None,
-            // An orderly restart explains only what ends with it.
+            // An orderly restart explains such a message only if the message stops when the restart
+            // is over.
             Some(row) if row.effect == MessageEffect::Hint => {
                 let is_restart =
                     |it: &Suspect| matches!(it.kind, Kind::Restart | Kind::MissingMember);

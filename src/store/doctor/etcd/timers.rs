@@ -13,7 +13,8 @@ use crate::model::suspect::Suspect;
 /// The first and the last bound of etcd's histograms of syncs and commits.
 const FIRST_BOUND_US: u64 = 1_000;
 const LAST_BOUND_US: u64 = 8_192_000;
-/// Shorter syncs are no stalls under any usual timeout.
+/// The shortest fsync that counts as a stall. Shorter ones are harmless with any usual election
+/// timeout.
 const MIN_STALL_US: u64 = 16_000;
 /// etcd smooths its round trips, and the first one includes a handshake. That hardly shows in the
 /// mean of this many samples, which take a quarter of an hour.
@@ -42,8 +43,9 @@ fn stalls(
     let least_us = counts_above.iter().map(least_us).fold(0, u64::saturating_add);
     let surplus_us = jobs.time_us.saturating_sub(least_us);
 
-    // A bucket is as wide as its lower bound, and the first one is missing. The last has no end,
-    // so it is widened for the time that the others cannot hold.
+    // Each histogram bucket is as wide as its lower bound. The first bucket is not listed, so
+    // derive its count. The last bucket has no upper bound, so it gets all the time that the others
+    // cannot hold.
     let in_first =
         jobs.count.saturating_sub(counts_above.values().copied().fold(0, u64::saturating_add));
     let closed = counts_above.range(..LAST_BOUND_US).map(|(above, it)| above.saturating_mul(*it));
@@ -129,7 +131,8 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     let of_voters =
         || etcd.lifetimes.iter().filter(|(_, it)| it.length > Micros(0) && !it.is_learner);
     let lives = || of_voters().map(|(_, life)| life);
-    // One member's restart must not erase what the others have counted.
+    // Use the median uptime as the period, so that one member's recent restart does not discard
+    // what the others have counted.
     let mut lengths = Vec::from_iter(lives().map(|life| life.length));
     lengths.sort_unstable();
     let period = *lengths.get(lengths.len().checked_sub(1)? / 2)?;
@@ -142,7 +145,8 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     let probed = lives().map(|life| (life.round_trips.len() + 1).saturating_sub(learners)).min();
     let probed = probed.filter(|_| !evidence.is_live);
 
-    // A member also counts the elections after restarts of the others, and its own failed attempts.
+    // Take the lowest count of leader changes. A member's count also includes the elections after
+    // the others' restarts, and its own failed attempts.
     let changes = lives().filter(|it| it.length >= period).map(|it| it.leader_changes).min()?;
     let transfers = lives().map(|life| life.transfers).fold(0, u64::saturating_add);
     let has_pre_vote = |life: &LifetimeMetrics| {
@@ -213,7 +217,8 @@ pub fn add_timer_advice(context: &Context, suspects: &mut [Suspect]) {
 
     for suspect in suspects.iter_mut().filter(|suspect| TIMER_RELATED_KINDS.contains(&suspect.kind))
     {
-        // A user who reads of a distant member wonders about the timers, even if they are good.
+        // For a distant member, mention the timers even if they are fine, because the user will
+        // wonder about them.
         if advice.verdict != Verdict::Keep || suspect.kind == Kind::DistantMember {
             suspect.advice.push_step(step.as_str());
         }

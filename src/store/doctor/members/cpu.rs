@@ -10,9 +10,9 @@ use crate::model::phrases::time;
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs_by_size, span, warning_if};
 use crate::model::thresholds::{Delay, LONG_PAUSE, THROTTLED_SHARE};
 
-/// A shorter delay makes no request slow.
+/// The shortest CPU delay that is considered. A shorter one cannot make a request slow.
 const SHORTEST_DELAY: Delay = Delay(50);
-/// A share of the time counts only if it lasts for this many seconds.
+/// CPU throttling counts as lasting only if it goes on for at least this many seconds.
 const MIN_DURATION_SECONDS: f64 = 3.0;
 /// A member that uses this part of a CPU may be keeping the machine busy itself.
 const BUSY_SHARE: f64 = 0.15;
@@ -120,7 +120,8 @@ fn cpu_suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Sus
     let is_lasting = whole.seconds() >= MIN_DURATION_SECONDS
         && THROTTLED_SHARE.is_reached(held_back, whole.length().0);
     let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
-    // Nothing shows whether etcd waits for a CPU, or is paused.
+    // etcd's metrics cannot distinguish waiting for a CPU from being paused, so starvation is
+    // always possible there.
     let may_be_starved = context.by_product(kind == Kind::StarvedProcess, true);
     let longest = context.by_product(0, figures.longest_turn_us).max(figures.longest_pause_us);
     let name = context.name(rank);

@@ -76,7 +76,8 @@ pub fn was_running(context: &Context, rank: u8, period: Period) -> bool {
     let slices = context.during(rank, period);
     let (Some(first), Some(last)) = (slices.first(), slices.last()) else { return false };
     let has_no_gap = slices.is_sorted_by(|one, next| one.period.until == next.period.from);
-    // The members end their last slices a moment apart.
+    // Accept a history that ends up to a second early, because the members end their last time
+    // slices at slightly different moments.
     let is_last =
         context.evidence.is_live && period.until + SECOND >= context.evidence.period().until;
     let has_end = last.period.until >= period.until || is_last;
@@ -190,7 +191,7 @@ fn add_join_failure_cause(context: &Context, suspect: &mut Suspect, id: u64, lin
         suspect.advice = format!("Start {name} with --initial-cluster-state=existing.").into();
     }
 
-    // A removal needs a leader.
+    // Advise removing the member only if there is a leader, because the removal needs one.
     if context.members().any(|member| !member.state.is_leaderless) {
         let remove = format!("etcdctl member remove {id:x}");
         suspect.advice.push_step(format!("If you do not want that member, run `{remove}`."));
@@ -203,8 +204,8 @@ fn add_join_failure_cause(context: &Context, suspect: &mut Suspect, id: u64, lin
 /// Describes a member that the others still reached when the doctor's own call to it failed for
 /// `reason`.
 fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
-    // The others need some seconds to notice that a member is gone, so their history cannot prove
-    // that it runs.
+    // The wording is cautious, because the other members need some seconds to notice that a member
+    // is gone.
     suspect.resource = Resource::None;
     suspect.description = format!(
         "The other members still reached {name}, so {name} is running unless it has just stopped. \
@@ -256,7 +257,8 @@ fn missing_member_suspect(
     ]);
     let latest = context.latest_link_to(rank);
     let is_heard = latest.received_bytes + latest.probes + latest.tcp_delivered_bytes > 0;
-    // An idle link carries nothing, but it would have closed if the process had ended.
+    // An open link shows that the member runs even if the link carried nothing, because it would
+    // have closed if the process had ended.
     let is_misdirected = ErrorCause::of(reason) == Some(ErrorCause::Misdirected);
     let has_open_link =
         context.sum(context.end()).links.get(&rank).is_some_and(|it| it.down_us == 0);
@@ -311,7 +313,8 @@ fn silent_member_suspect(
             context.by_product("data directory", "log")
         )
         .into();
-        // In the log of another member, an orderly restart of etcd looks like this.
+        // A short absence of an etcd member is normal, because that is how an orderly restart looks
+        // in another member's log.
         let is_back = silence.period.length() < MINUTE && !silence.period.overlaps(context.end());
         let near = silence.period.widened(CRASH_LOOP_WINDOW, CRASH_LOOP_WINDOW);
         let is_loop = all.iter().filter(|it| it.period.overlaps(near)).count() > MAX_RESTARTS;

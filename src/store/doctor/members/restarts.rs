@@ -253,7 +253,8 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
                 suspect.advice = "Find what stops it, such as a failing liveness probe.".into();
             }
         }
-        // An earlier version keeps no history, so an upgrade looks like this.
+        // Treat a single start without a recorded exit as a restart. It may be an upgrade from a
+        // version that kept no history.
         ExitKind::Never | ExitKind::Unknown
             if restarts.len() == 1 && last.memory_kills.is_none() =>
         {

@@ -11,7 +11,7 @@ use super::thresholds::LOOP_WINDOW_MINUTES;
 const ONGOING_WINDOW: Micros = Micros::from_seconds(3);
 /// A condition that the cluster has had for this long is part of its baseline.
 pub const BASELINE_AGE: Micros = HOUR;
-/// A shorter time with clients says nothing about what is normal.
+/// The least time with client requests that can serve as a baseline for what is normal.
 pub const MIN_BASELINE_TIME: Micros = MINUTE;
 /// A recurring trouble counts as over after this many times its usual gap. A backoff only doubles
 /// each gap.

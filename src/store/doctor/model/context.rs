@@ -171,7 +171,8 @@ impl<'a> Context<'a> {
         slices.iter().any(|slice| {
             let processor = &slice.processor;
             let share = processor.paused_us as f64 / slice.period.length().0.max(1) as f64;
-            // Many short pauses add up, but the process does its work in between.
+            // Many short pauses add up, but count for at most three times the longest one, because
+            // the process makes progress in between.
             let repeated = ((share * delay as f64) as u64).min(3 * processor.longest_pause_us);
             let held_back = processor.run_queue_us.max(processor.throttled_us) as f64;
             let queued = (held_back / slice.period.seconds().max(1.0) / 8.0) as u64;

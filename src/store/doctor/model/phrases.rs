@@ -104,7 +104,8 @@ pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
     let sign = ErrorCause::of(error);
     let whose = odd.unwrap_or("the members");
     if sign == Some(ErrorCause::OldVersion) {
-        // Calls in both directions end with this error, so `to` may be the newer member.
+        // Do not name `to` as the old member. Connections fail with this error in both directions,
+        // so `to` may be the newer one.
         let old = odd.unwrap_or("the older member");
         let advice = format!("Upgrade {old} to the version of Laconic that the others run.");
         (format!("{old} runs a version that is too old for this cluster"), advice)

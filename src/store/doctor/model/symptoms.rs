@@ -11,8 +11,8 @@ use super::phrases::{list, time};
 
 /// One request that takes this many times the latency goal is an incident.
 const VERY_SLOW_FACTOR: u64 = 5;
-/// Less slow requests are an incident if they occur in this many seconds, and are this part of all
-/// requests.
+/// Requests that are only moderately slow are an incident if they occur for this many seconds, and
+/// make up at least `SLOW_SHARE` of all requests.
 const SLOW_SECONDS: f64 = 2.5;
 const SLOW_SHARE: f64 = 0.05;
 
@@ -80,7 +80,8 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
         let (main_wait, delay, slow_requests) = (row.wait, row.longest_us, row.count);
         found.push(Symptom { main_wait, delay, slow_requests, ..plain.clone() });
     }
-    // A request that was not slow yet may belong to the member itself, such as its announcement.
+    // Count waiting requests only once they are clearly slow. A briefly waiting one may be the
+    // member's own, such as the publication of its URLs.
     if slice.standing.longest_wait_us >= 2 * context.latency_goal_us {
         let delay = slice.standing.longest_wait_us;
         found.push(Symptom { delay, waiting_requests: slice.standing.waiting, ..plain.clone() });
@@ -101,7 +102,8 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
     {
         let mut symptom = Symptom { failures: Some(failures.clone()), ..plain.clone() };
         match (failures.kind, slowest) {
-            // Another client has just done that compaction.
+            // A compaction that fails as "already compacted" is harmless: another client has just
+            // done it.
             (ErrorKind::Compacted, _) if failures.operation == Operation::Compact => continue,
             (ErrorKind::Unavailable, _) if was_joining => continue,
             (ErrorKind::Stranger, _) if calls_former_member(context, slice, failures) => continue,
@@ -142,7 +144,8 @@ pub fn are_an_incident(context: &Context, symptoms: &[Symptom]) -> bool {
         let own = || symptoms.iter().filter(|it| it.member == member && it.slow_requests > 0);
         let periods = BTreeSet::from_iter(own().map(|symptom| symptom.period));
         let slow: u64 = own().map(|symptom| symptom.slow_requests).sum();
-        // A long slice may have had its few slow requests in one second.
+        // Count at most one second per slow request, because a long time slice may have had all of
+        // its few slow requests in one second.
         let seconds = periods.iter().map(|period| period.seconds()).sum::<f64>().min(slow as f64);
         let span = periods.into_iter().reduce(Period::joined).unwrap_or_default();
         let all: u64 = context.during(member, span).iter().map(|slice| slice.total.requests).sum();

@@ -103,7 +103,8 @@ pub const IDLE_DISCONNECTS: usize = 3;
 
 // Settings
 
-/// From this wait on, a member raises its latency goal to allow for it.
+/// A `--batch-wait` of at least this counts as long. A member then raises its latency goal to allow
+/// for the wait.
 pub const LONG_BATCH_WAIT: Micros = Micros(MemberHistory::DEFAULT_LATENCY_GOAL.0 / 3);
 
 // Levels
@@ -130,7 +131,8 @@ pub const CERTIFICATE_RENEWAL_DAYS: u64 = 30;
 // Loads, each per second
 
 pub const READ_MEGABYTES: f64 = 15.0;
-/// The time of reading keys, which sorting and counting take without returning much.
+/// The seconds spent reading keys, per second, from which reads count as expensive. This catches
+/// sorting and counting, which take long but return little.
 pub const READ_SECONDS: f64 = 0.45;
 pub const WRITTEN_MEGABYTES: f64 = 4.5;
 pub const FLOOD_REQUESTS: f64 = 1_000.0;
@@ -142,7 +144,8 @@ pub const HOT_KEY_KILOBYTES: f64 = 48.0;
 /// The writes of objects by one controller. This is just above the default rate limit of
 /// Kubernetes' Go client.
 pub const OBJECT_WRITE_RATE: f64 = 6.0;
-/// Kubernetes' own programs write many objects in a rollout, and all kubelets have one name.
+/// The objects per second that Kubernetes' own programs may write. It is higher because they write
+/// many objects in a rollout, and all kubelets share one name.
 pub const KUBERNETES_OBJECT_WRITE_RATE: f64 = 90.0;
 pub const CONFLICT_RATE: f64 = 4.5;
 pub const CONFLICT_SHARE: Percent = Percent(25);

@@ -31,7 +31,8 @@ fn describe_time_span(trouble: &Trouble, verdict: &Verdict) -> String {
     let began = time_of_day(first.from);
     let pause = verdict.period.until.since(last.until).as_seconds();
     let ago = about(pause);
-    // Most troubles are looked for only a little beyond the period.
+    // If the problem began before the period, its real start may be earlier still, because most
+    // detectors look only a little beyond the period.
     let began =
         if first.from < verdict.period.from { format!("{began} or earlier") } else { began };
     match (trouble.periods.len(), trouble.is_ongoing) {
@@ -123,13 +124,14 @@ pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
     let fits = |count: &usize| {
         text(&first_screen(verdict, current, *count)).lines().count() <= SCREEN_LINES
     };
-    // A single trouble needs no list of headlines, however long it is.
+    // A single problem is always shown in full, even if it does not fit on one screen.
     let least = usize::from(current.len() == 1);
     let count = (least..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(least);
     let mut blocks = first_screen(verdict, current, count);
     blocks.extend(entries(&current[count..], verdict));
     blocks.extend(entries(others, verdict));
-    // Most sources of etcd have no past, and the answer ends by saying so.
+    // Omit the section on changes for etcd if its sources have no history. The notes at the end of
+    // the answer already say that.
     let lacks_past = !diagnosis.has_past && !diagnosis.unseen.is_empty();
     if verdict.status != Status::Unknown && !lacks_past {
         blocks.push(heading("What changed"));

@@ -167,7 +167,8 @@ pub fn overview(diagnosis: &Diagnosis) -> Vec<Block> {
     if !member_states.is_empty() {
         blocks.extend(member_table(member_states));
     }
-    // etcd does not remember its backups.
+    // Show the last backup only for Laconic, because etcd does not record its backups. Only a
+    // diagnosis of etcd has notes in `unseen`.
     if diagnosis.unseen.is_empty() {
         blocks.push(Block::Paragraph(last_backup(member_states)));
     }

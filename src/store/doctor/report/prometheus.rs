@@ -31,7 +31,8 @@ fn record(Diagnosis { verdict, troubles, .. }: &Diagnosis) {
         let labels = [
             ("name", trouble.kind.to_string()),
             ("culprit", trouble.culprit.to_string()),
-            // Alertmanager routes by the label `severity`.
+            // This label is not called `severity`, because Alertmanager routes alerts by that
+            // label.
             ("level", trouble.severity.to_string()),
         ];
         gauge!(TROUBLE_METRIC, &labels).set(u8::from(trouble.is_ongoing || trouble.is_hurting));

@@ -16,14 +16,16 @@ use crate::model::thresholds::{Delay, LONG_APPLY, LONG_SYNC, SLOW_SYNC};
 const HEAVY_WRITE_BYTES_PER_SECOND: f64 = 5e6;
 const ADVICE: &str = "Find what else uses that disk with `iostat -x 1` and `iotop`, and check its \
                       limits on IOPS and throughput. Give the member a disk of its own.";
-/// A shorter read or job makes no request slow.
+/// The shortest disk read or apply job that is considered. A shorter one cannot make a request
+/// slow.
 const SHORTEST_DELAY: Delay = Delay(50);
-/// Slow syncs must take this long together.
+/// A disk counts as persistently slow only if its fsyncs take at least this long in total.
 const MIN_SLOW_TIME: Delay = Delay(700);
-/// A stall takes this long, and this many times as long as the mean sync.
+/// An fsync counts as a stall if it takes at least this long, and `STALL_FACTOR` times as long as
+/// the mean fsync.
 const SHORTEST_STALL: Delay = Delay(200);
 const STALL_FACTOR: u64 = 5;
-/// A read that is faster on average comes from the page cache.
+/// Reads that are faster than this on average are assumed to come from the page cache.
 const CACHED_READ_US: u64 = 500;
 
 /// The times at which `delay` was at least `least`, unless the member lacked the CPU. The `usual`
@@ -60,7 +62,8 @@ fn usual_sync(slice: &Slice) -> u64 {
 
 fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     let period = span(run.iter().map(|occurrence| occurrence.period));
-    // The first occurrence reaches back into a slice that was still calm.
+    // The first occurrence was extended backwards by its delay, into a time slice that was still
+    // normal. Leave that part out of the mean.
     let measured = Period::new(period.from + Micros(run[0].delay), period.until);
     let sum = Slice::sum(context.during(rank, measured));
     let longest = run.iter().map(|occurrence| occurrence.delay).max().unwrap_or(0);

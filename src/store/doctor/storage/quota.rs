@@ -17,7 +17,7 @@ use crate::model::trend::stopped_compaction;
 use crate::workload::suggested_limits;
 use crate::workload::suggested_limits::Target;
 
-/// A client has changed if it writes this many times as much as before.
+/// A client's write rate counts as increased if it is at least this many times its earlier rate.
 const WRITE_RISE_FACTOR: f64 = 2.0;
 /// The advice brings the store down to this part of its quota.
 const TARGET_QUOTA_SHARE: Percent = Percent(70);
@@ -73,8 +73,8 @@ fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slic
     if past.length() < MIN_BASELINE_TIME {
         return None;
     }
-    // The writer may have been active for most of the known past, so the start of that past is also
-    // compared by itself.
+    // Compare with the earliest part of the history as well as with all of it, because the heavy
+    // writing may have gone on for most of the history.
     let sums =
         [Period::new(began, began + MIN_BASELINE_TIME), past].map(|period| context.sum(period));
     let rate = |sum: &Slice, who: &str| {
@@ -192,7 +192,8 @@ pub fn add_quota_breakdown<'a>(
             about(pause.as_seconds())
         ));
     }
-    // What fills the quota now says nothing about an earlier time.
+    // Use the current breakdown of the storage only if the problem still lasts. It says nothing
+    // about an earlier time.
     let lasts = suspect.was_seen_in(context.end());
     let storage = context.members().find_map(|member| member.state.storage.as_ref());
     let storage = storage.filter(|it| it.live + it.old > 0 && lasts && context.is_now());

@@ -23,7 +23,8 @@ use crate::workload::suggested_limits;
 const RECOVERED_QUOTA_SHARE: Percent = Percent(60);
 /// A quota that is full this soon is worth a warning at once.
 const URGENT_SECONDS_UNTIL_FULL: f64 = 3_600.0;
-/// With less than this free, and less than an eighth, a member raises the alarm.
+/// A member raises the NOSPACE alarm if its disk has less free space than this, and less than an
+/// eighth of its size.
 const RESERVED_BYTES: u64 = 128 << 20;
 /// A disk with this much free is no reason to worry, however large it is.
 const AMPLE_FREE_BYTES: u64 = 4 << 30;
@@ -192,7 +193,8 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
         ));
     }
     add_quota_breakdown(context, member, &mut suspect);
-    // A compaction may be on its way, and nothing shows yet how much that frees.
+    // The forecast may be premature if a compaction is due soon, because it is not known yet how
+    // much that will free.
     let is_compacted =
         context.etcd().is_some_and(|it| etcd::quota::is_compacted_regularly(context, it));
     let compacts_within =
@@ -383,7 +385,8 @@ fn time_without_directory(context: &Context, rank: u8, period: Period) -> Option
 
 /// Whether the cluster could commit nothing while a member had no directory in `period`.
 fn has_stopped_writes(context: &Context, period: Period) -> bool {
-    // The doctor may have heard from only one member, but that member knows if there is no leader.
+    // If no member that answered has a leader now, writes have stopped. That holds even if only one
+    // member answered.
     let is_current = context.is_now() && period.overlaps(context.end());
     if is_current && context.members().all(|member| member.state.is_leaderless) {
         return true;

@@ -13,12 +13,14 @@ use crate::model::phrases::{about, largest, rate, time, under};
 use crate::model::suspect::{Occurrence, Resource, Severity, Suspect, runs, span, warning_if};
 use crate::model::thresholds::{EXPIRED_KEYS, EXPIRED_LEASES, FLOOD_REQUESTS, REPEATED_READS};
 
-/// A slow cluster limits a flood to this many requests a second, of which this many wait at once.
+/// On a slow cluster, a client counts as flooding from this many requests per second, if at least
+/// `SLOWED_FLOOD_WAITING` of them are in progress at once.
 const SLOWED_FLOOD_REQUESTS: f64 = 250.0;
 const SLOWED_FLOOD_WAITING: f64 = 16.0;
 /// A burst must reach its threshold within this many seconds.
 const BURST_SECONDS: f64 = 5.0;
-/// A client whose work has stopped may still send this part of its requests, while it starts.
+/// A client's other work counts as stopped if it falls below this share of its earlier rate. A
+/// restarting client still sends a few requests.
 const RESIDUAL_REQUEST_SHARE: f64 = 0.1;
 
 /// Whether `client` floods its member in `slice`.

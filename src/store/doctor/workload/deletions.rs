@@ -71,7 +71,8 @@ fn member_removal_suspect(context: &Context, at: Micros, rank: u8, name: &str) -
     suspect.description = format!("{name} was removed from the cluster");
     suspect.description +=
         if was_running { " while it was running, so its clients lose it." } else { "." };
-    // A new member can have the name of the one that it replaces.
+    // Compare ranks (member indices) as well as names, because a new member can have the name of
+    // the one that it replaces.
     let voters =
         context.peers().filter(|(it, peer)| !peer.is_learner && (*it != rank || context.is_now()));
     let voters = voters.count();
@@ -83,7 +84,8 @@ fn member_removal_suspect(context: &Context, at: Micros, rank: u8, name: &str) -
                           empty directory. Otherwise take it out of the clients' endpoints."
                 .into();
     }
-    // A log may lack members, or end in the middle of a replacement.
+    // Do not warn of too few voters if only files were read. A log may not mention all members, or
+    // may end in the middle of a replacement.
     if voters < MIN_VOTERS && !context.has_only_files() {
         let left = counted(voters as u64, "voting member is", "voting members are");
         suspect.add_sentence(&format!("{left} left, so the cluster survives no failure."));

@@ -19,14 +19,15 @@ use crate::model::trend::{Growth, growth, time_above};
 
 /// A client that still needs a lease renews it at least this often, in seconds.
 const LONGEST_RENEWAL_GAP: f64 = 200.0;
-/// A count is usual if it has reached this part of its value before.
+/// A count is within its usual range if it has reached this share of its present peak before.
 const USUAL_SHARE: Percent = Percent(67);
 /// gRPC's clients wait at most this long before they try again.
 const MAX_GRPC_BACKOFF: Micros = Micros::from_seconds(120);
 /// A member needs fewer files than this for itself, besides a sixteenth of its limit.
 const INTERNAL_FILE_DESCRIPTORS: u64 = 512;
 const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it.";
-/// A count grows if it gains this part of its value, or keeps gaining for a minute.
+/// A count is considered to be growing if it gains this share of its peak, or keeps rising for a
+/// minute.
 const MIN_GROWTH: Percent = Percent(5);
 
 /// One kind of thing that clients can leak.
@@ -186,7 +187,7 @@ impl LeakKind {
         let places = 0..member.slices.len();
         let places = places.filter(|place| member.slices[*place].period.overlaps(context.period));
         let peak_of = |place: &usize| level_of(*place).map_or(0, |level| level.peak);
-        // The first of several equal peaks is where the growth has ended.
+        // Of several equal peaks, take the first, because that is where the growth ended.
         let top = places.clone().rev().max_by_key(peak_of)?;
         let level = level_of(top)?;
         let growth = growth(&member.slices[..=top], self.resource_kind);
@@ -246,7 +247,8 @@ impl LeakKind {
                 return true;
             }
         }
-        // A slow leak was nearly as high an hour ago, but has not fallen since.
+        // An earlier high level makes this one normal only if the count has fallen in between. A
+        // slow leak was also nearly as high an hour ago, but never falls.
         let earlier = member.during(Period::new(Micros(0), growth.period.from));
         let levels = earlier.iter().filter_map(|slice| slice.levels.get(&self.resource_kind));
         let mut since_high =
@@ -449,7 +451,7 @@ fn expiring_certificate(context: &Context, member: &MemberHistory) -> Option<Sus
 pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
     for leak in &LEAK_KINDS {
-        // All members have the same leases.
+        // Report a leak of leases only once, because all members have the same leases.
         let count = if leak.resource_kind == ResourceKind::Leases { 1 } else { usize::MAX };
         found.extend(
             context.members().filter_map(|member| leak.suspect(context, member)).take(count),

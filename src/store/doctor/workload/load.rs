@@ -82,7 +82,8 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
         describe: |LoadRequests { total: all, senders, seconds, .. }| {
             let Tally { requests, read_us, keys, bytes_returned, .. } = all.tally;
             let each = |sum: u64| sum / requests.max(1);
-            // Each source of etcd lacks either the read time or the number of keys.
+            // Leave out the figures that are 0, because each source of evidence about etcd lacks
+            // either the read time or the number of keys.
             let reading =
                 (read_us > 0).then(|| format!("takes {} to read, and ", time(each(read_us))));
             let keys = (keys > 0).then(|| format!("{} with ", counted(each(keys), "key", "keys")));
@@ -280,7 +281,8 @@ impl LoadPattern {
     fn is_new(&self, context: &Context, group: &str, period: Period) -> bool {
         is_new(context, period, |slice| {
             let rows = (self.rows)(slice).iter().filter(|row| (self.group)(row) == group);
-            // An old slice is long, and may have had the load for only a part of its time.
+            // Older time slices are longer, and may have had the load for only part of their time.
+            // So cap the length at that of the period.
             let seconds = slice.period.seconds().min(period.seconds());
             rows.map(self.weight).sum::<f64>() >= SUSPICIOUS_LOAD_SHARE * seconds
         })

@@ -80,7 +80,8 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     }
     let of_lock = |rows: Vec<(Period, &HeldLock)>| {
         let holder = rows.iter().map(|(_, lock)| lock.who.as_str()).rfind(|who| !who.is_empty());
-        // A member that has just started has seen only the end of the wait.
+        // Of the members' latest reports, take the longest wait, because a member that has just
+        // started has seen only the end of the wait.
         let end = rows.iter().map(|(period, _)| period.until).max()?;
         let latest = rows.iter().filter(|(period, _)| period.until + SECOND > end);
         let (period, lock) = latest.max_by_key(|(_, lock)| lock.waited_us)?;

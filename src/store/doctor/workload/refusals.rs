@@ -224,11 +224,13 @@ impl ErrorClass {
     fn incidents(self, errors: Vec<Symptom>) -> Vec<Symptom> {
         let least = explanation(self.error).min_count;
         let is_incident = |run: &Vec<Symptom>| {
-            // A client that tries each endpoint once has made one attempt.
+            // Count the errors per member and take the maximum, so that a client that tries each
+            // endpoint once counts as one attempt.
             let at = |rank| run.iter().filter(|it| it.member == rank).map(Symptom::failed).sum();
             let ranks = BTreeSet::from_iter(run.iter().map(|symptom| symptom.member));
             let count: u64 = ranks.into_iter().map(at).max().unwrap_or(0);
-            // An old slice is long, and hides the gaps between its errors.
+            // Require more errors in a longer run, because old time slices are long and hide the
+            // gaps between their errors.
             let length = span(run.iter().map(|symptom| symptom.period)).length();
             least == 1 || count >= least.max(length.0 / self.gap().0 / 2)
         };
@@ -261,7 +263,7 @@ fn describe_errors(
     if !others.is_empty() {
         words += &format!(" So did attempts from {}.", list_first_few(&others));
     }
-    // The rows begin with the latest error.
+    // Quote the first of the other errors, which is the most recent one.
     if let Some(Failures { count, text, .. }) = different.first() {
         let text = error_without_times(text);
         words += &format!(" {} ended with \"{text}\".", counted(*count, "other", "others"));

@@ -93,7 +93,8 @@ fn with_lapsed_leases(context: &Context) -> Vec<Suspect> {
         suspect.impact = format!("{lapsed} of their leases expired, with all their keys.");
         Some(suspect)
     };
-    // Clients that renew every three seconds are silent for two seconds each time.
+    // A silence is unusual only if it is much longer than the recent ones. For example, clients
+    // that renew every three seconds are regularly silent for two.
     let is_unusual = |pause: &&Period| {
         let before = Period::new(pause.from.since(MINUTE), pause.from);
         let usual = all.iter().filter(|it| it.overlaps(before)).map(|it| it.length()).max();
@@ -138,7 +139,8 @@ fn unusual_silence(context: &Context) -> Option<Suspect> {
         return None;
     }
     let mut suspect = client_silence_suspect(context, *last, &all)?;
-    // Without a whole day, this may be the end of a job, or the first night.
+    // With less than a day of history, this is only a note. The silence may be the end of a job, or
+    // the cluster's first night.
     suspect.is_normal = past < DAY;
     Some(suspect)
 }
@@ -183,7 +185,8 @@ fn is_mass_lapse(context: &Context, time: Micros) -> bool {
     };
     let lost = before.saturating_sub(after).min(lapsed);
     let is_many = lost >= MANY_LAPSED_LEASES && LAPSED_SHARE.is_reached(lost, before);
-    // A worker that ends closes its connection. A worker that is shut out cannot do that.
+    // If the connections closed along with the leases, the clients have simply exited. A client
+    // that is cut off from the cluster cannot close its connection.
     let have_ended = 2 * closed_connections(context, time) >= lost;
     is_many && !have_ended && !has_run_with_leases(context, after, time)
 }
@@ -199,8 +202,9 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
         let earlier = period.widened(MAX_INCIDENT_GAP, Micros(0));
         (is_outage || other.kind == Kind::MassExpiry) && other.was_seen_in(earlier)
     };
-    // The cause is known if the members have refused the renewals. A member that has since been
-    // removed is no suspect, but the links to it were down.
+    // The expiries have another known cause if members refused renewals, or links were down. The
+    // links also cover a failed member that has since been removed, and so has no suspect of its
+    // own.
     let before = context.sum(period.widened(MAX_INCIDENT_GAP, Micros(0)));
     let is_refusal =
         |it: &Failures| it.operation.renews_leases() && it.kind != ErrorKind::LeaseLost;
@@ -209,7 +213,8 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     if slices.is_empty() || was_hindered || suspects.iter().any(is_explained) {
         return None;
     }
-    // The lease's client may notice only much later.
+    // Let the suspect last beyond the expiry, because the lease's client may notice the loss only
+    // later.
     let mut suspect =
         Suspect::warning(Kind::LeaseExpired, String::new(), period.joined(context.end()));
     suspect.occurrences[0].period.until = context.period.until.min(period.until + MAX_INCIDENT_GAP);

@@ -31,7 +31,8 @@ impl Stall {
     /// earlier gap between such slices.
     fn after(context: &Context, advances: impl Fn(&Slice) -> bool) -> Option<Stall> {
         let steps = context.past().filter(|slice| advances(slice)).map(|slice| slice.period.until);
-        // The members end their slices a moment apart.
+        // Round to whole seconds, so that the members' time slices, which end at slightly different
+        // moments, count as one step.
         let seconds = Vec::from_iter(BTreeSet::from_iter(steps.map(|at| at.0.div_ceil(SECOND.0))));
         let seconds = &seconds[seconds.len().saturating_sub(MAX_RECENT_STEPS)..];
         let longest = seconds.windows(2).map(|pair| pair[1] - pair[0]).max()?;
@@ -66,7 +67,8 @@ fn waiters<'a>(context: &Context<'a>, period: Period) -> BTreeMap<&'a str, u64> 
 
 /// The suspect for a lock that used to change hands, and whose queue now stands still.
 fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect> {
-    // A holder deletes its key. If its lease expires instead, the next waiter gets an event.
+    // A release shows as the holder's deletion of its key or, if its lease expires, as a watch
+    // event for the next waiter.
     let is_release = |row: &UsageRow| {
         row.what == prefix && (row.operation == Operation::Delete || row.tally.events > 0)
     };
@@ -163,7 +165,8 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
         _ => None,
     }));
     let renews = |row: &UsageRow| row.operation == Operation::KeepAlive;
-    // Renewals by other clients count too, unless new leaders explain the age of the leases.
+    // Normally any client's renewals can explain why leases are old. After several elections, which
+    // restart all lease timers, only the holder's renewals count.
     let is_renewed = if elections.len() < 2 {
         sum.operations.iter().any(renews)
     } else {
@@ -199,7 +202,8 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
 pub fn suspects(context: &Context) -> Vec<Suspect> {
     let lately = context.end().widened(MAX_INCIDENT_GAP, Micros(0));
     let sum = context.sum(lately);
-    // The member of the lock's holder reports more about these locks.
+    // Skip the locks that a member already reports as held for long, because that report has more
+    // detail.
     let is_known = |prefix: &str| sum.locks.iter().any(|lock| lock.what.starts_with(prefix));
     let queues =
         waiters(context, context.end()).into_iter().filter(|(prefix, _)| !is_known(prefix));

@@ -44,7 +44,7 @@ fn is_only_written_by(context: &Context, suspect: &Suspect, prefix: &str) -> boo
     // The root prefix of Kubernetes and its leases are shared by all controllers.
     let is_shared = "/registry/".starts_with(prefix) || is_lease_of_kubernetes(prefix);
     let rows = context.past().flat_map(|slice| &slice.sources);
-    // A deletion names no controller, and no limit refuses it.
+    // Ignore deletions, because they name no controller and no limit refuses them.
     let mut puts = rows.filter(|row| row.tally.commits > 0 && row.operation != Operation::Delete);
     let is_of_other = |row: &UsageRow| !suspect.culprit.overlap(&row.who.clone().into());
     !is_shared && !puts.any(|row| row.what.starts_with(prefix) && is_of_other(row))
@@ -80,7 +80,8 @@ fn share_under(sum: &Slice, prefix: &str) -> f64 {
         let own = rows.iter().filter(|row| row.what.starts_with(prefix));
         own.map(|row| row.tally.bytes_written).sum()
     };
-    // The sources have only prefixes, and the keys only the busiest.
+    // Take the larger of two lower bounds: one table has only whole prefixes, and the other only
+    // the busiest keys.
     part(written(&sum.sources).max(written(&sum.keys)), sum.total.bytes_written).min(1.0)
 }
 
@@ -115,7 +116,8 @@ pub fn suggest_limit_command(
     let mut flags = vec![format!("--bytes={}", round_size(allowance))];
     flags.extend(rate);
     flags.extend(context.endpoint().map(|url| format!("--endpoints={url}")));
-    // JSON cannot hold other bytes, and no argument can hold a zero.
+    // Suggest no command unless the prefix is UTF-8 without zero bytes. JSON needs UTF-8, and a
+    // command-line argument cannot contain a zero.
     let prefix = String::from_utf8(bytes_of(prefix)).ok().filter(|text| !text.contains('\0'))?;
     let mut arguments = vec!["laconic".to_owned(), "limit".to_owned()];
     if prefix.starts_with('-') {

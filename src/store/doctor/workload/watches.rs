@@ -74,7 +74,8 @@ fn watch_suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)])
         suspect.add_sentence("While etcd serves watchers that are behind, its writes wait.");
     }
     suspect.severity = Some(Severity::Hurt);
-    // A compaction cancels a watcher that is behind.
+    // This suspect also explains "compacted" errors, because a compaction cancels a watcher that is
+    // behind.
     suspect.errors = &[ErrorKind::Compacted];
     suspect
 }
@@ -86,7 +87,8 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
         for slice in context.around(member) {
             for late in &slice.late {
                 let occurrence = Occurrence::of_delay(slice.period, late.late_us);
-                // The client may come from a member that is further than this one.
+                // A start revision in the future is no fault if this member lags, because the
+                // client may have seen that revision at another member.
                 let is_excused = if late.is_ahead {
                     context.is_behind(rank, slice)
                 } else {

@@ -79,7 +79,8 @@ struct JsonMetadata<'a> {
 struct JsonEntry<'a> {
     #[serde(borrow)]
     manager: Cow<'a, str>,
-    /// The time is in UTC, so its text sorts as the time does.
+    /// When the controller made its change. The time is in UTC, so comparing the texts compares the
+    /// times.
     time: Option<&'a str>,
 }
 

@@ -110,7 +110,8 @@ pub fn longest(
     matters: impl Fn(&Tally) -> bool,
 ) -> Vec<(String, Tally)> {
     let mut found: Vec<(String, Tally)> = Vec::new();
-    // A prefix sorts before the longer ones in it.
+    // A prefix sorts before the longer prefixes inside it, so iterating in reverse visits the
+    // longer ones first.
     for (name, mut tally) in rows.into_iter().rev() {
         for (_, inner) in found.iter().filter(|(inner, _)| contains(&name, inner)) {
             tally = tally.without(inner);

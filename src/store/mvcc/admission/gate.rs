@@ -67,8 +67,8 @@ impl<T> AdmissionGate<T> {
 
     /// Reports the latency of a finished write to the adaptive concurrency limit.
     pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite) {
-        // A queue that would fit into the window is not overload: such a load gains from larger
-        // batches.
+        // The member counts as overloaded only if more work waits than the concurrency limit. With
+        // a shorter queue, a higher limit still helps, by making batches larger.
         let waiting_cost = self.queue_length() as u64 + cost_of(self.waiting_bytes);
         self.window.on_write_completed(now, ended, waiting_cost > self.window.size());
     }

@@ -71,7 +71,8 @@ impl<T> FairQueue<T> {
 
     /// Adds a request.
     pub fn push(&mut self, flow: Flow, cost: u64, item: T) -> QueuePosition {
-        // More connections must not give a client a larger share.
+        // A client's flows split that client's share, so that opening more connections gains it
+        // nothing.
         let is_new = !self.has(flow);
         let parts = self.backlogs.entry(flow.client).or_default();
         let sharers = parts.len() as u64 + u64::from(is_new);

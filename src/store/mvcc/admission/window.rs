@@ -110,27 +110,31 @@ impl ConcurrencyLimit {
         self.completed_cost += cost;
         self.completed_excess_cost += cost.saturating_sub(1);
         let period = now.since(self.period_began);
-        // Requests end in batches, so a rate needs the time of a whole request.
+        // Requests finish in batches, so the throughput must be measured over at least one
+        // request's latency.
         if period < RESIZE_PERIOD.max(self.min_latency) {
             return;
         }
         self.update_estimates(batch_time, is_flooded);
         let path = self.base_latency.0.max(self.overloaded_base_latency.0 / MAX_SLOWDOWN);
-        // A disk that is slow for many bytes must not make the window grow without end.
+        // Cap the fsync time. Larger windows make fsyncs slower, which would otherwise make the
+        // window grow without end.
         let for_syncs = MAX_BACKLOG_SYNCS * self.batch_time.min(MAX_BACKLOG_TIME).0;
         let wanted = self.min.saturating_mul(path + for_syncs) / MAX_BASE_LATENCY.0;
         let mut backlog = self.completed_cost * MAX_BACKLOG_TIME.0.max(for_syncs) / period.0;
         if self.min_latency.0 <= for_syncs {
-            // The writes wait only for syncs, so their rate shows the window's size and not the
-            // cluster's speed. Assume that the cluster can finish the smallest window in a period.
+            // The writes wait only for fsyncs, so their throughput is limited by the window and
+            // says nothing about the cluster's capacity. Assume that the cluster can finish the
+            // smallest window in each period.
             backlog = backlog.max(self.max_excess_cost.min(self.min * for_syncs / RESIZE_PERIOD.0));
         }
-        // A window of this size holds `max_excess_cost`, if its writes are like those of this
-        // period.
+        // The window size at which the excess cost of large writes reaches `max_excess_cost`, if
+        // future writes resemble those of this period.
         let for_excess_cost = (self.max_excess_cost * self.completed_cost)
             .checked_div(self.completed_excess_cost)
             .unwrap_or(self.max);
-        // At most double the size, so that one stall cannot let a whole overload in.
+        // At most double the size per period, so that a single stall cannot cause a whole overload
+        // to be admitted.
         self.size =
             wanted.min(backlog).min(for_excess_cost).min(2 * self.size).clamp(self.min, self.max);
         self.min_latency = Micros::NEVER;

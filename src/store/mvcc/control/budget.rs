@@ -155,5 +155,6 @@ pub enum BudgetEvent {
     Compliance(LimitCompliance),
 }
 
-// No amount is ever NaN: each is a count over a time that is not zero.
+// `Eq` is sound although there are floats, because none is ever NaN: each is a count divided by a
+// nonzero time.
 impl Eq for BudgetEvent {}

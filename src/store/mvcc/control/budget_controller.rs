@@ -38,7 +38,8 @@ const MIN_SHORTFALL_TIME: Micros = Micros::from_seconds(6);
 const SHORTFALL_REPORT_FACTOR: f64 = 1.25;
 /// Heartbeats are at most this many times as frequent as the failover goal needs.
 const MAX_HEARTBEAT_SPEEDUP: u64 = 4;
-/// Heartbeats may always take this share of the messages, because appends replace them under load.
+/// Heartbeats may always use this share of the message budget, because appends replace them under
+/// load.
 const HEARTBEAT_SHARE: f64 = 0.1;
 /// Extra heartbeats, or appends to spare followers, may use at most this fraction of the budget
 /// that is available to them.

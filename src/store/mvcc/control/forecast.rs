@@ -69,7 +69,8 @@ impl Forecast<'_> {
     /// Creates the forecast for `load`, whose batches have `waited` that long in total.
     pub fn new(load: &Load, rate: BatchRate, waited: Micros, can_share: bool) -> Forecast<'_> {
         let waiting_share = (waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
-        // Writes that arrive during a sync share the next one, without any gap.
+        // Cap the number of batches at the number of fsyncs, because writes that arrive during an
+        // fsync share the next one even without pacing.
         let batches = rate.batches(&load.arrivals).min(load.own_syncs).max(1.0);
         Forecast { load, rate, has_concurrent_writers: can_share, batches, waiting_share }
     }

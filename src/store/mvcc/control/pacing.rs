@@ -156,8 +156,9 @@ impl Pacer {
         self.total_wait += left_at.since(batch.opened_at);
         if !self.last_write_joined_batch {
             self.wait_credit_left = self.wait_credit_left.since(left_at.since(batch.opened_at));
-            // No write joined the batch, perhaps because it waited too briefly for the present
-            // load.
+            // No write joined the batch, perhaps because the batch did not wait long enough for the
+            // present load. Raise the estimate of the time between writes, so that the next batch
+            // waits longer.
             let longer = |mean: Micros| Micros(4 * mean.0).max(SHORTEST_PAUSE);
             self.mean_interarrival_time =
                 self.mean_interarrival_time.map(|mean| longer(mean).min(self.rate.longest_wait));

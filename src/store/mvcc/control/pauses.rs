@@ -6,7 +6,8 @@ use laconic_raft::Micros;
 
 /// How long a pause is remembered.
 const RETENTION: Micros = Micros::from_seconds(600);
-/// A longer pause is an outage. Requests time out during it, so the leader should be replaced.
+/// The longest process pause that the timers allow for. Requests time out during a longer one, so
+/// the leader should then be replaced.
 const LONGEST_PAUSE: Micros = Micros::from_seconds(5);
 
 /// The pauses of all members.

@@ -48,7 +48,8 @@ impl DiskReports {
         if until == from {
             return DiskRates::default();
         }
-        // A follower outside the quorum reports rarely, so each disk has its own time.
+        // Compute each disk's rates over the time between its own reports, because a follower
+        // outside the quorum reports rarely.
         let seconds = until.since(from).as_seconds().max(1.0);
         // After a restart the counts are lower, and that member's share of one window is lost.
         let added =

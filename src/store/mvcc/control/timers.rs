@@ -12,9 +12,10 @@ use crate::state::RANKS;
 /// election timeout.
 const MAX_TIMEOUT_PERCENT: u64 = 112;
 const HEARTBEAT_PERCENT: u64 = 70;
-/// A longer delay is a fault, not a property of the network or the disk.
+/// The longest delay that the timers allow for. A longer one is a fault, and not a property of the
+/// network or the disk.
 const LONGEST_DELAY: Micros = Micros::from_seconds(1);
-/// Shorter delays count as this, so that noise changes no timer.
+/// Shorter measured delays are rounded up to this, so that noise changes no timer.
 const SHORTEST_DELAY: Micros = Micros::from_millis(8);
 const WINDOW: Micros = Micros::from_seconds(1);
 
@@ -105,8 +106,9 @@ impl TimerPlan {
         }
     }
 
-    /// These timers with up to `speedup` times as many heartbeats. The timeout falls by as much as
-    /// the heartbeat interval, so a heartbeat may be as late as before (rule R85).
+    /// These timers with up to `speedup` times as many heartbeats. The election timeout shrinks by
+    /// as much time as the heartbeat interval does, so the margin for a late heartbeat stays the
+    /// same (rule R85).
     #[must_use]
     pub fn sped_up(self, speedup: u64, shortest_timeout: Micros) -> TimerPlan {
         let wanted = self.heartbeat.since(Micros(self.heartbeat.0 / speedup));
@@ -203,7 +205,8 @@ impl TimerController {
     pub fn delays(&self, now: Micros, followers: MemberSet) -> Option<Delays> {
         let mut trips = Vec::from_iter(followers.iter().flat_map(|one| self.round_trip(one)));
         trips.sort();
-        // Without this leader, an election needs a majority of all voters among the followers.
+        // If this leader fails, the followers alone must supply a majority of all voters. Use the
+        // round trip of the slowest follower in that majority.
         let round_trip = *trips.get(followers.len().div_ceil(2)).or(trips.last())?;
         let pause = self.longest_pause(now);
         let is_loaded = now < self.synced_at + WINDOW + WINDOW;
@@ -226,8 +229,9 @@ impl TimerController {
         let timeout = tuning.election_timeout_min_us;
         let heartbeat = tuning.heartbeat_interval_us;
         self.next_decision_at = now + Micros(WINDOW.0 / 4);
-        // The leader steps down if it hears nothing for a timeout. So the timeout must stay above
-        // the heartbeat interval that the followers still know.
+        // Shorten the election timeout by at most a fifth per step. The leader steps down if it
+        // hears nothing for one timeout, so the timeout must stay above the heartbeat interval that
+        // the followers still know.
         let wanted = Micros(plan.timeout.0.max(timeout * 4 / 5));
         let mut next = TimerController::with_timeout(tuning, wanted, goals);
         // Under a message budget, heartbeats must become frequent before the timeout becomes short.

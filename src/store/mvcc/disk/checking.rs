@@ -18,7 +18,8 @@ fn state_file_error(files: &ValueFiles) -> Option<String> {
     let index = files.current().saved_index()?;
     let name = STATE.name(index);
     let error = state_file::check(files, &name).err()?;
-    // A save may just have replaced it.
+    // Ignore the error if a newer state file exists, because a snapshot may just have replaced this
+    // one.
     let names = files.volume().files().and_then(|mut directory| directory.names()).ok()?;
     let is_replaced = names.iter().any(|other| STATE.number(other) > Some(index));
     (!is_replaced).then(|| format!("{}: {error}", files.volume().path_of(&name)))

@@ -86,7 +86,8 @@ impl Layout {
         let files = &mut *directory.files()?;
         let list = match self {
             Layout::Marked => {
-                // A power loss during the last renaming can leave the marker with both names.
+                // A power loss during the final rename can leave the marker under its temporary
+                // name too, so remove that name.
                 remove_if_present(files, UNFINISHED_MARKER)?;
                 return files.sync_folder().map(|()| Vec::new());
             }
@@ -94,7 +95,8 @@ impl Layout {
             Layout::OldLayout(claims) => begin_conversion(files, claims)?,
             Layout::MoveInterrupted(list) => list,
         };
-        // After a kill, the marker may not be synced yet.
+        // Sync the directory first. If an earlier conversion was killed, its marker may not be
+        // durable yet.
         files.sync_folder()?;
         let present = files.names()?;
         let is_present = |name: &&String| present.contains(name);
@@ -224,7 +226,8 @@ fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<Own
     if begins_with(RESERVE, &[0; 4_096]) && directory.size(RESERVE)? == RESERVE_BYTES {
         claims.certain.insert(0, RESERVE.to_owned());
     }
-    // A member never writes into these files, and it copes with any content.
+    // These files need no check of their content: a member never modifies them in place, and
+    // tolerates any content.
     let small = [TOKENS, FRAGMENTS].into_iter().filter(has);
     claims.possible.extend(small.filter(|name| directory.open(name).is_ok()).map(str::to_owned));
     for flag in [DOUBT, OUTDATED, FORKED].into_iter().filter(has) {
@@ -242,7 +245,8 @@ fn add_state(directory: &dyn Volume, names: &[String], claims: &mut OwnedFiles) 
         let list = match state_file::classify_file(directory, index)? {
             StateFileMatch::Intact => &mut claims.certain,
             StateFileMatch::Damaged => &mut claims.possible,
-            // Only the newest state file counts, so a foreign file would hide the member's own.
+            // Leave out a foreign file with a state file's name. A start reads only the newest
+            // state file, so the foreign one could hide the member's own.
             StateFileMatch::Foreign => continue,
         };
         list.push(STATE.name(index));

@@ -66,8 +66,8 @@ impl GcCandidates {
         bad_files: &BTreeSet<FileId>,
         purpose: SnapshotPurpose,
     ) -> io::Result<GcCandidates> {
-        // The unused rest of the log's last segment is not garbage. While the log grows, that is
-        // also true of the segment in which this state ends.
+        // The unused, preallocated end of the log's last segment is not garbage. While the log
+        // grows, the same holds for the last segment that this state uses.
         let segments = match purpose {
             SnapshotPurpose::ShortenLog => usage.keys().copied().collect(),
             SnapshotPurpose::CollectGarbage | SnapshotPurpose::Defragment => files.list()?,

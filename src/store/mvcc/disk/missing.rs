@@ -89,8 +89,8 @@ impl NeededFiles {
             let text = format!("{path}: {}", finding.fault);
             let copied = copy_back_if_possible(storage.files(), &finding, log);
             let file = FileId::of(&finding.name);
-            // The log cannot finalize a deleted segment, so the next start would consider a copy of
-            // it damaged.
+            // Copying a file back is not enough if it is a segment of the log. The log cannot
+            // finalize a deleted segment, so the next start would consider the copy damaged.
             let first_segment = storage.files().current().older_files().first_segment;
             let is_in_log = file.is_some_and(|it| it.is_segment() && it.number() >= first_segment);
             if matches!(copied, Ok(true)) && !is_in_log {
@@ -123,7 +123,8 @@ fn copy_back_if_possible(
     log: LogState,
 ) -> io::Result<bool> {
     let FaultyFile { name, fault, last_segment } = finding;
-    // The log opens its segment by name, so a replacement can have writes that the original lacks.
+    // Copy back only deleted files that are no longer written. The log opens its segment by name,
+    // so a file that replaced the original may hold newer writes.
     if *fault != FileFault::Deleted || (*name == last_segment.name() && log == LogState::Writing) {
         return Ok(false);
     }
@@ -134,7 +135,7 @@ fn copy_back_if_possible(
     }
     let mut directory = files.volume().files()?;
     if let Err(error) = file.copy_to(&mut *directory, COPIED_BACK, bytes as usize) {
-        // The log may need the space.
+        // Delete the partial copy, because the log may need its disk space.
         let _ = directory.remove(COPIED_BACK);
         return Err(error);
     }
@@ -156,7 +157,8 @@ fn find_faulty_files(files: &ValueFiles) -> Vec<FaultyFile> {
     if suspected.is_empty() {
         return suspected;
     }
-    // A save may have replaced a file during the first look. A real loss shows in both.
+    // Scan again, and keep only the faults found both times. A snapshot may have legitimately
+    // replaced a file during the first scan.
     let mut found = scan_files(files).unwrap_or_default();
     found.retain(|finding| suspected.iter().any(|earlier| earlier.name == finding.name));
     found

@@ -109,7 +109,8 @@ impl Replay {
         }
         let entries = log.range(state.index + 1, stored.commit);
         self.replayed_log.add(&entries);
-        // A clone would make each change copy its nodes, so the job gets the state itself.
+        // Move the state into the job. If a clone were kept, each change would have to copy the
+        // shared tree nodes.
         let state = std::mem::replace(state, State::new(Members::default()));
         // No watcher exists yet, so the compacted history need not stay.
         let release = Some(state.keys.compacted());
@@ -148,7 +149,8 @@ pub(super) fn read_state(
 /// Writes the state file again unless it has sound parity. Returns the damage, if it had any.
 fn renew_parity(values: &ValueFiles, found: &StateFile) -> Result<Option<Repair>, StoreError> {
     let file = values.volume().path_of(&STATE.name(found.snapshot.state.index));
-    // On a full disk, the next snapshot brings the parity.
+    // A full disk is no error here, because the next snapshot writes a state file with parity
+    // anyway.
     if found.trailer_state != TrailerState::Parity
         && let Err(source) = state_file::write(values, &found.snapshot)
         && source.kind() != ErrorKind::StorageFull

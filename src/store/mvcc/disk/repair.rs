@@ -43,7 +43,8 @@ impl<F: Files> Disk<F> {
         restart: Restart<'_>,
     ) -> Result<(Disk<F>, RecoveredState), StartupFailure> {
         let Restart { me, first_incarnation: since, initial_members: initial, .. } = restart;
-        // The log exists, so it needs no new ID.
+        // Pass 0 as the log's ID. The log exists already, and the ID is used only to create a new
+        // one.
         let open = || Disk::open_repaired(directory()?, values, me, since, initial, 0);
         let mut files = writable_files(values)?;
         if !restart.accepts_loss {
@@ -80,8 +81,8 @@ impl<F: Files> Disk<F> {
         all.store(values, restart, id)?;
         let (disk, mut recovered) = Disk::open_repairing(directory, values, restart)?;
         if matches!(cause, StartupFailure::Outdated) {
-            // The member's log is rebuilt like one that has lost its end, but the disk is not to
-            // blame.
+            // Report "outdated" instead of disk damage. The log was rebuilt as if it had lost its
+            // end, but the disk is fine.
             let line = format!("{}: outdated", values.volume().path_of(""));
             recovered.repairs = vec![Repair::Log(line)];
         }

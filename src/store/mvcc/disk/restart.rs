@@ -41,7 +41,7 @@ pub enum StartupFailure {
     /// Another member knows of a later start, so the data directory is an old copy. This member
     /// then also needs the others' [`TermBound`] (rule R80).
     Outdated,
-    /// The directory is outdated, and may have another history than the cluster.
+    /// The data directory is an old copy, and its log may have diverged from the cluster's.
     Forked,
 }
 

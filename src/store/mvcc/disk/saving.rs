@@ -150,7 +150,8 @@ fn copy_values(
     copier.finish_file()?;
     storage.damage().on_stored(&repaired);
 
-    // Each further save must free at least one file, so the clean-up ends.
+    // Ask for another snapshot only if this one has freed a file. That guarantees that garbage
+    // collection terminates.
     let emptied = &plan.files - &unreadable;
     let has_freed = emptied.iter().any(|file| candidates.is_worthwhile(*file));
     let result = match (plan.is_partial, has_freed) {

@@ -111,7 +111,7 @@ pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
     let mut directory = values.volume().files()?;
     let written = write_and_rename(&mut *directory, snapshot, &unfinished, &name);
     if written.is_err() {
-        // The log may need the space.
+        // Delete the partial file, because the log may need its disk space.
         let _ = directory.remove(&unfinished);
     }
     written

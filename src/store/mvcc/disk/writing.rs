@@ -141,7 +141,8 @@ impl<F: Files> Disk<F> {
             has_dropped_torn_write: is_in_doubt,
         };
 
-        // A crash may have left files that the last snapshot had replaced. No view needs them.
+        // Remove old and unfinished state files that a crash may have left. Nothing can be reading
+        // them yet.
         disk.remove(|name| {
             let is_replaced = STATE.number(name).is_some_and(|index| index != saved_index);
             is_replaced || state_file::is_unfinished(name) || name == COPIED_BACK
@@ -245,7 +246,7 @@ impl<F: Files> Disk<F> {
         self.values.current().set_saved_index((saved_index > 0).then_some(saved_index));
 
         for name in [STATE.name(saved_index), SNAPSHOT.name(first)] {
-            // A new store has neither file.
+            // Errors are ignored, because a new store has neither a state file nor a log snapshot.
             if let Ok(file) = OpenFile::open(self.values.volume(), &name) {
                 self.values.current().set_open(&name, file);
             }
@@ -254,7 +255,8 @@ impl<F: Files> Disk<F> {
         let measured = self.values.space().measure(|| {
             let with_values = self.values.list_needed()?;
             for file in &with_values {
-                // A segment after the last one has no values yet, and may be made anew.
+                // Do not keep a preallocated future segment open. It has no values yet, and may be
+                // recreated.
                 if !file.is_segment() || file.number() <= last {
                     self.values.keep_open(*file);
                 }
@@ -283,12 +285,14 @@ impl<F: Files> Disk<F> {
     /// Any I/O error. The member must then stop.
     pub fn sync(&mut self) -> Result<(), StoreError> {
         if self.recent_bytes > self.log.room_in_segment() {
-            // Preallocating a segment is no reason to release the reserved disk space.
+            // Ask for 0 bytes, which only returns the free space. Preallocating a segment must not
+            // release the reserve file.
             let free = self.values.space().make_room(0).unwrap_or(0);
             let size = self.segment_bytes(self.recent_bytes, free);
             if size > self.recent_bytes {
                 self.log.set_segment_bytes(size);
-                // If no write follows, only this count tells the member to free that segment.
+                // Count the preallocated segment towards the directory's size now. If no write
+                // follows, nothing else would trigger the garbage collection that frees it.
                 self.values.space().count_added(size as u64);
                 self.prepared_bytes = size;
                 return self.log.sync_and_prepare();
@@ -321,7 +325,7 @@ impl<F: Files> Disk<F> {
         snapshot: &Snapshot,
         saved: &SavedSnapshot,
     ) -> Result<SaveResult, StoreError> {
-        // An earlier save may have failed to remove its file.
+        // Remove any unfinished state file that an earlier, failed snapshot has left.
         self.remove(state_file::is_unfinished)?;
         self.release_replaced_files(snapshot, saved)
     }

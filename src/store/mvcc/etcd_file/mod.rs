@@ -146,7 +146,8 @@ pub fn write(
 fn small_buckets(head: &DatabaseMetadata) -> [(&'static str, Vec<Pair>); 9] {
     let DatabaseMetadata { compacted, leases, auth, is_closed, .. } = head;
     let pair = |key: &str, value: &[u8]| (key.as_bytes().to_vec(), value.to_vec());
-    // Restoring replaces the configuration, the index and the term.
+    // The configuration, the index and the term are placeholders, because etcd replaces them when
+    // it restores a snapshot.
     let mut meta = vec![
         pair("confState", br#"{"voters":[1],"auto_leave":false}"#),
         pair("consistent_index", &1_u64.to_be_bytes()),

@@ -53,7 +53,8 @@ impl<R: Read + Seek> Reader<R> {
             Meta::decode(&bytes)
         };
         let first = meta_at(0);
-        // Without the first page, the page size is unknown.
+        // If the first meta page is damaged, the page size is unknown, so try each possible size to
+        // find the second one.
         let second = match first {
             Some(first) => meta_at(first.page_bytes),
             None => (9..=16).find_map(|power| meta_at(1 << power)),

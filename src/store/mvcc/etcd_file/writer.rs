@@ -5,7 +5,8 @@ use std::io;
 use super::page::{BRANCH, BUCKET, ELEMENT_BYTES, FREE_LIST, HEADER_BYTES, LEAF, META, Meta};
 
 pub const PAGE_BYTES: usize = 4_096;
-/// bbolt panics when it removes a key below a branch with fewer children.
+/// The fewest elements in a node. bbolt panics when it removes a key below a branch with fewer
+/// children.
 const MIN_ELEMENTS: usize = 2;
 
 /// A key and its value. The value in a branch is the child's page number.

@@ -98,7 +98,8 @@ fn insert_into<I>(items: &mut Vec<I>, at: usize, item: I) -> Option<Vec<I>> {
         return None;
     }
     if at == MAX_NODE_WIDTH {
-        // A list that grows at its end keeps its nodes full.
+        // When appending, start a new node instead of splitting in half, so that a list that grows
+        // at its end has full nodes.
         return Some(vec![item]);
     }
     items.insert(at, item);
@@ -279,7 +280,8 @@ impl<T: Marked> List<T> {
         let upper = match &mut node.content {
             Content::Leaf(items) => insert_into(items, at, item).map(Content::Leaf),
             Content::Branch(children) => {
-                // Only the last child can grow at its end, so only a split changes a separator.
+                // An insertion changes the separator keys only if the child splits, because only
+                // the last child, which has no separator, can get a new last item.
                 let (place, at) = child_at(children, at);
                 let split = children[place].insert_below(at, mark, item);
                 split.and_then(|upper| node.insert_child(place, upper))

@@ -90,7 +90,8 @@ impl Node {
             return;
         }
 
-        // Two digests do not show which member is wrong, so the alarm names none (rule R51).
+        // A digest mismatch does not show which member is wrong, so the alarm names no member (rule
+        // R51).
         let request =
             AlarmRequest { action: alarm_action::ACTIVATE, member_id: 0, alarm: alarm::CORRUPT };
         let caller = self.state.auth.internal_caller();

@@ -85,7 +85,8 @@ impl Node {
             return self.settings.goals.batch_wait;
         }
         let goal = self.settings.latency_goal;
-        // A write at a follower takes two round trips, and may wait for the sync before its own.
+        // Allow for two round trips and two fsyncs: a write at a follower is first forwarded, and
+        // may have to wait for the previous fsync.
         let commit = Micros(2 * (round_trip + self.timers.sync_time()).0);
         let for_latency = goal.since(commit).min(Micros(goal.0 / 2));
         // If a client waited longer, its member would begin to suspect that the leader is down.

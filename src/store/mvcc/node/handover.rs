@@ -69,7 +69,8 @@ impl Node {
         }
     }
 
-    /// A frame has arrived from `member`, which may be a candidate that is still catching up.
+    /// Extends the deadline of a leadership transfer, because a frame from `member` shows that this
+    /// possible successor is still catching up.
     pub(super) fn extend_handover(&mut self, member: Member) {
         if let Some(handover) = &mut self.leadership.handover
             && handover.candidates.contains(member)

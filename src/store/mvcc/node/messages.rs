@@ -25,7 +25,8 @@ impl Node {
     pub fn receive(&mut self, now: Micros, from: Member, frame: Frame, snapshot: Option<Snapshot>) {
         self.now = now;
         if self.writer.is_flushing() {
-            // More entries would keep a member that stops from ever having synced all.
+            // A stopping member ignores all frames. With new entries arriving, it might never
+            // finish syncing its log.
             return;
         }
         if let Some(snapshot) = &snapshot {
@@ -135,7 +136,8 @@ impl Node {
         let commit = self.raft.commit();
         let handled = self.step(Input::Message { from, message });
         if is_notice && self.raft.commit() > commit {
-            // Count an early commit only once, when its own index is committed.
+            // A notice that allows an early commit is counted only if the commit index has reached
+            // the allowed index, so that it is not counted twice.
             if extension.early_commit_index.is_none_or(|index| index <= self.raft.commit()) {
                 self.stats.on_notice(self.raft.commit());
             }
@@ -235,7 +237,8 @@ impl Node {
         let mut outputs = Vec::new();
         let result = call(&mut self.raft, &mut outputs);
 
-        // A leader's last appends say why it steps down, but the core reports that after them.
+        // Handle a step-down before the other outputs. The leader's last appends must state its
+        // reason, but the core reports the step-down only after them.
         for output in &outputs {
             if let Output::Event(Event::SteppedDown { reason, .. }) = output {
                 self.stats.evidence_mut().on_stepped_down(self.now, *reason);
@@ -322,7 +325,8 @@ impl Node {
 
     /// Numbers, encodes, counts and records a frame that is about to be sent.
     pub(super) fn encode_frame(&mut self, to: Member, body: Body) -> Vec<u8> {
-        // A held message keeps the term in which the core made it.
+        // A Raft message may have been held back for an fsync, so use the term in which it was
+        // created and not the current term.
         let term = match &body {
             Body::Raft(message) => message.term(),
             _ => self.raft.term(),
@@ -336,7 +340,8 @@ impl Node {
             if append.wants_answer {
                 self.time_append(to, append);
             }
-            // The confirmation of a read may carry an old commit index.
+            // An append that confirms a read does not replace a commit notice, because it may carry
+            // an old commit index.
             if append.cause != Cause::Confirm {
                 self.leadership.commit_notices.on_append(self.now, to);
             }

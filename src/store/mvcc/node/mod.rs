@@ -120,7 +120,9 @@ impl Node {
         let RecoveredState { raft_state, state, incarnation, incarnations, replayed_log, .. } =
             recovered;
         let origin = Origin { member: me, incarnation };
-        // An entry of an earlier start must not answer a request of this one (rule R67).
+        // If an earlier process may have had the same incarnation number, start the request IDs at
+        // random. Otherwise one of its log entries could be taken for a request of this process
+        // (rule R67).
         let requests = if may_reuse_incarnation(incarnation, raft_state.joined_in) {
             Requests::with_random_first_id(seed)
         } else {

@@ -52,7 +52,8 @@ impl Node {
         }
 
         if self.must_apply_first() {
-            // The end of the apply job brings the next turn, so no timer is needed.
+            // Cancel the timer for the delayed fsync. This function runs again when the apply job
+            // ends.
             self.writer.end_delay();
             return;
         }
@@ -168,7 +169,8 @@ impl Node {
     fn send_keepalive(&mut self) {
         self.writer.on_keepalive();
 
-        // An acknowledgement of the synced part also confirms reads, so it is the better sign.
+        // Prefer to acknowledge the part of the log that is already synced. Unlike a plain
+        // keepalive, that also helps the leader to confirm reads.
         if let Some((to, reply)) = self.writer.newest_acknowledgement()
             && reply.term == self.raft.term()
             && let Some(synced) = self.raft.synced_through()

@@ -63,7 +63,8 @@ impl Node {
             }
             SearchStep::KeepLeadership => self.leadership.leader_search.postpone(now, voters),
             SearchStep::LowBandwidth => {
-                // Each bandwidth test fills those links for a moment, so it must stay rare.
+                // Each bandwidth test briefly saturates the candidate's links, so begin a cooldown
+                // before the next one.
                 self.leadership.leader_search.postpone(now, voters);
                 self.placement.begin_cooldown(now, self.placement.next_cooldown());
             }
@@ -86,7 +87,8 @@ impl Node {
             && self.other_voters().iter().all(is_upgraded)
     }
 
-    /// Whether a ping would wait behind entries. Any other leader would have that queue too.
+    /// Whether a ping would be queued behind appends. Any other leader would have such a queue too,
+    /// so the ping would make this leader look too slow.
     fn has_busy_links(&self) -> bool {
         let log = self.raft.log();
         let in_flight = log.encoded_bytes(self.raft.commit() + 1, log.last_index());
@@ -154,7 +156,8 @@ impl Node {
             offers_to_lead: self.offers_to_lead(),
         };
 
-        // A leader's pings can wait behind its entries, and those of any other leader would too.
+        // A leader's pings can be delayed behind its appends, as those of any other leader would
+        // be. To compare fairly, report the usual round trip if that is lower.
         if self.raft.is_leader() {
             for (rank, time_us) in &mut report.round_trips_us {
                 let usual = self.timers.round_trip(Member(*rank as u8));
@@ -209,7 +212,7 @@ impl Node {
             return;
         }
 
-        // Writes wait during each attempt, so there is only one.
+        // Try only once to give leadership back, because writes are blocked during each attempt.
         self.placement.end_trial();
         self.outbox.push(Action::Placement(PlacementEvent::TransferReverted {
             to: last.from,

@@ -31,7 +31,8 @@ impl Node {
             shares.on_request(self.now, from, command.len());
             let proposal = Proposal::new(self.now, from, command, until);
             if !proposal.is_member_publish {
-                // A follower can answer a write before this leader has committed it (rule R93).
+                // A follower may commit an entry before this leader does (rule R93). So entries
+                // that the sender has already applied do not count as in flight.
                 let ended = self.raft.commit().max(proposal.seen_index);
                 let overlaps = proposals.has_write_in_flight(ended);
                 if overlaps {
@@ -56,7 +57,8 @@ impl Node {
                 return;
             }
 
-            // With a budget, each decision of the controller is reported separately.
+            // Report the start and the end of batching only without a budget. With one, the budget
+            // controller reports its own decisions.
             let is_on = pacer.has_wait_credit();
             if self.settings.goals.budget.is_empty() && proposals.set_batching(is_on) {
                 self.on_batching_changed(is_on);
@@ -70,8 +72,8 @@ impl Node {
 
         if self.leadership.proposals.has_queued() {
             self.leadership.proposals.drop_expired(self.now);
-            // The core may have lost contact with its quorum, and asks the quorum only if a client
-            // waits.
+            // Tell the core that a client is waiting. If the core has lost contact with its quorum,
+            // that makes it probe the followers.
             self.step(Input::LeaderWanted);
         }
     }

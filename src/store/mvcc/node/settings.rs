@@ -117,13 +117,14 @@ impl Settings {
         if self.goals.failover.is_none() {
             return self.tuning.clone();
         }
-        // Nothing is measured yet, so the first election must work on any network.
+        // No round trips are measured yet, so start with a timeout that is long enough for any
+        // network.
         let timeout = self.tuning.election_timeout_min().max(Settings::ELECTION_TIMEOUT);
         TimerController::with_timeout(&self.tuning, timeout, &self.goals)
     }
 
-    /// How long a request waits before its member checks on the leader. A client needs about as
-    /// long to find a new one.
+    /// How long a request waits before its member checks that the leader is alive. A client needs
+    /// about as long to find a new leader.
     pub(super) fn leader_check_delay(&self) -> Micros {
         Micros(self.tuning.election_timeout_min_us / 2).max(self.tolerated_silence)
     }

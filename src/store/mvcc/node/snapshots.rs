@@ -125,7 +125,8 @@ impl Node {
         self.now = now;
         let pause_until = now + self.settings.tuning.election_timeout_min();
         if self.transfers.end(member, pause_until) == Transfer::CatchUp {
-            // The follower's answer to the next append shows whether it has the snapshot.
+            // Resume replication even if the transfer failed. The follower's reply to the next
+            // append shows whether it has the snapshot.
             self.call_core(|raft, out| raft.resume_after_snapshot(now, member, index, out));
         }
     }
@@ -158,15 +159,15 @@ impl Node {
 
     /// Handles the state that `from` has sent in `term`, because of damage here.
     pub(super) fn install_repair_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
-        // A log that lacks only entries which this member may have committed early is not damaged
-        // (rule R93).
+        // Do not report a repair if the log only lacks entries that this member may have committed
+        // ahead of the leader. That is not disk damage (rule R93).
         let is_repair = self.raft.loss().is_none() || self.log_repair.is_reported();
 
         let mut state = snapshot.state.clone();
         let is_from_leader = term == self.raft.term() && self.raft.leader() == Some(from);
         if is_from_leader || self.raft.loss().is_some() {
-            // This commits the log that far, or else replaces it. The state is committed, so the
-            // sender's term does not matter.
+            // Installing commits the log up to the snapshot's index, or replaces the log. The
+            // snapshot holds only committed entries, so the sender's term does not matter.
             self.install(term.max(self.raft.term()), snapshot);
         }
         let is_within_log = (self.state.index + 1..=self.raft.commit()).contains(&state.index);
@@ -227,7 +228,8 @@ impl Node {
     /// How much more the log in memory may keep for a follower that is catching up.
     fn max_catch_up_bytes(&self) -> u64 {
         let state_bytes = self.state.keys.bytes();
-        // Beyond twice the state, a new snapshot is cheaper than the entries.
+        // Keep at most twice the state's size, because beyond that a snapshot is cheaper to send
+        // than the entries.
         let usual = (2 * state_bytes).min(CATCH_UP_BYTES);
         // A large state takes long to send, and many entries arrive meanwhile.
         let for_large_state = state_bytes / 4;

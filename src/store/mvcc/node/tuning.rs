@@ -26,7 +26,8 @@ impl Node {
         self.timers.on_pause(now, length);
         self.placement.on_delay(now, length);
         self.stats.evidence_mut().on_pause(now, length);
-        // Any member may lead next, and any may start an election. A short pause affects neither.
+        // Tell all members about a long pause, because any of them may be the next leader or start
+        // an election. A short pause cannot trigger a timeout.
         let matters = length.0 >= self.settings.tuning.election_timeout_min_us / 4;
         if matters && self.settings.goals.failover.is_some() {
             self.now = now;
@@ -114,8 +115,9 @@ impl Node {
         }
     }
 
-    /// Whether the budget, if there is one, has room for followers beyond the quorum. Those at most
-    /// double the spending, unless they `are_asked` already.
+    /// Whether the budget, if there is one, allows sending to more followers than a quorum needs.
+    /// That at most doubles the usage. If those followers `are_asked` already, the present usage
+    /// includes them.
     pub(super) fn can_afford_followers(&self, are_asked: bool) -> bool {
         let factor = if are_asked { 1.0 } else { 2.0 };
         self.budget_controller()
@@ -147,7 +149,8 @@ impl Node {
             self.stats.on_fan_out(&self.raft, surplus, place);
         }
 
-        // No client waits for a learner, or for a follower that is too slow for the quorums.
+        // Lateness is not tracked for a learner or for a follower that is excluded as slow, because
+        // no client waits for them.
         spares.on_answer(self.now, from, round, || {
             let voter = self.raft.followers().find(|follower| follower.member == from)?;
             voter.round_trip.filter(|_| !self.raft.is_excluded_as_slow(from))

@@ -39,7 +39,8 @@ impl Node {
 
     fn changes_users(&self, index: Index) -> bool {
         let entry = self.raft.log().entry(index);
-        // An entry of the core is no command, and a snapshot may have replaced an entry.
+        // A Raft-internal entry does not decode as a command, and changes no users. An entry that a
+        // snapshot has replaced is unknown, so assume that it does.
         let summary =
             entry.map(|entry| CommandSummary::decode(&*entry.command).unwrap_or_default());
         summary.is_none_or(|summary| summary.changes_users.is_some())

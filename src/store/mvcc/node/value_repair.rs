@@ -135,8 +135,9 @@ impl Node {
             bytes += FETCH_OVERHEAD_BYTES;
             has_room
         });
-        // The newest values are still in memory, and the kernel may have cached others before the
-        // device lost them. A member that is alone has no other copy.
+        // First look for copies in this member's own memory: the newest values are cached, and the
+        // page cache may hold others that the device has lost. A single-member cluster has no other
+        // copy.
         let values = self.state.keys.values();
         let copy_of = |version: &Version| {
             let value =
@@ -207,7 +208,8 @@ impl Node {
         if self.repairs.has_given_up() {
             self.take_copies_from_memory();
         }
-        // A member that is cut off has learnt nothing, and asks again.
+        // If no member has replied, this member may be cut off. The values are then not declared
+        // lost, and are requested again.
         if round.applied_indexes.is_empty() && !round.awaited_members.is_empty() {
             return;
         }
@@ -238,7 +240,8 @@ impl Node {
         if let Some(&(member, _)) = best {
             return self.send(member, Body::StateRequest(blocked));
         }
-        // A member that is silent or behind may yet apply the entry with the value.
+        // Apply the entry without the value only if every member has replied and is blocked at the
+        // same entry. A silent or lagging member might still apply it with the value.
         let are_all_here = round.applied_indexes.iter().all(|(_, applied)| *applied + 1 == blocked);
         if round.awaited_members.is_empty() && are_all_here {
             self.applier.skip_lost_values();
@@ -251,8 +254,8 @@ impl Node {
     /// The last apply job has ended before an entry that needs the value of `version`.
     pub(super) fn on_apply_blocked(&mut self, version: Version) {
         let is_unrepaired = self.damage().expedite(&version);
-        // After a request timeout, the request for copies has ended, and any snapshot that it has
-        // led to may have arrived.
+        // Retry the entry after one request timeout. By then the request for copies has ended, and
+        // any snapshot that was requested instead may have arrived.
         let pause = if is_unrepaired { self.settings.request_timeout } else { Micros(0) };
         self.applier.block(version, self.now + pause);
     }

@@ -79,7 +79,8 @@ pub struct PermissionCache {
     large_roles: Mutex<BTreeMap<String, Arc<MergedRanges>>>,
 }
 
-/// Users and roles are cloned to be changed, so the clone starts empty.
+/// A clone starts with an empty cache, because the users and roles are cloned only in order to
+/// change them.
 impl Clone for PermissionCache {
     fn clone(&self) -> PermissionCache {
         PermissionCache::default()

@@ -126,7 +126,8 @@ impl Members {
         self.check_urls(&new)?;
         let member = &mut self.member_slot_mut(new.id)?.member;
         if new.peer_urls.is_empty() {
-            // The member announces itself after a start.
+            // Without peer URLs, this is a member that publishes its name and client URLs after a
+            // start.
             member.name = new.name;
             member.client_urls = new.client_urls;
         } else {

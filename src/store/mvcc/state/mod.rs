@@ -142,7 +142,8 @@ impl State {
     }
 
     fn answer(&self, request: &Request, mut loader: ValueLoader) -> Result<DraftResponse, Error> {
-        // The ranges are counted while they run. The comparisons must be counted before.
+        // Check the cost of the comparisons up front. Ranges are charged to the read limit while
+        // they run.
         ReadLimit::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
         self.alarms.check_readable()?;
 

@@ -104,7 +104,8 @@ pub(super) fn measure(
     // The order matters only if the request's limit leaves some versions out.
     if found.len() > request.max_keys() {
         if is_by_value {
-            // The index cannot tell which values come first, so the largest ones count.
+            // The order by value is unknown without reading the values, so assume the worst case:
+            // that the largest ones are returned.
             found.select_nth_unstable_by_key(request.max_keys(), |it| Reverse(shown_bytes(it)));
         } else if request.needs_sorting() {
             found = sorted(keys, found, request, *limit)?;

@@ -27,7 +27,8 @@ impl RangeSizes {
             match range::measure(keys, request, limit) {
                 Ok(bytes) => sorted.set(sorted.get() + bytes),
                 Err(Error::ReadsTooMuch) => return Err(Error::ReadsTooMuch),
-                // Other errors depend on the state in which the request will run.
+                // Ignore other errors, because the request will run in a later state, in which they
+                // may not occur.
                 Err(_) => {}
             }
             Ok(())
@@ -96,7 +97,8 @@ fn collect<'a>(
 }
 
 fn add_old_values(request: &Request, keys: &Keys, bytes: &mut u64) {
-    // Thousands of deletions may name the same keys, but no response exceeds this limit.
+    // Stop counting at the read limit, which no response can exceed. Thousands of deletions may
+    // name the same keys.
     if *bytes >= ReadLimit::of(keys).bytes() {
         return;
     }

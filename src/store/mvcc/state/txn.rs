@@ -72,7 +72,8 @@ pub(super) struct Txn<'a> {
 pub fn needs_prior_state(request: &Request) -> bool {
     let Request::Txn(txn) = request else { return false };
     txn.operations().any(|operation| match operation {
-        // An earlier operation may have deleted the key.
+        // Such a put can fail after earlier operations have written, because one of them may have
+        // deleted its key.
         Request::Put(put) => put.ignore_value || put.ignore_lease,
         // A nested transaction's comparisons run after the operations before it.
         Request::Txn(_) => true,
@@ -271,7 +272,7 @@ impl<'a> Txn<'a> {
         new: KeyValue,
     ) -> Result<Option<Version>, BlockedOnValue> {
         let old = self.keys.get(&new.key).expect("the caller has found the key").clone();
-        // The digest of the new version covers its value.
+        // The old value must be read, because the new version's digest is computed from it.
         match self.keys.required_value(&old) {
             Ok(value) => Ok(self.keys.set_with_same_value(slot, KeyValue { value, ..new }, &old)),
             Err(_) if self.lost_value_policy == LostValuePolicy::Proceed => {

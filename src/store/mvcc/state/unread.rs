@@ -22,7 +22,8 @@ pub(super) struct DeferredRange {
 #[derive(Clone, Debug)]
 struct UnloadedValues {
     missing: MissingValues,
-    /// The storage keeps the files of those values. It is `None` only if none is missing.
+    /// Keeps the files of the missing values from being deleted. `None` only if no value is
+    /// missing.
     storage: Option<ValueStorage>,
     deferred_ranges: Vec<DeferredRange>,
     /// The remaining read limit for the deferred ranges.
@@ -182,7 +183,7 @@ impl From<Response> for DraftResponse {
     }
 }
 
-/// Only complete drafts are equal.
+/// Two drafts compare equal only if both are complete.
 impl PartialEq for DraftResponse {
     fn eq(&self, other: &DraftResponse) -> bool {
         self.is_complete() && other.is_complete() && self.response == other.response

@@ -167,7 +167,8 @@ impl Values {
 
     /// Adds a version of the revision in progress that has the same `value` as `old`.
     pub fn add_with_same_value(&mut self, version: &Version, value: Bytes, old: &Version) {
-        // A repaired value still has its damaged location.
+        // Do not share the old version's file location if its value was repaired, because that
+        // location still holds the damaged bytes.
         let storage = self.storage.as_ref().filter(|storage| !storage.damage().is_repaired(old));
         match storage.and_then(|storage| storage.files().share_location(old, version.revision())) {
             Some(location) => version.set_first_location(location),

@@ -100,7 +100,8 @@ impl ValueCopier {
         file.write_buffer(&mut *self.directory)?;
         self.directory.sync(&file.id.name())?;
         self.directory.sync_folder()?;
-        // If somebody has deleted the new file, the versions must keep their locations (rule R89).
+        // Open the file before any version points to it. If it was deleted from outside, this
+        // fails, and the versions keep their old locations (rule R89).
         self.files.get_or_open(file.id)?;
         for (version, location) in &file.moves {
             version.move_to(*location);
@@ -127,7 +128,8 @@ impl ValueCopier {
 
 impl Drop for ValueCopier {
     fn drop(&mut self) {
-        // The copying may have failed for lack of space, which the log needs too.
+        // Delete the unfinished file. The copying may have failed for lack of disk space, which the
+        // log needs too.
         if let Some(file) = &self.current_file {
             let _ = self.files.remove(file.id);
         }

@@ -101,7 +101,8 @@ impl DamageTracker {
         if cases.lost.contains_key(&name) {
             return Err(UnavailableReason::Lost);
         }
-        // A snapshot may have stored the repaired value elsewhere since the read failed.
+        // Do not record damage if the value is now in another file. A snapshot may have moved the
+        // repaired value since the read failed.
         let failed_file = finding.as_ref().map(|(file, _)| *file);
         if version.location().map(|location| location.file()) != failed_file {
             return Err(UnavailableReason::Repairing);
@@ -237,7 +238,8 @@ impl DamageTracker {
         }
     }
 
-    /// Takes the files whose values must be checked, because one failure seldom comes alone.
+    /// Takes the damaged files whose other values must be checked, because a file with one bad
+    /// value often has more.
     pub fn take_unchecked(&self) -> BTreeSet<FileId> {
         std::mem::take(&mut locked(&self.0).unchecked_files)
     }

@@ -182,7 +182,8 @@ impl ValueFiles {
     pub(super) fn read_device(&self, location: ValueLocation, buffer: &mut [u8]) -> io::Result<()> {
         match self.device.open(&location.file().name()) {
             Ok(file) => file.read_at(location.offset(), buffer),
-            // The file may be deleted but still open, or the process may lack a descriptor.
+            // Fall back on the open handle. The file may have been deleted, or the process may have
+            // run out of file descriptors.
             Err(_) => self.read(location, buffer),
         }
     }
@@ -197,7 +198,7 @@ impl ValueFiles {
     /// Opens a file ahead of any read, so that a repair or a backup gets its values even after
     /// somebody has deleted it.
     pub(crate) fn keep_open(&self, id: FileId) {
-        // A read would meet the same error, and report it.
+        // The error is ignored, because a later read would get the same error and report it.
         let _ = self.get_or_open(id);
     }
 
@@ -213,7 +214,8 @@ impl ValueFiles {
     /// Reads the values of `id` from `file` from now on.
     pub(crate) fn set_open(&self, id: FileId, file: OpenFile) {
         let mut open = locked(&self.open_files);
-        // The lowest number is an old file, which is the least likely to be read again.
+        // At the limit of open files, close the one with the lowest number. It is old, and so the
+        // least likely to be read again.
         let is_full = open.len() >= self.volume.max_open() && !open.contains_key(&id);
         let oldest = if is_full { open.pop_first() } else { None };
         let replaced = open.insert(id, file);

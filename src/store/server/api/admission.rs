@@ -88,7 +88,8 @@ impl Admission {
             request_memory: Gate::new(ConcurrencyLimit::fixed(MAX_WAITING_BYTES)),
             writes: Gate::new(ConcurrencyLimit::for_writes(cpus)),
             reads: Gate::new(ConcurrencyLimit::fixed(MAX_READS)),
-            // The threads that encode the results have the other half of the CPUs.
+            // Large range reads get half of the CPUs. The other half is left for the threads that
+            // encode their results.
             lists: Gate::new(ConcurrencyLimit::fixed(cpus.div_ceil(2))),
             scans: Gate::new(ConcurrencyLimit::fixed(MAX_SCANS)),
             sorts: Gate::new(ConcurrencyLimit::fixed(1)),
@@ -165,7 +166,7 @@ impl Admission {
         drop(ticket);
         let Ok(result) = in_turn else { return read.await };
         if self.lists.waiting() > 0 {
-            // The next list is then read while this one is encoded.
+            // Yield, so that the next large range read can start while this result is encoded.
             tokio::task::yield_now().await;
         }
         result

@@ -202,10 +202,10 @@ impl ClientService {
         resource_guard
     }
 
-    /// Delays the HTTP/2 handshake while this member is not ready, because a gRPC client uses its
-    /// other endpoints until the handshake completes. etcd does the same. Without a leader the
-    /// member may never be ready, and the operator needs a backup, so the delay is then short. It
-    /// is also short at a member that cannot serve.
+    /// Delays the HTTP/2 handshake while this member is not ready, as etcd does, because a gRPC
+    /// client uses its other endpoints until the handshake completes. The delay is short if the
+    /// member has no leader or cannot serve: it may then never be ready, and the operator must be
+    /// able to connect to take a backup.
     async fn delay_handshake(&self) {
         let mut views = self.api.node.subscribe_to_views();
         let until = Instant::now() + LEADERLESS_DELAY;
@@ -239,7 +239,8 @@ impl Session {
         });
         let mut builder = http1::Builder::new();
         builder.header_read_timeout(None);
-        // Otherwise hyper may copy a whole answer into a buffer that no memory permit counts.
+        // Without vectored writes, hyper may copy a whole response into its own buffer, which the
+        // memory limit for responses does not cover.
         builder.writev(true);
         builder.max_buf_size(HTTP1_BUFFER_BYTES);
 
@@ -282,14 +283,15 @@ impl Session {
         let corked = Corked::new(stream);
         let serve = async {
             let mut served = pin!(builder.serve_connection(TokioIo::new(&corked), service));
-            // The responses that are ready then leave in one write.
+            // Poll the connection after the other ready tasks, so that all their responses are sent
+            // in one write.
             let batched = tasks::with_low_priority(&mut served);
             if let Some(result) = self.graceful_close.run_until_cancelled(batched).await {
                 return result.map_err(io::Error::other);
             }
             served.as_mut().graceful_shutdown();
             served.await.map_err(io::Error::other)?;
-            // The last response may still be on its way.
+            // Wait for the client to close first, because the last response may still be in flight.
             timeout(LAST_RESPONSE_TIMEOUT, until_closed(&corked)).await?
         };
         if let Some(result) = self.immediate_close.run_until_cancelled(corked.run(serve)).await {
@@ -327,9 +329,9 @@ impl Session {
         let kind = request.headers().get(CONTENT_TYPE);
         let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
         let is_grpc = wants_grpc && self.service.has_grpc();
-        // No browser check is needed: a web page can make this call only at its own origin, and
-        // over HTTP/2 only with TLS. The certificate then keeps the page from passing a member off
-        // as that origin.
+        // gRPC over HTTP/2 needs no protection against web pages. A browser makes such a call only
+        // to the page's own origin, and uses HTTP/2 only with TLS. The certificate check then
+        // prevents DNS rebinding.
         if is_grpc && request.version() == hyper::Version::HTTP_2 {
             return self.call(request).await;
         }
@@ -372,7 +374,8 @@ impl Session {
         }
 
         let api = &self.service.api;
-        // A client that requires a leader expects etcd's error.
+        // A client that requires a leader is not sent to another member here, because it expects
+        // etcd's "no leader" error.
         let is_sent_away = api.node.cannot_serve()
             && !grpc::requires_leader(headers)
             && grpc::is_redirected(method, headers);
@@ -401,8 +404,9 @@ impl Session {
         let api = &self.service.api;
         let has_grpc = self.service.has_grpc();
         let path = request.uri().path();
-        // These pages name keys, so they are only for clients that could read all keys with gRPC. A
-        // web page cannot use HTTP/2 without TLS.
+        // The diagnostic pages show key names, so they are served only on ports that offer gRPC,
+        // and only over HTTP/2. That keeps web pages out, because browsers do not use HTTP/2
+        // without TLS.
         let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && evidence::PATHS.contains(&path) {
             return self.serve_diagnostics(&request).await.map(ResponseBody::from);
@@ -458,7 +462,8 @@ impl Session {
         let error = RequestError::new(ErrorKind::Unavailable, "this member cannot serve now");
         self.service.api.profiler.count_error(&self.client.name, method.operation, &[], error);
         let is_http2 = request.version() == hyper::Version::HTTP_2;
-        // The Go client retries the status below more often than a refused connection.
+        // etcd's Go client retries the gRPC status below more often than it retries after a closed
+        // connection, so it always gets the status.
         let prefers_status = grpc::is_go_client(request.headers());
         let has_backup = self.has_backup.load(Ordering::Relaxed);
         if leaving == GoAwayState::NothingStarted && is_http2 && !prefers_status && !has_backup {

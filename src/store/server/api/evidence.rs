@@ -65,8 +65,8 @@ async fn observe(api: &Api, detail: ObservationDetail) -> Result<Observation, Er
 
 /// This member's history for the last `age`, up to now.
 async fn history(api: &Api, age: Micros) -> Result<MemberHistory, Error> {
-    // A stuck driver thread is a reason to ask for the history, so fall back on its last figures
-    // after a timeout.
+    // Refresh the node's statistics, but with a timeout. The history may be wanted precisely
+    // because the driver thread is stuck, and its last statistics must then do.
     let _ = tokio::time::timeout(DRIVER_TIMEOUT, api.node.ask(DriverEvent::ReadNode)).await;
     let (state, slices) = api.meters.ask(|reply| HistoryRequest::Read { age, reply }).await?;
     let unpack = move || MemberHistory {

@@ -33,7 +33,8 @@ struct Probe {
     checks: &'static [Check],
 }
 
-/// A member that fails this is restarted, so it must not depend on the other members.
+/// The liveness probe. A member that fails it is restarted, so it must not depend on the other
+/// members.
 const LIVENESS_PROBE: Probe = Probe { name: "livez", checks: &[Check::SerializableRead] };
 const READINESS_PROBE: Probe = Probe {
     name: "readyz",
@@ -145,7 +146,8 @@ impl Check {
                 api.node.linearizable(None).await.map_err(read_failed)?;
                 Ok(())
             }
-            // A local read needs only a view, so check that the driver still makes them.
+            // A serializable read needs only the published view of the state, so just check that
+            // the driver thread, which publishes the views, still responds.
             _ => api.node.with_node(|_, _| ()).await.map_err(read_failed),
         }
     }

@@ -81,7 +81,8 @@ fn record_rejection(reason: Rejection, from: IpAddr, detail: &impl Display) {
     };
     let error = RequestError::new(kind, detail.to_string());
     let mut rejected = locked(&RECORDED_REJECTIONS);
-    // Beyond the limit, a connection counts for another address.
+    // If the list is full, add this rejection to any entry of the same kind, even one for another
+    // address.
     let is_full = rejected.len() >= MAX_RECORDED_REJECTIONS;
     let is_like = |(at, known, _): &&mut (IpAddr, RequestError, u64)| {
         let is_same = *at == from && laconic_history::is_same_error(&known.text, &error.text);

@@ -22,7 +22,8 @@ pub fn report_budget_event(event: BudgetEvent, profiler: &Profiler) {
         BudgetEvent::Decision(_) => tracing::debug!("{words}"),
         BudgetEvent::Compliance(balance) => {
             let limit = balance.resource.name();
-            // A member knows only its own clients.
+            // This member knows only its own clients, so the warning refers to `laconic budget` for
+            // the source of the load.
             match balance.shortfall.map(|it| it.smallest.ceil() as u64) {
                 Some(smallest) => {
                     tracing::warn!(limit, smallest, "{words}; `laconic budget` says who spends it");
@@ -34,7 +35,8 @@ pub fn report_budget_event(event: BudgetEvent, profiler: &Profiler) {
     profiler.record(Event::Budget { news: event });
 }
 
-/// Refreshes the gauges. A follower has them too, so that no former leader's figures remain.
+/// Refreshes the gauges of the resource budget. Followers do so too, so that a former leader does
+/// not keep exporting stale values.
 pub fn publish_metrics(node: &Node) {
     gauge!(BATCH_WAIT.name)
         .set(node.budget_controller().map_or(0.0, |it| it.max_batch_wait().as_seconds()));

@@ -73,7 +73,7 @@ impl Retention {
 }
 
 async fn compact(handle: &NodeHandle, revision: i64) {
-    // An empty store has revision 1.
+    // An empty store has revision 1, so compacting up to that revision frees nothing.
     let frees_history = revision > handle.view().state.keys.compacted().max(1);
     if !handle.is_leader() || !frees_history {
         return;

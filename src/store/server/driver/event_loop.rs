@@ -38,7 +38,7 @@ use crate::{supervisor, tasks};
 
 /// The most events that are handled in one iteration of the loop.
 const MAX_EVENTS_PER_TURN: usize = 256;
-/// The driver wakes this often, so that it notices when the process has not run.
+/// The driver wakes at least this often, so that it notices when the process was paused.
 const LONGEST_SLEEP: Micros = Micros::from_millis(250);
 /// A shorter delay is ordinary scheduling, and not a pause of the process.
 const MIN_PROCESS_PAUSE: Micros = Micros::from_millis(200);
@@ -158,7 +158,8 @@ impl Driver {
     /// Runs the member until it stops. Each round lets the node act, and then passes it events.
     pub async fn run(mut self) -> Result<Exit, Failure> {
         let mut arrived = Vec::new();
-        // What the start has written must not count for the first window of a budget.
+        // Take a first reading of the disk counters, so that the writes of the startup do not count
+        // against the resource budget.
         self.node.on_disk_counted(kernel::disk_meter());
 
         loop {
@@ -194,8 +195,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Stores a flag in the data directory which says that another member knows a later state of
-    /// it.
+    /// Stores a flag in the data directory which marks it as an outdated copy, because another
+    /// member has seen this member in a later state.
     async fn mark_directory_outdated(&self, flag: Flag) -> Result<Exit, Failure> {
         let values = self.handle.value_files().expect("a member's state has files");
         let raised = tasks::blocking(move || flag.set(&mut values.volume().files()?)).await;
@@ -228,7 +229,8 @@ impl Driver {
         }
         self.exit_at = Some(self.clock.now() + EXIT_DELAY_AFTER_REMOVAL);
 
-        // This member may not have applied its own removal.
+        // Record the removal in the history here, because this member may never apply the log entry
+        // that removed it.
         let rank = self.handle.identity.me().0;
         let name = self.flags.name.clone();
         self.telemetry.profiler.record(Event::Removed { rank, name });
@@ -245,7 +247,8 @@ impl Driver {
             // The peers' connections run on this thread too, and must not starve.
             tokio::task::coop::consume_budget().await;
         } else if wait.is_zero() {
-            // A timer would take a millisecond.
+            // The node is due now. Only yield, because even a zero timeout would take a
+            // millisecond.
             tokio::task::yield_now().await;
         } else {
             let _ = timeout(wait, self.handle.inbox.wait_until_nonempty(&self.events)).await;
@@ -285,7 +288,8 @@ impl Driver {
         self.node.set_watch_interest(self.subscribers.watch_index.interest());
 
         let actions = self.node.turn(self.clock.now());
-        // An answered client must find its result in the view.
+        // Publish the new state before any response is sent, so that a client that gets a response
+        // can read its own write.
         self.publisher.publish(&self.node);
         for action in actions {
             self.perform(action);
@@ -529,7 +533,7 @@ impl Driver {
         let goals = self.node.goals();
         let words = adjustment_words(&adjustment, &goals);
         match adjustment {
-            // This changes with the load, so it would flood the log.
+            // The batching delay changes with the load, so it is logged only at debug level.
             TuningChange::BatchWait(_) => tracing::debug!("{words}"),
             TuningChange::Timers(_, plan) => {
                 let meets_goal = goals.failover.is_some_and(|goal| plan.failover <= goal);

@@ -54,7 +54,8 @@ fn new_sink(ranks: &Membership, flags: &Flags, started: f64) -> MetricsSink {
     let name = printable(flags.name.as_bytes());
     let mut limits = flags.profile().limits();
     if limits.is_empty() {
-        // About twice what an isolated put at a follower costs.
+        // Without configured limits, allow about twice the messages that a single put through a
+        // follower needs.
         limits.messages_per_commit = Some(4.0 * ranks.count() as f64);
     }
     let calls = calls_of(&ranks.address(ranks.me()).to_string(), &name);
@@ -150,7 +151,8 @@ impl Instruments {
         self.membership = Membership::of_ranks(source, ranks);
         self.sinks.metrics = new_sink(&self.membership, &self.flags, self.start_unix_seconds);
         self.cost = RecordingCost::default();
-        // The new sink has missed the election, and would count all time as leaderless.
+        // Replay the last election to the new metrics sink. It would otherwise count all time as
+        // leaderless.
         let Some(leader) = node.raft().leader() else { return };
         let term = node.raft().term();
         let event = if leader == source {

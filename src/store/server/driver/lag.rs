@@ -14,7 +14,8 @@ pub struct FollowerLags {
 impl FollowerLags {
     pub fn record(&mut self, fact: &Fact, raft: &Raft, is_connected: impl Fn(Member) -> bool) {
         match *fact {
-            // Until a follower says otherwise, it lacks only the entries of this term.
+            // A new leader assumes that each follower lacks only the entries of the new term, until
+            // the follower reports otherwise.
             Fact::State(Event::BecameLeader { opened, .. }) => {
                 self.last_sent.fill(opened.saturating_sub(1));
             }

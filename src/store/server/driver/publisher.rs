@@ -103,7 +103,8 @@ impl ViewPublisher {
         let leader = self.contact.leader(node);
         let has_same_leader =
             (old.term, old.leader, old.availability) == (node.raft().term(), leader, availability);
-        // A compaction changes the keys without an entry, step by step.
+        // The applied index alone does not show every change, because a compaction proceeds in
+        // steps without new log entries.
         let has_same_state = old.state.index == state.index
             && old.state.keys.history_from() == state.keys.history_from()
             && old.state.keys.generation() == state.keys.generation();
@@ -133,7 +134,8 @@ impl ViewPublisher {
             log_availability_change(old.availability, availability, node);
         }
 
-        // The old view may be the last owner of what was replaced or deleted.
+        // The old view may hold the last reference to many replaced or deleted keys. Freeing them
+        // takes long, so another thread does it.
         let was_rebuilt = old.state.keys.generation() != state.keys.generation();
         let has_lost_many = old.state.keys.count() > state.keys.count() + MANY_KEYS;
         if was_rebuilt || has_lost_many {
@@ -152,7 +154,8 @@ fn wake_streams(
 ) {
     let service_of = |view: &View| (view.term, view.leader, view.availability, view.is_ready);
     let mut service = service_of(&first);
-    // As the last owner of earlier users and roles, this thread also frees them.
+    // Keep the last seen users and roles, to detect changes. As their last owner, this thread also
+    // bears the cost of freeing them.
     let mut auth = first.state.auth.clone();
     drop(first);
     while wakeups.recv().is_ok() {

@@ -49,7 +49,7 @@ fn add<T>(waiters: &mut FxHashMap<RequestId, Waiter<T>>, id: RequestId, waiter: 
 impl WaitingClients {
     /// No client waits yet. The answers are delivered on `client_threads`.
     pub fn new(client_threads: &Runtime) -> WaitingClients {
-        // The requests in progress bound this queue.
+        // This channel needs no bound, because the number of requests in progress is limited.
         let (batches, mut queued) = mpsc::unbounded_channel::<Vec<Answer>>();
         tasks::spawn_on(client_threads, async move {
             while let Some(batch) = queued.recv().await {

@@ -34,8 +34,8 @@ const SLOW_WRITE: Duration = Duration::from_secs(1);
 
 /// The interval at which the needed files are checked, and the removal of unused files is retried.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// After a snapshot, wait this long for the clones of the state that retain its unused files, and
-/// check at that interval.
+/// After a snapshot, how long to wait until no clone of the state holds the files that are now
+/// unused. The next constant is the interval between the checks.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 const REMOVAL_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// The free disk space is checked after this many written bytes.
@@ -60,11 +60,11 @@ pub enum DirectoryState {
 
 enum LogJob {
     Write(Box<WriteJob>),
-    /// Get the log ready for a saved snapshot.
+    /// Prepare the log for dropping the files that a saved snapshot replaces.
     BeginRetiring(Arc<SaveJob>, SavedSnapshot, Sender<(SavedSnapshot, Option<LogSnapshot>)>),
-    /// Give up the files that a saved snapshot replaces.
+    /// Release the files that a saved snapshot replaces.
     Retire(Arc<SaveJob>, SavedSnapshot, Sender<Result<SaveResult, StoreError>>),
-    /// Make the last write, because the member stops. It has this commit index.
+    /// Seal the log with a last write, which records this commit index, because the member stops.
     Seal(Index, oneshot::Sender<Result<(), StoreError>>),
 }
 
@@ -95,7 +95,7 @@ fn run_metered<T>(clock: MonotonicClock, meter: &Mutex<WorkMeter>, job: impl FnO
     result
 }
 
-/// The event that ends an apply job, which `began` then.
+/// The event that tells the driver that an apply job has finished. `began` is when the job started.
 pub fn apply_finished_event(applied: ApplyResult, began: Instant) -> DriverEvent {
     SERIES.apply_time.observe(began.elapsed());
     DriverEvent::call(move |node, now| node.on_applied(now, applied))
@@ -202,7 +202,8 @@ fn run_log_writer(
             }
             LogJob::Retire(job, saved, done) => {
                 let retired = disk.retire(&job.snapshot, &saved);
-                // Freeing a large state takes time, so the other thread must hold it last.
+                // Drop this reference before replying, so that the snapshot thread is the one that
+                // frees the large state. That takes too long for the log's thread.
                 drop(job);
                 let _ = done.send(retired);
             }
@@ -336,7 +337,8 @@ fn update_identity(directory: &OwnDirectory, handle: &NodeHandle) {
     }
 
     let view = handle.view();
-    // Until it has caught up, its state may be older than its identity.
+    // Store the member list only after this member has caught up. Until then, the list in its state
+    // may be older than the one in its identity file.
     if view.is_ready {
         directory.remember_members(&view.state.members);
     }
@@ -364,7 +366,8 @@ fn run_snapshot_writer(
         let next = jobs.recv_timeout(FILE_CHECK_INTERVAL);
         update_identity(directory, handle);
         let job = match next {
-            // A snapshot would leave new files in a directory that was emptied.
+            // If the data directory was deleted or emptied, fail the snapshot instead of creating
+            // new files there.
             Ok(_) if is_lost(directory, handle) => {
                 report_save(handle, SaveResult::Failed, RemovalResult::Done);
                 continue;

@@ -23,7 +23,7 @@ fn goal(flag: Option<Duration>, profile_ms: Option<u32>) -> Option<Micros> {
 impl Flags {
     /// The node's settings, if the flags are in range and do not contradict each other.
     pub fn settings(&self) -> Result<Settings, Failure> {
-        // The timeout counts only if there is no failover goal.
+        // The pinned election timeout is used only if there is no failover goal.
         let pinned_timeout = Micros::from_millis(self.election_timeout.unwrap_or_default());
         let mut settings = Settings::with(self.goals()?, pinned_timeout);
         settings.latency_goal = self.latency_goal();

@@ -59,7 +59,7 @@ fn number_or_size<'a, D: Deserializer<'a>>(input: D) -> Result<Option<u64>, D::E
 /// The rule that `text` breaks.
 pub fn parse_size(text: &str) -> Result<u64, &'static str> {
     let size = text.trim().parse::<bytesize::ByteSize>().ok().map(|size| size.as_u64());
-    // The parser saturates.
+    // The parser returns the maximum for a size that overflows.
     if size == Some(u64::MAX) {
         return Err("is too large");
     }

@@ -70,7 +70,8 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
     if flags.profile.is_none()
         && let Some(name) = environment.get("LACONIC_PROFILE").filter(|name| !name.is_empty())
     {
-        // The course's replica reads this variable too, and has other profiles.
+        // An unknown profile is only a warning, because the replica for the course's simulator
+        // reads the same variable and has other profiles.
         match Profile::load(name) {
             Ok(profile) => flags.profile = Some(profile),
             Err(cause) => warnings.push(format!("LACONIC_PROFILE is ignored: {cause}")),

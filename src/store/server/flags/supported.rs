@@ -369,7 +369,8 @@ fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
     text.parse().map(Duration::from_nanos).or_else(|_| humantime::parse_duration(text))
 }
 
-/// A goal needs its unit, so that nobody sets 50 ns for 50 ms.
+/// Parses a goal, which must have a unit. Otherwise a value of 50 that was meant as milliseconds
+/// would be read as nanoseconds.
 fn parse_goal(text: &str) -> Result<Duration, &'static str> {
     humantime::parse_duration(text).map_err(|_| "must be a time with its unit, such as 50ms or 3s")
 }
@@ -418,8 +419,9 @@ impl Flags {
     /// The peer URLs in the flags, if they contradict the `stored` ones.
     pub fn moved_peer_urls(&self, stored: &[String]) -> Option<String> {
         let stored: Vec<Url> = stored.iter().flat_map(|url| url.parse()).collect();
-        // After the first start, many leave out --initial-advertise-peer-urls. A listen URL often
-        // has no real host, so only its scheme and its port can be compared.
+        // Many operators omit --initial-advertise-peer-urls after the first start, so fall back on
+        // the listen URLs. Those often have no real host, so only their scheme and port are
+        // compared.
         let is_advertised = sorted(&self.initial_advertise_peer_urls) != [PEER_URL];
         let given =
             if is_advertised { &self.initial_advertise_peer_urls } else { &self.listen_peer_urls };

@@ -36,7 +36,8 @@ impl LoadedHistory {
     ) -> LoadedHistory {
         let stored = file::read(&flags.subdirectory()).unwrap_or_default();
         let cluster = format!("{:x}", handle.identity.cluster_id);
-        // A directory can be restored into another cluster, whose ranks mean other members.
+        // Ignore the saved state if it is from another cluster, as after a restore. Its ranks
+        // (member indices) would refer to other members.
         let last = stored.state.filter(|last| last.state.cluster == cluster);
         let is_own = last.is_some();
         let earlier_kills = last.as_ref().and_then(|last| last.machine_kills.clone());

@@ -86,14 +86,15 @@ struct Sampler {
     last_node_reading: NodeReading,
     /// The pauses since the last slice.
     pauses: Processor,
-    /// Whether the sampler has looked for the locks from before the start.
+    /// Whether the sampler has searched the store for locks that were taken before this process
+    /// started.
     has_adopted_locks: bool,
     /// The time of the last backup that the schedule for saving the history knows of.
     last_known_backup_at: Option<Micros>,
     /// How long the thread sleeps.
     tick: Micros,
-    /// The requests that wait for the current slice, because it has what happened just before they
-    /// asked.
+    /// The requests for the history that wait until the current time slice ends, because that slice
+    /// covers the moments just before they were made.
     waiting_requests: Vec<SliceRequest>,
 }
 
@@ -192,7 +193,8 @@ impl Sampler {
 
     /// A request that waits this long is a reason to probe the links.
     fn probe_threshold(&self) -> Micros {
-        // A budget can hold a write for half of the goal.
+        // A resource budget may delay a write by half of the latency goal on purpose, so the
+        // threshold is higher with a budget.
         let quarters = if self.flags.budget().is_empty() { 2 } else { 3 };
         Micros(self.flags.latency_goal().0 * quarters / 4)
     }
@@ -390,7 +392,8 @@ impl Sampler {
     fn save_start(&mut self, start: StartRecord) {
         let marker = CompressedSlice::of(&Slice::start_marker(self.started_at, start.event));
         let job = match self.schedule.save_at_start(marker.clone()) {
-            // The log is not applied yet, so the state in the file is the newer one.
+            // Append only the slices. The state saved in the file is newer than this member's,
+            // which has not applied its log yet.
             Save::Append(slices) => Job::Append(file::encode_slices(&slices)),
             Save::Rewrite => {
                 let state = MemberHistory { state: start.state, ..self.state() };
@@ -437,7 +440,8 @@ fn is_loopback(url: &Url) -> Option<bool> {
     Some(address.is_loopback())
 }
 
-/// Marks the written keys with which another key begins. A limit on `job1` would hit `job10` too.
+/// Marks each written key that is also a prefix of another key. A prefix limit on such a key would
+/// affect the others too: one on `job1` also covers `job10`.
 fn mark_covering_keys(keys: &Keys, slice: &mut Slice) {
     for row in slice.keys.iter_mut().filter(|row| row.tally.commits > 0) {
         let key = bytes_of(&row.what);

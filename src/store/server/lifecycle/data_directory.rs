@@ -29,7 +29,8 @@ pub struct DataDirectory {
 fn start_of(path: &Path) -> Vec<u8> {
     let mut start = Vec::new();
     if path.is_file() {
-        // The start reports a file that it needs and cannot read.
+        // Errors are ignored here. If the member needs the file, its startup reports the error
+        // later.
         let _ = File::open(path)
             .and_then(|it| it.take(MARKER_TEXT.len() as u64).read_to_end(&mut start));
     }
@@ -142,7 +143,8 @@ impl DataDirectory {
     /// for root do not show in the free space.
     fn check_free_space(&self) -> io::Result<()> {
         let mut files = self.root.files()?;
-        // That name is usually free. If it were a link, the trial would change another file.
+        // Remove any file with the test's name first. If it were a link, the test would overwrite
+        // another file.
         let _ = files.remove(UNFINISHED_MARKER);
         let created = files.create(UNFINISHED_MARKER, CONVERSION_BYTES);
         let removed = files.remove(UNFINISHED_MARKER);

@@ -26,7 +26,8 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
         let cause = format!("has the data of etcd: {}", advice(&found));
         return Err(Failure::input(found.display(), cause));
     }
-    // An operator has blocked the directory for etcd, because the store has moved out of it.
+    // A blocker file with other content than ours was put there by an operator, after moving the
+    // store to another directory.
     let stopper = path.join(ETCD_DATA);
     if starts_empty && fs::read(&stopper).is_ok_and(|text| text != ETCD_BLOCKER.as_bytes()) {
         let cause = "shows that the data is in another directory: name that in --data-dir";

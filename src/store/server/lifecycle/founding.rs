@@ -48,7 +48,8 @@ pub fn listed_members(flags: &Flags) -> Result<Members, Failure> {
         let id = id_of((peer_urls.concat() + &flags.initial_cluster_token).as_bytes());
         MemberInfo { id, name: name.to_owned(), peer_urls, ..MemberInfo::default() }
     }));
-    // The cluster's ID covers the URLs but not the names, so only URLs may decide the ranks.
+    // Sort by URL, not by name. The cluster ID depends only on the URLs, so founders that disagree
+    // on the names must still agree on each member's rank (index).
     members.sort_by(|one, other| one.peer_urls.cmp(&other.peer_urls));
     Ok(Members::initial(members))
 }

@@ -46,7 +46,8 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
          this member, or run `laconic-restore`. To found a new store, delete {}",
         marker.display()
     );
-    // The disk may only be late, so the supervisor must try again.
+    // The disk may just not be mounted yet, so fail with the kind of error after which a supervisor
+    // restarts the member.
     Err(Failure::environment(flags.directory().display(), cause))
 }
 

@@ -32,7 +32,8 @@ pub fn problems(flags: &Flags) -> Vec<String> {
         Err(failure) => found.push(failure),
     }
     let mut lines = Vec::from_iter(found.iter().map(Failure::to_string));
-    // Clients and members may share their files.
+    // The TLS settings for clients and for peers may use the same files, so remove duplicate
+    // problems.
     lines.sort();
     lines.dedup();
     lines
@@ -88,7 +89,8 @@ fn peer_problems(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
     let mut found = Vec::from_iter(flags.listen_peer_urls.iter().filter_map(refused));
     let Some(tls) = tls else { return found };
     found.extend(expired_certificates(&tls));
-    // The others have the same authorities, so they refuse what this member would refuse.
+    // Try a handshake with this member's own settings. The other members trust the same
+    // authorities, so they would refuse the same certificates.
     let own = tls.current();
     for url in flags.initial_advertise_peer_urls.iter().filter(|url| url.is_tls) {
         if let Err(cause) = tls::try_handshake(&own.connector, &own.acceptor, &url.host) {

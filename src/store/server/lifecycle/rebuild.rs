@@ -68,7 +68,8 @@ pub async fn open(
     let all = match step {
         RecoveryStep::Exit => None,
         RecoveryStep::ContinueAlone => {
-            // The assumed term must never reach the disk of a member that stays in its cluster.
+            // Continuing alone means guessing the lost term, which is unsafe for a member that
+            // stays in its cluster. So first check that the cluster's majority is down.
             let slots = identity.known_members.slots.iter();
             let is_other =
                 |slot: &&MemberSlot| !slot.is_removed() && slot.member.id != identity.member_id;
@@ -124,7 +125,8 @@ pub async fn check_majority_is_down(
             answering += 1;
         }
     }
-    // If all others answer, a member without its term only has to ask them.
+    // A member that has lost its term can still vote if all the others answer, because it can then
+    // recover the term from them.
     let can_vote = has_own_term || answering + 1 == voters;
     if answering == 0 || 2 * (answering + usize::from(can_vote)) <= voters {
         return Ok(());

@@ -345,8 +345,8 @@ impl ClientPorts {
             let accept = port.accept(room.clone(), service(PortKind::Clients, room.idle.clone()));
             let stopping = api.stopping.clone();
             tasks::spawn_on(threads, async move {
-                // Draining takes all connection permits, so one more accept would report too many
-                // connections.
+                // Stop accepting as soon as the member stops. The shutdown takes all connection
+                // permits, so a further connection would be reported as exceeding the limit.
                 tokio::select! {
                     biased;
                     () = stopping.cancelled() => {}
@@ -356,7 +356,8 @@ impl ClientPorts {
         }
         let each = OTHER_CONNECTIONS / self.metrics.len().max(1);
         for port in self.metrics {
-            // This port closes its oldest connection, whether that is idle or not.
+            // A full metrics port closes its oldest connection, idle or not, so it needs no shared
+            // list of idle connections.
             let service = service(PortKind::Metrics, Arc::default());
             tasks::spawn_on(threads, port.accept_newest(each, service));
         }

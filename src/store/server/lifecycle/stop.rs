@@ -27,7 +27,8 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
     let listen = |kind| signal(kind).expect("SIGTERM and SIGINT can always be handled");
     let mut terminate = listen(SignalKind::terminate());
     let mut interrupt = listen(SignalKind::interrupt());
-    // A supervisor closes the input to stop its member. Its own death does so too.
+    // With `--supervised`, the member also stops when its standard input closes. The supervisor
+    // closes it on purpose, or by dying.
     let orphaned = tasks::blocking(|| io::copy(&mut io::stdin(), &mut io::sink()));
     tokio::select! {
         _ = terminate.recv() => {}
@@ -43,10 +44,10 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
     api.stopping.cancel();
     tokio::select! {
         () = finish_calls(&api, drained) => {}
-        // The operator does not want to wait.
+        // A further SIGINT means that the operator does not want to wait for the calls in progress.
         _ = interrupt.recv() => {}
     }
-    // The member may have been elected meanwhile.
+    // Transfer leadership again, in case this member was elected while its calls finished.
     transfer_leadership(&api).await;
     // Neither the budget nor the tokens are worth delaying the exit for.
     let saved =
@@ -79,7 +80,8 @@ pub async fn announce_shutdown(api: &Api, peers: &Arc<Peers>, failure: Option<&F
 pub async fn on_removal(api: Arc<Api>) {
     let mut views = api.node.subscribe_to_views();
     let id = api.node.identity.member_id;
-    // Until it has caught up, a new member's state may not list it yet.
+    // Wait until the member list lacks this member. The member must be ready first, because a new
+    // member's state may not list it until it has caught up.
     let _ = views.wait_for(|view| view.is_ready && view.state.members.find(id).is_err()).await;
     api.stopping.cancel();
 }

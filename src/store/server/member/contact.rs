@@ -8,8 +8,9 @@ use laconic_raft::{Member, MemberSet, Micros, Term};
 /// After a request has waited this long, its member asks the leader to confirm that it receives
 /// this member's bytes (a receipt).
 const MIN_WAIT_BEFORE_CHECK: Micros = Micros::from_millis(250);
-/// The longest time that a member asks for receipts before it gives up. A missing receipt closes a
-/// connection after 3 s, and that must not come first.
+/// The longest time that a member waits for a receipt (the leader's confirmation that it gets this
+/// member's bytes) before it gives up. This must be below the 3 s after which a missing receipt
+/// closes the connection.
 const MAX_RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
 /// The receipts of a working connection are at most this far apart while they are asked for.
 const MAX_RECEIPT_INTERVAL: Micros = Micros::from_seconds(1);
@@ -111,7 +112,8 @@ impl LeaderContact {
         connected: MemberSet,
         without_receipts: MemberSet,
     ) -> Availability {
-        // A process that did not run could hear nothing.
+        // If this process was paused, it could not hear the leader, so the pause does not count as
+        // time without contact.
         let gap = now.since(self.checked_at);
         if gap > PAUSE_THRESHOLD {
             self.last_contact_at = (self.last_contact_at + gap).min(now);
@@ -125,7 +127,8 @@ impl LeaderContact {
             self.last_leader_term = node.raft().term();
             self.last_contact_at = now;
         } else if leads {
-            // A leader that is cut off steps down by itself. The time until then counts too.
+            // A leader that is cut off steps down only after a while. Its time without contact
+            // counts from when it last heard from a majority, and not from when it steps down.
             self.last_contact_at = self.last_contact_at.max(majority_heard_at(now, node, links));
         } else if let Some(leader) = leader.filter(|leader| connected.contains(*leader)) {
             let mut good_at =
@@ -141,7 +144,8 @@ impl LeaderContact {
 
         let is_survivor = self.is_declared_survivor || is_alone_of_two(node, connected);
         if is_survivor && leader.is_none() {
-            // When the others return, they get the full time for an election.
+            // Keep resetting the timer, so that an election gets the full time when the other
+            // members return.
             self.last_contact_at = now;
             self.is_leader_overdue = false;
             return Availability::LastSurvivor;
@@ -207,9 +211,9 @@ fn majority_heard_at(now: Micros, node: &Node, links: &impl Links) -> Micros {
     voters.iter().map(heard_at).filter(is_of_majority).max().unwrap_or(now)
 }
 
-/// Whether this member is one of two voters, and lacks the other, which can do nothing alone. With
-/// more voters, neither silence nor refusals show that the others have no leader: they may be
-/// serving behind a broken link or a firewall.
+/// Whether the cluster has two voters, and this member has lost contact with the other, which then
+/// has no quorum either. With more voters, neither silence nor refused connections show that the
+/// others have no leader: they may be serving behind a broken link or a firewall.
 fn is_alone_of_two(node: &Node, connected: MemberSet) -> bool {
     let voters = node.raft().configuration().voters;
     let is_one_of_two = voters.len() == 2 && voters.contains(node.raft().member());

@@ -97,7 +97,8 @@ impl OwnDirectory {
 
     /// How the directory is lost now, if it is. A disk that fails to answer does not count.
     fn current_loss(&self) -> Option<DirectoryLoss> {
-        // A directory that disappears between the two checks must fail the second check.
+        // Check for an emptied directory first. A directory that is moved away between the two
+        // checks is then reported as moved, and not as emptied.
         let is_emptied = self.is_emptied();
         let is_elsewhere = match inode_at(&self.path) {
             Ok(inode) => inode != self.inode,
@@ -136,8 +137,8 @@ impl OwnDirectory {
     /// # Errors
     /// Any I/O error, or if the whole directory turns out to be lost.
     pub fn restore_identity(&self) -> io::Result<Option<PathBuf>> {
-        // Take these stamps first, because a file that is created after the deletion proves
-        // nothing.
+        // Identify the recently written files before looking for the identity files. A file that
+        // was created after a deletion would not show that the deletion spared anything.
         let recent_names = [SEGMENT.name(self.values.last_segment()), HISTORY.to_owned()];
         let stamps = recent_names.map(|name| FileIdentity::of(self.path.join(name)));
         let deleted = [IDENTITY, IDENTITY_COPY].into_iter().find(|it| is_missing(&self.path, it));
@@ -157,7 +158,8 @@ impl OwnDirectory {
         self.values.space().make_room(IDENTITY_SPACE_BYTES)?;
         identity.write(&mut self.values.volume().files()?)?;
 
-        // The reserve is as old as the identity, so the same job has probably deleted it.
+        // The reserve file is as old as the identity files, so a job that deletes old files has
+        // probably deleted it too.
         self.values.space().restore_reserve();
         Ok(Some(self.path.join(deleted)))
     }

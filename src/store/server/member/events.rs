@@ -133,9 +133,9 @@ pub enum DriverEvent {
     Removed,
     /// The member's directory was moved away, and is back.
     DirectoryReturned,
-    /// Refresh the gauges, and report.
+    /// Refresh the gauges, and reply with the node's status.
     ReportStatus(Reply<NodeStatus>),
-    /// The reply is the node's state and costs. The history gets them too.
+    /// Reply with the node's state and costs, and pass them to the history too.
     ReadNode(Reply<Observation>),
     /// The reply is the latest records.
     RecentRecords(Reply<Vec<Record>>),

@@ -210,8 +210,8 @@ impl NodeHandle {
     /// Waits until the view has every write that was answered before this call. It never fails,
     /// because a watch must work without a leader too.
     async fn catch_up(&self) {
-        // Charge the member, because a stream's account is counted only at its end, which may be in
-        // another report.
+        // Charge the read to the member and not to the watch stream. A stream's costs are counted
+        // only when it ends, which may be in a later reporting period.
         self.catch_up_for(BilledTo::Member).await;
     }
 
@@ -249,7 +249,7 @@ impl NodeHandle {
 
     /// Makes the driver look at the watchers, because a new one may need commits at once.
     pub fn on_new_watcher(&self) {
-        // If the queue is full, the driver has a turn anyway.
+        // Send an empty event to wake the driver. If its queue is full, the driver will run anyway.
         self.inbox.try_send(DriverEvent::call(|_, _| {}));
     }
 

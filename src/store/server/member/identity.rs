@@ -102,7 +102,8 @@ impl Identity {
                 format!("damaged: {REPLACE_MEMBER_ADVICE}"),
             ));
         };
-        // Earlier versions wrote neither the copy nor the term file.
+        // Earlier versions wrote neither the identity's copy nor the term file. So a missing copy
+        // counts as damage only if the term file exists.
         let has_had_copy = directory.names().map_err(failed)?.iter().any(|name| name == TERM);
         for (name, found) in [IDENTITY, IDENTITY_COPY].into_iter().zip(found) {
             let problem = match found {
@@ -111,7 +112,8 @@ impl Identity {
                 IdentityFile::Intact(_) => None,
                 IdentityFile::Missing => (name == IDENTITY || has_had_copy).then_some("missing"),
                 IdentityFile::Damaged(content) => {
-                    // A readable file may be the only source, so it stays until it is replaced.
+                    // A damaged but readable file may be the only source of the identity. So it is
+                    // copied to the quarantine, not moved, and stays until it is replaced.
                     let kept = if content.is_empty() {
                         aside::quarantine(directory, name)
                     } else {

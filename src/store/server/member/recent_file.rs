@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
-/// A reset may go on for this long after it has deleted a file. The member may write that file
-/// again meanwhile, and the reset would miss the new file.
+/// How long a wipe of the machine may continue after it has deleted a file. The member may recreate
+/// that file meanwhile, and the wipe would miss the new file.
 const MAX_RESET_TIME: Duration = Duration::from_secs(30);
 
 /// Identifies a file, and distinguishes it from a later file of the same name, which may even get

@@ -43,7 +43,8 @@ impl RepairWait<'_> {
         }
         let now = Instant::now();
         let until = *self.deadline.get_or_insert(now + self.handle.request_timeout());
-        // The node finds the damage in its next turn.
+        // Wake the driver with an empty event, so that the node notices the damaged value and
+        // starts its repair.
         self.handle.inbox.try_send(DriverEvent::call(|_, _| {}));
         let pause = self.pause;
         self.pause = (2 * pause).min(MAX_RETRY_DELAY);
@@ -121,7 +122,8 @@ pub async fn check_dependencies(
     request: &Request,
 ) -> Result<Option<SemaphorePermit<'static>>, Error> {
     match read_dependencies(handle, request).await {
-        // The lost value may just have been replaced at another member.
+        // This member's state may be stale, and the lost value may just have been overwritten
+        // through another member. So catch up, and try again.
         Err(Error::Unreadable) => handle.catch_up_if_behind().await,
         checked => return checked,
     }

@@ -56,7 +56,8 @@ impl Callbacks {
             tokio::select! {
                 callback = callback => match callback {
                     Ok(outgoing) => return outgoing,
-                    // The handshake has failed at its end, or another task waits now.
+                    // The callback's handshake failed at its last step, or another task has
+                    // replaced this one as the waiter. Try again after a pause.
                     Err(_) => sleep(CALLBACK_DELAY).await,
                 },
                 never = self.repeat_request(traffic) => match never {},
@@ -70,7 +71,7 @@ impl Callbacks {
             let _ = offers.wait_for(is_open).await;
             sleep(CALLBACK_DELAY).await;
             if let Some(requests) = &*offers.borrow() {
-                // If the queue is full, the next request will do.
+                // If the queue is full, drop this request, because the loop repeats it.
                 let _ = requests.try_send(traffic);
             }
         }

@@ -48,7 +48,8 @@ pub async fn may_act_as(
     if is_listed(&view.state.members) {
         return true;
     }
-    // A new member's state is older than the list that it got when it joined.
+    // Until a new member has caught up, its state is older than the member list that it got when it
+    // joined, so check that list too.
     if !view.is_ready && is_listed(&handle.identity.known_members) {
         return true;
     }
@@ -58,7 +59,8 @@ pub async fn may_act_as(
         return true;
     }
     if view.leader.is_some() && !handle.cannot_serve() {
-        // The leader will send the change, and the caller will try again.
+        // Refuse for now. This member has a working leader, which will replicate any membership
+        // change, and the caller will retry.
         return false;
     }
     // The caller may be the leader, so only a third member can confirm the change.
@@ -80,7 +82,7 @@ async fn is_listed_elsewhere(
         .collect();
     urls.extend(flags.initial_cluster.iter().map(|(_, url)| url.to_string()));
     let mut answers = JoinSet::new();
-    // Only TLS proves who answers.
+    // Ask only over https, because without TLS the answer could come from anyone.
     for url in urls.into_iter().filter(|url| url.starts_with("https")) {
         let tls = tls.clone();
         answers.spawn(async move { dial(&[url], Some(&tls), &Hello::default()).await });

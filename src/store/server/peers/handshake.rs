@@ -73,11 +73,12 @@ pub struct Hello {
     /// others.
     #[prost(message, optional, tag = "10")]
     pub waits_at: Option<LogEnd>,
-    /// Whether the caller understands requests for a callback. Versions up to 0.5 would take them
-    /// for receipts.
+    /// Whether the caller understands requests for a callback (to open a connection on which the
+    /// other member sends). Versions up to 0.5 would mistake such requests for delivery receipts.
     #[prost(bool, tag = "11")]
     pub offers_callbacks: bool,
-    /// Whether the caller answers such a request, and so wants to receive on this connection.
+    /// Whether the caller opens this connection because it was asked for a callback. The caller
+    /// then receives on the connection instead of sending.
     #[prost(bool, tag = "12")]
     pub is_callback: bool,
 }
@@ -156,7 +157,7 @@ pub struct OutgoingConnection {
     pub dial_kind: DialKind,
 }
 
-/// How an [`OutgoingConnection`] connection was opened.
+/// Which member opened an [`OutgoingConnection`].
 pub enum DialKind {
     /// This member has dialled. The socket allows asking the kernel for statistics.
     Dialled(OwnedFd),

@@ -86,7 +86,8 @@ impl Peers {
         match greeted.await?? {
             HandshakeOutcome::Done => Ok(()),
             HandshakeOutcome::Send { waiter, to, version } => {
-                // If that task has just got a connection of its own, this one closes.
+                // If the waiting task has just connected by itself, this send fails, which closes
+                // the callback connection.
                 let _ = waiter.send(OutgoingConnection {
                     to,
                     stream,
@@ -114,7 +115,7 @@ impl Peers {
 
             let peers = self.clone();
             tasks::spawn(async move {
-                // The sender reports a connection that fails.
+                // The error is ignored, because the sending member reports a failed connection.
                 let _ = peers.receive(input, rank, &slot, traffic, Opener::ThisMember).await;
             });
         }
@@ -146,7 +147,8 @@ impl Peers {
         let incoming = &self.link(from).incoming;
         let version = input.version();
         let has_frames = traffic == TrafficKind::Frames;
-        // This comes before the last connection is closed, so the node sees no gap between them.
+        // Count the new connection before the previous one is closed, so that the node never sees
+        // this peer as disconnected.
         if has_frames {
             incoming.on_opened(&self.handle, from).await;
         }
@@ -260,7 +262,8 @@ impl Peers {
     /// Decides on a caller that claims to be the member in `slot`.
     async fn admit(&self, hello: &Hello, slot: &MemberSlot, caller: &ConnectionInfo) -> Admission {
         let identity = &self.handle.identity;
-        // Founders with different snapshots have different cluster IDs, but get the advice below.
+        // Founders that were restored from different snapshots also have different cluster IDs.
+        // They get the more helpful error about their origin below, and not the one about the ID.
         let conflict = identity.origin.conflict_with(hello.origin);
         let has_other_origin = hello.to == identity.member_id && conflict.is_some();
         if hello.cluster_id != identity.cluster_id && !has_other_origin {
@@ -314,7 +317,8 @@ impl Peers {
             let on_heard = || self.liveness(from).on_heard(self.telemetry.profiler.clock.now());
             let on_bytes = || {
                 on_heard();
-                // If the driver's queue is full, the next notice will do.
+                // If the driver's queue is full, drop this progress notice, because another will
+                // follow.
                 self.handle
                     .inbox
                     .try_send(DriverEvent::call(move |node, now| node.on_partial_frame(now, from)));
@@ -362,7 +366,8 @@ impl Peers {
             tracing::error!("{NO_SPACE_FOR_SNAPSHOT}");
         }
 
-        // A damaged snapshot is not a stranger's connection, so the error gets another kind.
+        // Change the error's kind, so that a damaged snapshot is not reported as a connection from
+        // outside the cluster.
         let (snapshot, mut stream) = decoded.map_err(io::Error::other)?;
         tracing::info!(peer, index = snapshot.state.index, "received a snapshot");
         self.handle

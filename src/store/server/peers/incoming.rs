@@ -30,7 +30,7 @@ pub struct ReplacementTokens {
 
 #[derive(Default)]
 pub struct IncomingConnections {
-    /// By [`Opener`], the token that closes the latest connection.
+    /// For each [`Opener`], the token that closes the latest connection that it has opened.
     close_tokens: Mutex<[CancellationToken; 2]>,
     /// The number of open connections. The lock is held while the node is notified, which keeps the
     /// reports in order.
@@ -38,7 +38,7 @@ pub struct IncomingConnections {
 }
 
 impl IncomingConnections {
-    /// Closes the last connection of `opener`, because that has opened a new one.
+    /// Closes the previous connection that `opener` opened, because `opener` has opened a new one.
     pub fn replace(&self, opener: Opener) -> ReplacementTokens {
         let [accepted, callback] = &mut *locked(&self.close_tokens);
         let (own, other) = match opener {
@@ -49,7 +49,8 @@ impl IncomingConnections {
         ReplacementTokens { this_connection: own.clone(), previous_connection: other.clone() }
     }
 
-    /// Counts a connection from `member`. The node learns of the first one (rule R91).
+    /// Counts a new connection from `member`, and tells the node if it is the only open one (rule
+    /// R91).
     pub async fn on_opened(&self, handle: &NodeHandle, member: Member) {
         let mut open = self.open_count.lock().await;
         *open += 1;
@@ -60,7 +61,8 @@ impl IncomingConnections {
         }
     }
 
-    /// A counted connection has ended. The node learns of the last one.
+    /// Counts the end of a connection from `member`, and tells the node if it was the last open
+    /// one.
     pub async fn on_ended(&self, handle: &NodeHandle, member: Member) {
         let mut open = self.open_count.lock().await;
         *open -= 1;

@@ -31,7 +31,8 @@ const MAX_FAILURE_CHARS: usize = 400;
 /// The words of `failure` that the history keeps.
 pub fn exit_reason(flags: &Flags, failure: &Failure) -> String {
     let words = String::from_iter(failure.to_string().chars().take(MAX_FAILURE_CHARS));
-    // The error is the same as for a full disk. Some file systems count no inodes.
+    // Running out of inodes gives the same error as a full disk, so check for it. Some file systems
+    // have no inode count, and report a total of 0.
     let lacks_inodes = ErrorCause::of(&words) == Some(ErrorCause::NoSpace)
         && statvfs(flags.directory()).is_ok_and(|it| it.f_files > 0 && it.f_favail == 0);
     if lacks_inodes { format!("{words}; its file system has no free inode") } else { words }

@@ -152,7 +152,8 @@ impl Peers {
             .borrow()
             .as_ref()
             .is_none_or(|known| known.first_incarnation < slot.first_incarnation);
-        // A leader's list is current. A follower that cannot reach the member may have old URLs.
+        // A follower that cannot reach the member may have outdated URLs for it. A leader's member
+        // list is always current.
         let may_have_moved =
             !self.handle.is_leader() && !self.handle.view().connected.contains(rank);
         if is_newer {
@@ -255,7 +256,8 @@ impl Peers {
     /// This member's first message in a call to the member in `to`.
     pub(super) fn build_hello(&self, to: &MemberSlot, traffic: TrafficKind) -> Hello {
         let identity = &self.handle.identity;
-        // A new member's state does not list it yet.
+        // A new member is not in its own state's member list yet, so fall back on the list in its
+        // identity file.
         let own = self
             .member_at_rank(identity.me())
             .filter(|slot| slot.first_incarnation == identity.first_incarnation);
@@ -289,7 +291,7 @@ impl Peers {
             self.handle.inbox.send(DriverEvent::Removed).await;
             return Err(io::Error::other("it no longer accepts this member"));
         }
-        // A member of version 1 does not check this.
+        // Check the origin on this side too, because a peer with protocol version 1 does not.
         if let Some(conflict) = identity.origin.conflict_with(hello_response.origin) {
             return Err(io::Error::other(conflict));
         }
@@ -369,7 +371,8 @@ impl Peers {
                 .await?;
             let mut out = BlockingConnection(stream);
             let encode = move || {
-                // All values share one timeout, or the receiver would stop waiting.
+                // All damaged values share one timeout for their repair. With one timeout each, the
+                // receiver could give up on the transfer.
                 let mut repair_wait = RepairWait::new(&handle);
                 let load = |wanted: &_| match repair_wait.load(&snapshot.state.keys, wanted) {
                     Ok(whole) => Ok(Some(whole)),
@@ -384,7 +387,8 @@ impl Peers {
                 out.flush().map(|()| out.0)
             };
             let mut stream = tasks::blocking(encode).await.ok_or(io::ErrorKind::Interrupted)??;
-            // The last megabytes may still be in the kernels' buffers.
+            // Wait for the receiver's confirmation with a longer timeout, because the last
+            // megabytes may still be in the socket buffers.
             timeout(2 * SILENCE_TIMEOUT, stream.read_u8()).await?
         };
         let failure = transfer.await.err().map(|error| error.to_string());

@@ -28,7 +28,8 @@ const STALE_AFTER: Duration = Duration::from_secs(2);
 const REDIAL_AFTER: Duration = Duration::from_millis(500);
 /// The pause between two attempts to dial while a callback connection carries the frames.
 const REDIAL_BESIDE_CALLBACK_AFTER: Duration = Duration::from_secs(2);
-/// Without a pause, a member that closes each connection would cause a busy loop.
+/// The minimum pause before a reconnect. Without it, a peer that closes each connection would cause
+/// a busy loop.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
 
 /// Why a connection no longer carries the frames.

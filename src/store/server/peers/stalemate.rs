@@ -100,7 +100,8 @@ pub fn advice(members: &[MemberLog], has_leader: bool) -> String {
     let names = Vec::from_iter(waiting.iter().map(|party| &*party.name)).join(" and ");
     let cause = format!("{names} have lost their terms, and wait for each other");
     if has_leader {
-        // The last of them no longer waits for a member that was removed.
+        // Advise removing one of the waiting members, because the others then no longer need its
+        // answer.
         let MemberLog { name, id, .. } = waiting.last().expect("several members wait");
         return format!(
             "{cause}. Run `etcdctl member remove {id:x}`, and add {name} again with an empty \

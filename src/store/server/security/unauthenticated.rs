@@ -193,7 +193,8 @@ impl ConnectionAccount {
             buffer_bytes: 0,
             calls: 0,
             has_answered: false,
-            // A user's connection stays open, and loses only its calls without a user.
+            // Eviction closes an unauthenticated connection. On an authenticated connection, it
+            // cancels only the calls without a user.
             evicted: if self.is_unauthenticated() {
                 self.closed.clone()
             } else {

@@ -89,7 +89,7 @@ pub fn count_events<'a>(events: impl Iterator<Item = &'a SharedEvent>) {
 pub struct Profiler {
     pub clock: MonotonicClock,
     pub controllers: Controllers,
-    /// Whether calls count nowhere, as `--no-instruments` asks.
+    /// Whether the accounting of calls is turned off by `--no-instruments`.
     pub is_disabled: bool,
     slow_after: Micros,
     latency_goal: Micros,
@@ -464,7 +464,8 @@ impl Drop for Account {
         }
 
         if !self.span.is_disabled() {
-            // An exported span ends when it was last left.
+            // Enter the span once more, because an exported span's end time is the time at which it
+            // was last exited.
             self.span.in_scope(|| complete(&self.span, &served, self.profiler.hides_prefixes));
         }
     }
@@ -486,7 +487,8 @@ pub fn record_read(served: &mut ServedRequest, request: &Request, response: &Res
         served.tally.unpaged_keys = served.keys;
     }
 
-    // Kubernetes and etcdctl read such a key to see that the cluster answers.
+    // Kubernetes and etcdctl poll a key named "health" as a health check. Such repeated reads are
+    // not wasteful.
     if asked.key.rsplit(|byte| *byte == b'/').next() == Some(b"health") {
         return;
     }

@@ -53,7 +53,8 @@ impl LogQueue {
             queued.dropped_lines += 1;
             return;
         }
-        // A log that is behind may be stuck, so only the first line waits.
+        // Wait for the write only if the queue was empty. Earlier unwritten lines mean that the
+        // output may be stuck.
         let was_idle = queued.is_idle();
         queued.lines.extend(line);
         changed.notify_all();

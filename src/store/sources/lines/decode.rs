@@ -183,7 +183,8 @@ fn bare_line(text: &str) -> DecodedLine<'_> {
     let level = if is_panic || has_failed { LogLevel::Fatal } else { LogLevel::Unstated };
 
     match sentence(None, level, message) {
-        // `etcd --version` prints the first of these too, and many files have the second.
+        // These two messages alone do not prove that the text is etcd's log: `etcd --version`
+        // prints the first too, and many other files contain the second.
         Some(line)
             if is_of_etcd || !["starting an etcd server", "setting"].contains(&&*line.message) =>
         {

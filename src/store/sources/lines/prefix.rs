@@ -36,7 +36,8 @@ impl<'a> Prefix<'a> {
         let mut has_program = false;
         for piece in text.split_inclusive([' ', '\t']).take(4 * MAX_WORDS) {
             let word = piece.trim_end();
-            // These words can be in a message too, so they count only directly after the prefix.
+            // Dates, addresses and the like can also occur in the message, so they extend the
+            // prefix only if they follow it directly.
             let continues = place == end
                 && (is_date(word)
                     || GENERIC_WORDS.contains(&word)
@@ -82,13 +83,15 @@ impl<'a> Prefix<'a> {
             (is_word || is_address(name)).then_some(name)
         };
 
-        // A terminal puts its prompt before the next line of a program in the background.
+        // A prefix that ends like a shell prompt names no member. A terminal shows the prompt
+        // before the next line of a background program.
         let is_prompt = self.0.trim_end().ends_with(['$', '#', '%']);
         if is_prompt {
             return Vec::new();
         }
 
-        // The journal writes the month in the machine's language.
+        // Recognise a month's name by the day and the time that follow it, because journalctl
+        // writes it in the machine's language.
         let mut date = self.words().skip(1);
         let has_day = date.next().is_some_and(|day| day.parse::<u8>().is_ok());
         let has_month = has_day && date.next().is_some_and(|clock| clock.contains(':'));

@@ -79,7 +79,7 @@ pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io:
         let line = line.trim_start_matches(['\0', '\u{feff}', '*', '>', '`']).trim();
         let line = without_echo(line);
 
-        // jq puts each field on a line of its own.
+        // Join the lines of an object that jq has printed with one field per line.
         if object.is_empty() && line.starts_with("\"level\": ") {
             object.extend(["{", line]);
         } else if !object.is_empty() {

@@ -45,7 +45,8 @@ pub fn time_without_year(month: usize, day: u8, clock: &str) -> Option<Micros> {
 
 /// A duration as Go writes it, such as `1m2.5s` or `301.4ms`.
 pub fn parse_duration(text: &str) -> Option<u64> {
-    // In the text format, the rest of a sentence can follow.
+    // Cut the text at a comma or a parenthesis, because in etcd's text format the rest of a
+    // sentence can follow the duration.
     let length = |text: &str, is_part: fn(&u8) -> bool| text.bytes().take_while(is_part).count();
     let mut text =
         Some(&text[..length(text, |it| !matches!(it, b',' | b')'))]).filter(|it| !it.is_empty())?;

@@ -85,7 +85,7 @@ impl Pages<'_> {
         slice.standing.lease_ttl_us = self.current.work("etcd_debugging_lease_ttl_total").mean_us();
 
         let mut operations = self.calls(slice, own_reads);
-        // A read that waits for a lock takes time too, but no CPU.
+        // Cap the read time at the CPU time, because etcd's metric also includes waiting for locks.
         let read_us = micros("etcd_server_range_duration_seconds_sum").min(slice.processor.used_us);
         self.add_bytes(&mut operations, read_us);
         for (operation, tally) in operations.into_iter().filter(|(_, it)| *it != Tally::default()) {
@@ -156,15 +156,16 @@ impl Pages<'_> {
         let events = self.increase_of("etcd_debugging_mvcc_events_total");
         if events > 0 {
             let put_bytes = self.increase_of("etcd_debugging_mvcc_total_put_size_in_bytes");
-            // A watch event of Kubernetes carries the old value too.
+            // Estimate the events' bytes as twice the mean size of a put each, because a Kubernetes
+            // watch event carries the old value too.
             let most = 2 * events * put_bytes / self.increase_of("etcd_mvcc_put_total").max(1);
             let tally = operations.entry(Operation::Watch).or_default();
             tally.events = events;
             tally.bytes_returned = if has_ranges { sent.min(most) } else { sent };
             sent -= tally.bytes_returned;
         }
-        // A backup is not an expensive read, but nothing distinguishes its bytes from those of the
-        // reads.
+        // Attribute no bytes to range reads while a backup runs, because the metrics cannot tell
+        // the backup's bytes from theirs.
         let is_backup = self.of_method(self.increase, "grpc_server_msg_sent_total", "Snapshot") > 0;
         if has_ranges && !is_backup {
             let tally = operations.entry(Operation::Range).or_default();

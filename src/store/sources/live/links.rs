@@ -8,7 +8,8 @@ use laconic_history::{Link, MemberHistory, Slice};
 
 /// An idle link carries fewer bytes than this in a round, and a few Raft messages take more.
 pub const IDLE_BYTES: u64 = 30;
-/// This many bytes cannot all fall between the moments at which two members' metrics were read.
+/// A link has really been used if this many bytes were sent. Fewer may all have been sent between
+/// the moments at which the two members' metrics were read.
 const BUSY_BYTES: u64 = 100;
 
 /// The slice of each member that has answered in this round. The slice of a member without metrics
@@ -21,7 +22,8 @@ fn is_cut(slices: &Slices, from: u8, to: u8, link: &Link) -> bool {
     let has_sent = link.sent_bytes >= if leader.is_some() { BUSY_BYTES } else { IDLE_BYTES };
     let is_lost = match slices.get(&to) {
         Some(other) => other.links.get(&from).is_some_and(|back| back.received_bytes == 0),
-        // Each message of a leader gets an answer.
+        // The receiver has no metrics. But a leader gets a reply to each message, so a leader that
+        // receives nothing shows the cut too.
         None => leader == Some(from) && link.received_bytes == 0,
     };
     has_sent && is_lost

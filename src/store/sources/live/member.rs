@@ -241,7 +241,8 @@ impl SampledMember {
 
 /// Adds the requests that etcd calls slow.
 fn add_slow_requests(slice: &mut Slice, pages: &Pages) {
-    // Every member applies each write, but only one member has the write's client.
+    // Cap the count at this member's own requests. Every member counts a slow apply, but only one
+    // of them has the write's client.
     let slow =
         pages.increase.count("etcd_server_slow_apply_total").unwrap_or(0).min(slice.total.requests);
     let own: u64 = slice.slow.iter().map(|row| row.count).sum();

@@ -280,7 +280,7 @@ impl State {
         let seconds =
             |page: &Metrics, name| page.count(name).filter(|it| *it > 0).map(Micros::from_seconds);
         let elections = pages().filter_map(|page| {
-            // The first leader that a member finds is no change.
+            // etcd counts a member's first leader as a change too, so subtract one.
             let changes = page.count("etcd_server_leader_changes_seen_total")?.saturating_sub(1);
             Some((
                 changes,
@@ -370,7 +370,8 @@ impl State {
                 self.members.iter().any(|it| it.peer.client_urls.contains(&url.to_string()))
             };
             for failed in &self.cluster.failed_endpoints {
-                // A learner refuses to list the members.
+                // An endpoint that answered with an etcd error is not dead. It may be a learner,
+                // which refuses to list the members.
                 if !is_advertised(&failed.url) && failed.origin != Origin::Etcd {
                     evidence.dead_endpoints.push(failed.line.clone());
                 }

@@ -211,7 +211,8 @@ fn of_work(line: &Line) -> Option<LogEvent> {
         "failed to apply request" | "retrying of unary invoker failed" => {
             parse_failed_request(line)?
         }
-        // At the level `debug`, etcd logs all requests.
+        // With debug logging, etcd writes this line for every request, so it shows a slow one only
+        // as a warning.
         "request stats" if line.level == LogLevel::Info => LogEvent::RedundantLine,
         "request stats" => Request::of_stats(line).map_or(LogEvent::RedundantLine, slow),
         "slow fdatasync" => {

@@ -123,7 +123,8 @@ impl Journal {
     pub const UNKNOWN_WRITER: u64 = u64::MAX;
 
     pub fn add(&mut self, record: Record) {
-        // Of the lines without a meaning, one in a second is enough to show that the member ran.
+        // Keep only one uninformative line per second. That is enough to show that the member was
+        // running.
         match (self.records.last_mut(), &record.entry) {
             (Some(last @ Record { entry: LogEvent::Other, .. }), LogEvent::Other)
                 if last.last_at.0 / SECOND.0 == record.last_at.0 / SECOND.0 =>

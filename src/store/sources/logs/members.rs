@@ -177,7 +177,7 @@ impl Members {
             self.learn_roles(lists);
         }
 
-        // After a restart, only the arguments have the names.
+        // After a restart, the members' names appear only in the logged command-line arguments.
         if let Some((_, rest)) = fields.text("args").split_once("-initial-cluster=") {
             self.learn_names(rest.split('"').next().unwrap_or_default());
         }

@@ -62,7 +62,8 @@ pub fn correct_clock_step(records: &mut Vec<Record>) {
     let is_corrected = step + length < records.len();
     let behind = &mut records[step..step + length];
 
-    // Rotated files that were joined in the wrong order have such a step too, but no such fault.
+    // Require a logged clock fault. Time also jumps back in rotated log files that were joined in
+    // the wrong order.
     let is_fault =
         |it: &Record| matches!(&it.entry, LogEvent::Message(it) if it.is_about(Kind::ClockSkew));
     let Some(fault) = behind.iter().rposition(is_fault) else { return };
@@ -71,7 +72,8 @@ pub fn correct_clock_step(records: &mut Vec<Record>) {
         record.last_at += size;
     }
 
-    // The clock stays wrong, even if nobody tries the rejected certificate again.
+    // If the log never shows the clock being corrected, extend the fault to the log's end. The
+    // clock stays wrong even if no further certificate is rejected.
     if !is_corrected {
         let (fault, end) = (behind[fault].clone(), behind[length - 1].last_at);
         records.push(Record { first_at: fault.last_at, last_at: end, count: 0, ..fault });

@@ -109,7 +109,8 @@ impl PlannedOperations {
                     plans.leaderless_periods.extend(process.usual_wait(at));
                     process.is_ready = true;
                 }
-                // A member that starts lists its old peers again.
+                // Only a ready member's lines show a new peer, because a starting member logs its
+                // old peers as added again.
                 LogEvent::MemberAdded(id) if process.is_ready => drop(added.insert(id, at)),
                 LogEvent::PeerUp(id) => {
                     process.stop_missing(id, at);

@@ -176,7 +176,8 @@ impl Replay<'_> {
                 return true;
             }
             _ if self.has_exited_on_removal && at <= self.last_line_at + REMOVAL_TIME => false,
-            // An excerpt, or a start that fails early, lacks the line of the start.
+            // A fatal line can belong to a new process whose start line is missing, as in an
+            // excerpt or after an early failure.
             LogEvent::Message(message) if message.level == LogLevel::Fatal => {
                 message.row.is_some() || at > self.last_line_at + SECOND
             }
@@ -185,7 +186,8 @@ impl Replay<'_> {
         };
 
         if is_new_process {
-            // A log can begin after the line that says why its first process ends.
+            // Do not report a crash if the log has only the last few lines of its first process.
+            // The line with the reason for the exit may be before the log's start.
             let is_fragment = self.slices.first().is_some_and(|first| {
                 !self.has_started && self.last_line_at < first.period.from + LAST_LINES_WINDOW
             });
@@ -248,7 +250,8 @@ impl Replay<'_> {
             let runs = self.slices.chunk_by(|one, next| one.period.until == next.period.from);
             let merged = runs.flat_map(|run| run.chunks(MERGED_SLICES)).flat_map(Slice::condense);
             let mut older = Vec::from_iter(merged);
-            // In a loop of crashes, no two slices are adjacent.
+            // If that freed too little, merge across gaps too. In a crash loop, no two slices are
+            // adjacent.
             if older.len() > MAX_SLICES / 3 {
                 older = older.chunks(MERGED_SLICES).flat_map(Slice::condense).collect();
             }
@@ -270,7 +273,8 @@ impl Replay<'_> {
         slice.standing.leader = self.leader.filter(|_| self.leaderless_since.is_none());
         slice.standing.leaderless_us = if self.leaderless_since.is_some() { length } else { 0 };
         self.store.fill(slice);
-        // A slow sync or a defragmentation makes the heartbeats late too.
+        // Do not count late heartbeats as a CPU problem if a slow fsync or a defragmentation
+        // explains them.
         if 2 * slice.syncs.longest_us.max(slice.applying.longest_us)
             >= slice.processor.longest_turn_us
         {
@@ -292,7 +296,8 @@ impl Replay<'_> {
         self.forming_until = Micros(0);
         self.end_election();
 
-        // The only member steps down while it waits for a second one.
+        // The same leader's re-election is no change if it was planned: a sole member steps down
+        // while it waits for a newly added second one.
         let from = self
             .leader
             .replace(to)
@@ -433,7 +438,8 @@ impl Replay<'_> {
     fn on_member_change(&mut self, at: Micros, change: &LogEvent) -> Option<Event> {
         self.message_runs.on_member_change();
         match *change {
-            // A new voter counts for the majority before it has started.
+            // A new voter counts towards the majority before it has started, so the cluster may
+            // lack a leader until it does.
             LogEvent::MemberAdded(id) if !self.members.was_learner(id) => {
                 self.forming_until = at + TIME_TO_START;
                 None
@@ -491,7 +497,8 @@ impl Replay<'_> {
             LogEvent::PeerDown { id, ref error } | LogEvent::PeerUnhealthy { id, ref error } => {
                 self.on_peer_down(id, error, at + PROBE_VALIDITY)
             }
-            // A member that starts replays old changes.
+            // Ignore membership changes during a start, because the member then replays old ones
+            // from its log.
             LogEvent::MemberAdded(_) | LogEvent::MemberPromoted | LogEvent::MemberRemoved(_)
                 if self.starting_since.is_none() =>
             {

@@ -103,7 +103,7 @@ impl Store {
         self.has_seen_no_space = true;
         if self.space != Space::Freed {
             self.space = Space::Full;
-            // The last logged size can be minutes old.
+            // Raise the size to the quota, because the last logged size can be minutes old.
             let quota = self.quota.unwrap_or(0);
             let level = self.levels.entry(ResourceKind::Quota).or_default();
             *level = Level::new(level.value.max(quota), quota);

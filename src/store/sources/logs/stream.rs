@@ -199,7 +199,8 @@ impl Stream {
         }
 
         let known = self.other_journals.iter().position(|journal| journal.id == Some(id));
-        // A new ID after a break can be a replaced member, but an earlier ID cannot.
+        // Decide whether several members' lines are interleaved. A new ID after a break may just be
+        // a replaced member, but an ID that was seen before needs a jump in time to explain it.
         let expected = if known.is_some() { Boundary::BackwardJump } else { Boundary::Break };
         self.is_interleaved |= boundary < expected;
 
@@ -231,7 +232,8 @@ impl Stream {
             self.is_of_etcd |= self.has_fault && line.message.contains("/etcdmain");
             return self.add_frame(&line.message);
         }
-        // Before 3.5.15, this message does not say which port was called.
+        // Before etcd 3.5.15, this message does not say which port was called, so infer that from
+        // the caller's address.
         if line.message == "rejected connection"
             && members.is_from_peer(&line, self.current_journal.id)
         {

@@ -122,7 +122,8 @@ impl SizeTables {
                 {
                     subtract(&mut row, child);
                 }
-                // Kubernetes has the kind of an object at the second depth.
+                // Use a lower threshold for the top two levels of prefixes, because in Kubernetes
+                // the second level is the kind of object.
                 let is_short = self.prefixes.len() < 2;
                 if row.bytes() > least || (is_short && row.bytes() > least / MIN_SHARE) {
                     found.push((prefix, row));

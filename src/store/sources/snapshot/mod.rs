@@ -90,7 +90,8 @@ impl Snapshot {
     /// If none of it can be read, or there is too little room to unpack it.
     pub fn open(path: &Path) -> Result<Snapshot, Failure> {
         let scratch = std::env::temp_dir();
-        // A file that is not packed needs no room, and no such directory.
+        // An error is ignored here, because a file that is not compressed needs no temporary
+        // directory.
         let reserve = reserved_and_free_bytes(&scratch).map_or(0, |(reserve, _)| reserve);
         let file = unpack_with_reserve(path, &scratch, reserve)?;
 

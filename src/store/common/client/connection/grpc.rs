@@ -25,7 +25,7 @@ impl GrpcService<Body> for Transport {
     type Future = Pin<Box<dyn Future<Output = Result<Response<ResponseBody>, Error>> + Send>>;
 
     fn poll_ready(&mut self, _: &mut Context) -> Poll<Result<(), Error>> {
-        // Each call waits for its own copy of the sender.
+        // Always ready, because each call clones the sender and waits for its readiness itself.
         Poll::Ready(Ok(()))
     }
 

@@ -13,7 +13,8 @@ const SLOW_MARGIN: Micros = Micros::from_millis(5);
 /// leader.
 const REQUESTS_TO_MEASURE_TRANSFER: u64 = 32;
 
-/// Reads and writes take different paths, so a move can help one kind and harm the other.
+/// The kind of a client request. Reads and writes take different paths, so a leadership transfer
+/// can help one kind and harm the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RequestKind {
     /// A linearizable read, or a query that the leader must answer.

@@ -84,7 +84,8 @@ impl LatencyEstimates {
             ((leader, RequestKind::Write), commit),
         ]);
 
-        // One follower of two is a quorum with its leader (rules R48 and R93).
+        // With three voters, the leader and either follower form a quorum, which shortens a
+        // follower's reads and writes (rules R48 and R93).
         let is_quorum_of_two = followers.len() == 2;
         let commits_early = is_quorum_of_two
             && protocol.has_early_commits

@@ -138,7 +138,8 @@ impl SurveySeries {
         let bytes_per_us = self.written_bytes as f64 / now.since(self.began_at).0 as f64;
         let time_us = (time.0 as f64).min(MAX_PADDING as f64 / bytes_per_us);
 
-        // Requests queue on a link that the writes fill by more than half.
+        // The test data must arrive in half the time that the clients need to write it, because
+        // requests start to queue on a link that is more than half full.
         let allowed = Micros((time_us / 2.0) as u64);
         self.bandwidth_test =
             Some(BandwidthTest { member, gain, unpadded_report: report, max_extra_delay: allowed });
@@ -179,7 +180,8 @@ impl LeaderSearch {
 
     /// The leader has committed this many `writes`.
     pub fn on_writes(&mut self, now: Micros, writes: u64) {
-        // Only a write ends the wait, so an idle cluster begins no search.
+        // Until the time is due, keep one write outstanding. The wait then always ends with a
+        // write, so an idle cluster begins no search.
         let least = u64::from(now < self.due_at).min(self.writes_left);
         if writes > 0 {
             self.writes_left = self.writes_left.saturating_sub(writes).max(least);

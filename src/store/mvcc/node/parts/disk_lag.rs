@@ -45,8 +45,8 @@ pub enum DiskLag {
     /// The member's disk has stalled, and it has waited `since` then for the committed entry after
     /// `applied`.
     Waiting { since: Micros, applied: Index },
-    /// The member's directory was lost, but the entries up to `tolerated_index` may have been
-    /// committed before that.
+    /// The member's data directory was lost. Commits up to `tolerated_index` may be from before the
+    /// loss, so they do not show that the others are continuing without this member.
     WithoutFiles { since: Micros, tolerated_index: Index },
     /// The member cannot serve until it has applied the entry `required_index`.
     LeftBehind { required_index: Index },
@@ -114,7 +114,8 @@ impl DiskLag {
             DiskLag::NotLagging | DiskLag::Waiting { .. } => {
                 DiskLag::WithoutFiles { since: now, tolerated_index: at.received }
             }
-            // The notice of a commit from before the loss may still be on its way.
+            // For a while, treat newly received commits as from before the loss, because their
+            // notices may have been in flight.
             DiskLag::WithoutFiles { since, .. } if now < since + stall_time => {
                 DiskLag::WithoutFiles { since, tolerated_index: at.received }
             }

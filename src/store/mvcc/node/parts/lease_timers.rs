@@ -121,8 +121,8 @@ impl LeaseTimers {
         for &id in changed {
             let timed = self.get(id).map(|(lease, _)| lease);
             match state.leases.get(id) {
-                // The write has failed, for example as a second grant of the same ID. That must not
-                // renew the lease.
+                // The lease is unchanged, so the write has failed, for example as a duplicate grant
+                // of the same ID. Do not restart the timer.
                 Some(lease) if timed == Some(lease) => {}
                 Some(lease) => self.restart(lease, now),
                 None => self.remove(id),

@@ -14,8 +14,9 @@ pub const LONGEST_NOTICE_DELAY: Micros = Micros::from_millis(100);
 /// Under a steady stream of writes, a commit notice for a watcher waits this long after the last
 /// append to its member, because the next append will probably carry the commit index.
 const NOTICE_DELAY_UNDER_LOAD: Micros = Micros::from_millis(5);
-/// Writes count as a steady stream after this many commits without a pause. A client that waits for
-/// its own events looks the same, so it is delayed by one pause in that many writes.
+/// Writes count as a steady stream after this many commits without a pause. A serial client that
+/// waits for its own watch events looks the same, so it suffers one short delay in this many
+/// writes.
 const COMMITS_FOR_STEADY_LOAD: u32 = 16;
 /// A stream of writes ends after this much time without a write in flight.
 const STEADY_LOAD_IDLE_TIME: Micros = Micros::from_millis(1);
@@ -80,7 +81,8 @@ impl CommitNotices {
         announced.take_if(|it| it.incarnation != sender.incarnation);
     }
 
-    /// `sender` has watchers for `topics`. They may have missed the commits up to `applied`.
+    /// Records that `sender` has watchers for the key ranges in `topics`. Those watchers may have
+    /// missed the commits up to `applied`.
     pub fn on_topics(&mut self, sender: Origin, topics: Arc<Topics>, applied: Index) {
         let follower = &mut self.followers[sender.member.rank()];
         follower.watched_topics = Some(WatchedTopics { incarnation: sender.incarnation, topics });
@@ -106,8 +108,8 @@ impl CommitNotices {
         }
     }
 
-    /// The commit index is `commit`. Of the entries since the last call, this leader has appended
-    /// that many `writes`. `is_idle`: no other write is in flight.
+    /// Records the new commit index. `writes` is how many of the newly committed entries are writes
+    /// that this leader appended. `is_idle` means that no other write is in flight.
     pub fn on_commit(&mut self, now: Micros, commit: Index, writes: u64, is_idle: bool) {
         if is_idle {
             self.steady_load.idle_since.get_or_insert(now);
@@ -117,8 +119,9 @@ impl CommitNotices {
             return;
         }
         self.steady_load.commits = self.steady_load.commits.saturating_add(1);
-        // The other entries are of earlier terms, or change the voters. Clients at any member may
-        // wait for them.
+        // Some of the committed entries are not this leader's writes: they are from earlier terms,
+        // or change the voters. Clients at any member may wait for those, so notify all followers
+        // at once.
         if writes < entries {
             self.expedite_all(commit);
         }

@@ -7,7 +7,7 @@ use crate::command::Origin;
 use crate::node::action::Action;
 use crate::state::RANKS;
 
-/// The place among the actions where the receipt of a message will be recorded.
+/// The position in the list of actions where the record of a received message will be inserted.
 #[must_use]
 pub struct ReceiptSlot(usize);
 
@@ -63,8 +63,9 @@ impl Outbox {
         self.push(self.record_of(now, fact));
     }
 
-    /// Begins the handling of a message. Its receipt must be recorded before its effects, but only
-    /// they decide whether it was accepted.
+    /// Reserves a place for the record of a received message. That record must come before those of
+    /// the message's effects, but says whether the message was accepted, which is known only
+    /// afterwards.
     pub fn reserve_receipt(&mut self) -> ReceiptSlot {
         self.has_begun_step = true;
         ReceiptSlot(self.actions.len())

@@ -95,7 +95,8 @@ impl Proposals {
         has_left: impl Fn(RequestId) -> bool,
     ) -> Vec<RequestId> {
         let is_abandoned = |queued: &Proposal| queued.origin == origin && has_left(queued.request);
-        // A client can leave at any moment, so each write is tested only once.
+        // Test and remove in a single pass. A client can leave at any moment, so two passes could
+        // disagree.
         let mut withdrawn = Vec::new();
         self.queue.retain(|queued| {
             if is_abandoned(queued) {

@@ -40,7 +40,7 @@ enum FetchPolicy {
     Always,
     /// The member is stopping, so it gives up when a round times out.
     UntilFirstTimeout,
-    /// The next start asks for the values that are still missing.
+    /// The member has stopped asking. It asks for the missing values again after its next start.
     GivenUp,
 }
 

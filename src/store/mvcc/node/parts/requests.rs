@@ -192,7 +192,7 @@ impl Requests {
             }
             assert!(pending.sent_in_term.is_none(), "request {id} is sent twice");
             pending.sent_in_term = Some(to.term);
-            // A leader's own write stays in its queue until it is proposed.
+            // On the leader itself, a write counts as queued until it is appended to the log.
             let stays_queued = to.is_local && pending.request.is_write();
             pending.progress.dispatched_at = if stays_queued { None } else { Some(to.now) };
             match &pending.request {

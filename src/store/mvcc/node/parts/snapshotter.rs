@@ -203,7 +203,8 @@ impl Snapshotter {
         state: &State,
         settings: &Settings,
     ) -> Option<SnapshotPurpose> {
-        // A state file is named by its index, and 0 stands for none.
+        // No snapshot is taken at index 0, because state files are named by their index, and 0
+        // means that there is none.
         if !matches!(self.save_state, SaveState::None) || state.index == 0 {
             return None;
         }
@@ -307,7 +308,8 @@ impl Snapshotter {
             // for ever.
             self.paused_until = self.paused_until.min(now + pause);
         } else if self.defragmentation_result().is_some() {
-            // No operator waits for an answer.
+            // Pause only if no defragmentation is in progress, because an operator would be waiting
+            // for that.
             self.paused_until = now + pause;
         }
     }

@@ -184,7 +184,8 @@ impl NodeStats {
         if new.index == old.index {
             return;
         }
-        // A watcher that is woken from now on may have waited for a later message.
+        // Stop attributing woken watchers to the previous commit notice, because they may have
+        // waited for a later message.
         self.notified_revision = None;
         if self.notified_commit_index.take_if(|index| *index <= new.index).is_none() {
             return;
@@ -248,7 +249,8 @@ impl NodeStats {
 
     /// Counts the messages without which a member would not notice in time that it is cut off.
     pub fn count_idle_time(&mut self, now: Micros, raft: &Raft, settings: &Settings) {
-        // Stability comes before the goal (rule R58), so the timeout may be the longer of the two.
+        // Use the longer of the failover goal and the election timeout. The timeout may exceed the
+        // goal to avoid needless elections (rule R58).
         let timeout = Micros(raft.tuning().election_timeout_max_us);
         let span = settings.goals.failover.map_or(timeout, |goal| goal.max(timeout));
         if !raft.is_leader() || now < self.quiet_since + span {

@@ -42,8 +42,9 @@ impl Subscription {
         self.wanted_topics = if wants_all { topics.with_everything().into() } else { topics };
     }
 
-    /// A client asks for a progress notification. Rare commits get their notices anyway, so it is
-    /// cheaper to have those at once than to ask the leader before each notification.
+    /// Handles a client's request for a watch progress notification. If commits are rare, each gets
+    /// its own commit notice anyway. Subscribing to immediate notices is then cheaper than asking
+    /// the leader before each notification.
     pub fn on_progress_request(&mut self, now: Micros, commit: Index) {
         let Some((then, commit_then)) = self.last_progress.replace((now, commit)) else { return };
         let notices_anyway = now.since(then).0 / LONGEST_NOTICE_DELAY.0;

@@ -18,8 +18,8 @@ pub struct SnapshotTransfers {
     receivers: MemberSet,
     /// The receivers that get their snapshot for a [`Transfer::Repair`].
     repair_receivers: MemberSet,
-    /// No transfer begins before this time. Otherwise one that keeps failing would take all of the
-    /// leader's time, and so would one whose follower has not answered yet.
+    /// No snapshot transfer begins before this time. Without the pause, the leader would keep
+    /// repeating a transfer that fails, or one that the follower has not acknowledged yet.
     paused_until: Micros,
 }
 

@@ -34,7 +34,8 @@ impl Keys {
         assert!(revision <= self.compacted, "history is released before its compaction");
         if revision > self.history_from {
             self.history_from = revision;
-            // The previous values of that revision's changes can no longer be read.
+            // Start a new generation of the state, because it no longer needs the previous values
+            // of the changes at `revision`.
             self.values.next_generation();
         }
     }
@@ -58,7 +59,8 @@ impl Keys {
         }
 
         for _ in 0..steps {
-            // The history tells which versions to drop, so it must go last.
+            // Drop the compacted versions before the history's changes, because the changes
+            // identify the versions to drop.
             if let Some(change) = self.next_compacted_change() {
                 let is_deletion = change.new.metadata().is_deletion();
                 let deletion_bytes = if is_deletion { quota_bytes(&change.new) } else { 0 };

@@ -156,7 +156,8 @@ impl Keys {
             history: List::default(),
             leased_versions: List::default(),
             values: files.map(Values::on_disk).unwrap_or_default(),
-            // The compacted revision itself can still be watched, so its changes come next.
+            // The changes of the compacted revision can still be watched, and are restored next. So
+            // start one revision before it.
             last_complete_revision: (compacted - 1).max(1),
             has_open_revision: false,
             compacted,

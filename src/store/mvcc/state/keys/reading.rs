@@ -72,7 +72,8 @@ impl Keys {
     pub(crate) fn find(&self, key: &[u8], revision: Revision, digest: u64) -> Option<&Version> {
         let is_wanted = |version: &&Version| version.digest() == digest;
         self.range(key, &[], revision).find(is_wanted).or_else(|| {
-            // Only the history has a version that is compacted, or that its transaction replaced.
+            // Fall back on the history. Only it has the versions that are compacted, or that were
+            // overwritten within their own transaction.
             let changes = self.history(revision).take_while(|change| change.revision() == revision);
             changes.map(|change| &change.new).find(is_wanted)
         })
@@ -280,8 +281,8 @@ impl Keys {
         let offers_old = |change: &&Change| change.revision() > self.history_from;
         let swept =
             self.history.range(0..self.swept_changes).filter(offers_old).flat_map(|it| &it.old);
-        // The oldest revision of the history may be partly dropped. So its versions are taken from
-        // both sides, and can come twice.
+        // The changes of the history's oldest revision may be partly dropped. So that revision's
+        // versions are taken from both the stored versions and the history, and can appear twice.
         let oldest = self.history.first().map_or(Revision::MAX, Change::revision);
         let older = stored.chain(swept).filter(move |version| version.revision() <= oldest);
         older.chain(self.history.iter().map(|change| &change.new))

@@ -135,7 +135,7 @@ impl Keys {
         let at = new.revision();
         // No read sees a version that its own transaction has replaced.
         let was_visible = old.revision() < at;
-        // Only the versions of a snapshot can be this old.
+        // A change at or before the compacted revision occurs only while a snapshot is restored.
         let is_compacted = at <= self.compacted;
         if !was_visible || is_compacted {
             self.count_dropped(old);
@@ -166,7 +166,8 @@ impl Keys {
     /// Ends a revision that was read from a snapshot.
     pub(in crate::state) fn close_restored_revision(&mut self) {
         self.close_revision(SourceEntry::default());
-        // The compacted revision has happened, even if the snapshot has none of its changes.
+        // The store's revision is at least the compacted revision, even if the snapshot has none of
+        // that revision's changes.
         self.last_complete_revision = self.last_complete_revision.max(self.compacted);
     }
 

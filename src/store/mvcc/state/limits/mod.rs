@@ -128,7 +128,7 @@ impl Limits {
 
     /// Adds, replaces or removes a limit.
     pub(super) fn set(&mut self, keys: &Keys, mut limit: Limit) -> Result<(), Error> {
-        // A slice would keep the whole entry in memory.
+        // Copy the prefix, because a slice would keep the whole log entry in memory.
         limit.prefix = Bytes::copy_from_slice(&limit.prefix);
         let place = self.all.binary_search_by(|used| used.limit.prefix.cmp(&limit.prefix));
         let is_removal = limit.max_bytes == 0 && limit.writes_per_second == 0;

@@ -14,7 +14,8 @@ use crate::api::{PutRequest, Request};
 use crate::state::keys::{Keys, quota_bytes};
 use crate::values::{Revision, Version};
 
-/// How many times each key may be updated beyond the quota, until a compaction drops those updates.
+/// How many times each key may be updated while its prefix is over its quota, until a compaction
+/// drops those updates.
 const MAX_UPDATES_PER_KEY: usize = 4;
 /// An update beyond the quota may grow its key by a quarter, up to this many bytes, without using
 /// the prefix's pool of extra bytes.
@@ -68,7 +69,8 @@ impl Overdraft {
         }
     }
 
-    /// The puts of `revision` have exceeded the limit, and have `drawn` that much on the pool.
+    /// Records that the puts of `revision` exceeded the limit, and used `drawn` bytes of the
+    /// overdraft's pool.
     pub const fn on_used(&mut self, revision: Revision, drawn: u64) {
         if self.since_revision == 0 {
             self.since_revision = revision - 1;

@@ -14,8 +14,9 @@ use super::response_buffer::{CallKind, ResponseBuffer};
 
 /// While responses wait for memory, the member looks for stalled streams at this interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// A client may read its streams in any order. So after this stall, a stream no longer holds back
-/// the other calls of its connection.
+/// After a stream has stalled for this long, its unread responses stop counting towards its
+/// connection's memory limit. A client may read its streams in any order, so one unread stream must
+/// not block the connection's other calls.
 const STREAM_BYPASS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a client may stop reading if that delays only its own calls.
 const OWN_STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -106,14 +107,15 @@ impl ResponseLedger {
         let sized = stalled.iter().filter(has_stopped).map(|it| (it.buffer.bytes_in(pool), it));
         let mut stopped = Vec::from_iter(sized);
 
-        // Large answers go first, so that few clients are harmed. Among answers of similar size,
-        // the longest stall goes first.
+        // Reset the streams that hold the most memory first, so that few clients are harmed. Among
+        // streams of similar size, the one that has stalled longest comes first.
         stopped.sort_by_key(|(bytes, it)| Reverse((bytes.checked_ilog2(), it.stall)));
 
         let mut held: u64 = stopped.iter().map(|(bytes, _)| bytes).sum();
         let mut has_reset = false;
         for (bytes, StalledBuffer { buffer, .. }) in stopped {
-            // If most of the pool is being read, a reset would hardly shorten anybody's wait.
+            // Stop when no response waits any more, or when stalled streams hold at most a quarter
+            // of the pool. More resets would then hardly shorten the wait.
             if held <= pool.bytes / 4 || self.gates.of(pool).waiting() == 0 {
                 break;
             }

@@ -22,17 +22,18 @@ pub struct MemoryPool {
 pub const COMMON_POOL: MemoryPool =
     MemoryPool { index: 0, bytes: 192 << 20, max_response_bytes: u64::MAX };
 
-/// An answer takes the first pool that has enough free memory, so the later pools stay free for as
-/// long as possible. Thus no answer waits because much larger answers are read slowly.
+/// The memory pools for unread responses. A response takes the first pool that has enough free
+/// memory, so the later pools, which take only smaller responses, stay free for as long as
+/// possible. A small response therefore never waits because much larger ones are read slowly.
 pub const POOLS: [MemoryPool; 5] = [
     COMMON_POOL,
-    // For a page of a list.
+    // This pool is sized for one page of a paginated range read.
     MemoryPool { index: 1, bytes: 32 << 20, max_response_bytes: 16 << 20 },
-    // For the largest value.
+    // This pool is sized for a response with the largest allowed value.
     MemoryPool { index: 2, bytes: 16 << 20, max_response_bytes: 2 << 20 },
-    // For the events of a watcher that catches up.
+    // This pool is sized for a batch of events for a watcher that is catching up.
     MemoryPool { index: 3, bytes: 8 << 20, max_response_bytes: 512 << 10 },
-    // For a usual value, or a part of a backup.
+    // This pool is sized for a typical value, or one chunk of a backup.
     MemoryPool { index: 4, bytes: 8 << 20, max_response_bytes: 128 << 10 },
 ];
 
@@ -95,13 +96,14 @@ impl MemoryPermit {
         }
     }
 
-    /// From now on, the permit no longer counts for the member.
+    /// Stops counting this permit towards the member-wide memory limit.
     pub fn release_from_member(&mut self) {
         self.member_ticket = None;
     }
 
-    /// From now on, a permit in the common pool no longer counts for its connection. The permits in
-    /// the other pools still do, so that a single connection never fills those pools.
+    /// Stops counting this permit towards its connection's limit, if it is in the common pool.
+    /// Permits in the other pools keep counting, so that a single connection never fills those
+    /// pools.
     pub fn release_from_connection(&mut self) {
         if self.pool == COMMON_POOL {
             self.connection_ticket = None;

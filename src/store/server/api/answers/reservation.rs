@@ -132,7 +132,7 @@ impl Reservation {
     const fn memory_of(&self, bytes: u64) -> u64 {
         match self.encoding {
             Encoding::Protobuf => bytes,
-            // Keys and values are in base64.
+            // JSON has keys and values in base64, which makes them a third larger.
             Encoding::Json => bytes + bytes / 3,
         }
     }

@@ -127,7 +127,8 @@ impl State {
 
     /// Waits until the connection may take something.
     fn poll_ready(&mut self, context: &Context) -> Poll<()> {
-        // The end waits for the last piece too, because hyper notices no reset after the end.
+        // Even the call's final status waits until the connection has sent the previous piece,
+        // because hyper no longer notices a stream reset once the body has ended.
         let has_next = !self.queue.is_empty() || self.result.is_some();
         if self.is_closed || (has_next && self.bytes_in_connection == 0) {
             return Poll::Ready(());

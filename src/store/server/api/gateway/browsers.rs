@@ -38,7 +38,8 @@ pub fn intercept<B>(
     request: &Request<B>,
 ) -> Option<Response<Body>> {
     let headers = request.headers();
-    // With TLS, the browser itself checks the host name. Without it, no browser speaks HTTP/2.
+    // DNS rebinding is possible only with plaintext HTTP/1. With TLS the browser checks the host
+    // name itself, and without TLS no browser speaks HTTP/2.
     let may_be_rebound = !client.is_tls && request.version() != Version::HTTP_2;
     let is_host_allowed = flags.host_whitelist.is_empty()
         || is_in_allow_list(&flags.host_whitelist, host_of(headers).unwrap_or_default().as_bytes());

@@ -108,7 +108,8 @@ fn grpc_headers(headers: &HeaderMap) -> HeaderMap {
         if name == AUTHORIZATION || name == "grpc-timeout" || name == "traceparent" {
             passed.append(name, value.clone());
         } else if let Some(inner) = name.as_str().strip_prefix("grpc-metadata-")
-            // gRPC's own headers would change the framing, which this side must be able to read.
+            // Drop gRPC's own headers, such as `grpc-encoding`. They would change the framing,
+            // which the gateway must be able to read.
             && !inner.starts_with("grpc-")
             && let Ok(inner) = HeaderName::try_from(inner)
         {

@@ -222,8 +222,9 @@ async fn check_current(
     }
 }
 
-/// Checks the current call against users and roles that have every acknowledged change. Use this
-/// for an action that is not checked again when it is applied, or by a linearizable read.
+/// Checks the current call against a linearizable read of the users and roles. Use this for an
+/// action whose permission is not checked again later, when it is applied or in a linearizable
+/// read.
 pub async fn require_with_current_users(
     api: &Api,
     need: RequiredPermission<'_>,
@@ -255,7 +256,8 @@ pub async fn write_as(
     cost_to_apply: u64,
 ) -> Result<Outcome, Error> {
     let may_be_enabled = caller.is_none() && api.node.has_users_or_roles();
-    // The copy is for a second attempt. A cluster without users never pays for it.
+    // Keep a copy for a retry, in case authentication is turned on just before the write applies. A
+    // cluster without users or roles skips the copy.
     let copy = may_be_enabled.then(|| Box::new(write.clone()));
     let bytes = write.encoded_len() as u64;
     let submit = |ticket| api.node.write_as(write, caller, Some(ticket));

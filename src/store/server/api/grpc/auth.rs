@@ -64,7 +64,8 @@ pub async fn authenticate(
 ) -> Result<AuthenticateResponse, Error> {
     let mut auth = match users::current(&api).await {
         Ok(state) => state.auth,
-        // The client then continues without a token, which every member can check by itself.
+        // The current users cannot be read, but authentication is off in this member's state.
+        // Answer as if it is off: the member that serves a later request checks that itself.
         Err(_) if !api.node.is_auth_enabled() => return login_without_auth(&api),
         Err(error) => return Err(error),
     };

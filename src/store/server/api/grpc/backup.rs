@@ -41,13 +41,14 @@ fn lacks_quorum(view: &View) -> bool {
 }
 
 /// Whether a member whose linearizable read has failed may return its own log as a backup. It must
-/// not if only its disk keeps it from the latest writes, which the others have.
+/// not if it lacks the latest writes only because of its own disk, while the other members have
+/// them.
 async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
     let view = api.node.view();
     if view.leader.is_some() {
-        // A leader's read waits for the entries that followers may have committed early, and no
-        // follower may be able to store them. The log of a leader that still has its quorum lacks
-        // no acknowledged write (rule R93).
+        // If the read failed although there is a leader, it may have waited for entries that
+        // followers were allowed to commit first, but cannot store. Only in that case is the
+        // leader's log used. It then lacks no acknowledged write (rule R93).
         return Ok(view.early_commit_index > view.commit);
     }
     if lacks_quorum(&view) {
@@ -56,7 +57,8 @@ async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
 
     let connected = view.connected;
     let is_due_to_disk = api.node.with_node(move |node, now| {
-        // A member that cannot sync its term can ask nothing, so it gives up on a live leader.
+        // A member whose disk has stalled cannot sync its term, and so cannot send requests. It
+        // then treats even a live, connected leader as lost.
         let reaches_leader = node.raft().leader().is_some_and(|it| connected.contains(it));
         node.is_left_behind() || (node.is_stalled(now) && reaches_leader)
     });
@@ -109,7 +111,8 @@ pub async fn snapshot(
     }
     let _permit = BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?;
     let snapshot = take_snapshot(&api).await?.pin();
-    // The state that admitted the call may have been older than the first user.
+    // Check the permission again in the snapshot. The call may have been admitted by an older
+    // state, in which authentication was still off.
     access::check(&api, &snapshot.state, RequiredPermission::Root)?;
     // Record the backup now, because the call is counted only at its end and can delay others long
     // before that.

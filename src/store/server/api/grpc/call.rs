@@ -31,7 +31,7 @@ const OVERHEAD_BYTES: usize = 512 << 10;
 /// A stream that requires a leader is closed after this time without a quorum.
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 
-// A lookup by text would parse this name again in each call.
+// The header's name is parsed once here. Looking it up by a string would parse it in each call.
 static HAS_LEADER_HEADER: HeaderName = HeaderName::from_static("hasleader");
 
 /// Whether the client prefers an error to waiting for a leader.
@@ -122,7 +122,8 @@ impl Call {
     /// Decides whether the call has a user, and so whether it gets a user's limits (rule R70).
     async fn identify(&mut self, memory_account: &Arc<ConnectionAccount>) {
         let mut refusal = self.credentials.auth_error_in(&self.api, &self.api.node.view().state);
-        // An unauthenticated connection has counted this call already.
+        // Count a call without a valid user towards the memory limit for such calls. On a
+        // connection that never authenticated, the connection has counted it already.
         let unauthenticated_call = (refusal.is_some() && !memory_account.is_unauthenticated())
             .then(|| memory_account.open_call());
         if refusal.is_some() && self.method.permission != Permission::Public {
@@ -201,13 +202,14 @@ impl Call {
             (Error::NotForLearner, CallKind::Unary) => {
                 Status::new(self.learner_refusal_code, error.to_string())
             }
-            // The call's account has the text that names the limit.
+            // The error text that names the exceeded limit was stored in the call's account.
             (Error::PrefixFull | Error::PrefixTooFast, _) => {
                 let text = self.account.served().error.as_ref().map(|error| error.text.clone());
                 text.map_or_else(|| status(error), Status::resource_exhausted)
             }
             (Error::CutOff, CallKind::Unary) if self.is_go_client => not_started(),
-            // The Go client repeats a write at another member only after that text.
+            // etcd's Go client retries a write at another member only if it gets the text of the
+            // "not started" status.
             (Error::FilesGone, CallKind::Unary)
                 if self.is_go_client && self.has_other_members() =>
             {
@@ -252,7 +254,8 @@ impl Call {
     /// Runs `handler` if this member may serve the call, and the client may make it.
     pub async fn serve<T>(&self, handler: BoxFuture<Result<T, Error>>) -> Result<T, Error> {
         let api = &self.api;
-        // A member whose disk has failed still names its leader.
+        // Check this separately from a missing leader: a member whose disk has failed cannot serve,
+        // but still knows its leader.
         if self.requires_leader && api.node.cannot_serve() {
             return Err(Error::CutOff);
         }

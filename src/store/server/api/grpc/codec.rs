@@ -26,9 +26,10 @@ const OFFLOAD_BYTES: usize = 1 << 20;
 const OFFLOAD_GZIP_BYTES: usize = 16 << 10;
 const OFFLOAD_JSON_BYTES: usize = 64 << 10;
 
-/// The threads that encode costly responses.
+/// Limits how many threads encode costly responses at once.
 static ENCODER_THREADS: Semaphore = Semaphore::const_new(8);
-// A lookup by text would parse these names again in each call.
+// The headers' names are parsed once here. Looking them up by strings would parse them in each
+// call.
 static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 static STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
@@ -119,7 +120,8 @@ impl Codec {
     /// The codec of a call with these `headers`. It fails for any compression but gzip.
     pub fn of(headers: &HeaderMap) -> Result<Codec, Status> {
         match headers.get(&ENCODING).map(HeaderValue::as_bytes) {
-            // Many clients accept gzip without wanting it. As in Go, the request decides.
+            // As in grpc-go, responses are compressed only if the request is. Many clients
+            // advertise gzip without wanting it.
             None | Some(b"identity") => Ok(Codec::default()),
             Some(b"gzip") => {
                 let accepted = headers.get(ACCEPT_ENCODING).and_then(|list| list.to_str().ok());

@@ -181,8 +181,8 @@ impl CandidateKey {
             ..Compare::default()
         });
         if self.revision != *create_revision {
-            // An earlier call may have won with this key, unless another candidate is still ahead
-            // of it.
+            // The key existed before this call, so an earlier call with the same lease may hold the
+            // lock with it. Delete the key only while another candidate is still ahead of it.
             let rival = WaitQueue::of(name).predecessor(keys, *create_revision).await?;
             let key = Bytes::copy_from_slice(rival.key());
             deletion.compare.push(is_created_at(key, rival.create_revision()));
@@ -197,12 +197,13 @@ impl CandidateKey {
             let deletion = self.deletion(&api.node.view().state.keys).await;
             let Some(deletion) = deletion else { return };
             match kv::txn(api.clone(), deletion).await {
-                // The next view shows whether anything is left to do.
+                // The transaction's comparison may have failed, so loop and check whether the key
+                // still needs deleting.
                 Ok(_) => {}
                 Err(Error::CutOff | Error::NoLeader | Error::Timeout | Error::TooManyRequests) => {
                     tokio::time::sleep(WITHDRAWAL_PAUSE).await;
                 }
-                // The key then goes with its lease.
+                // Give up. The key is deleted anyway when its lease ends.
                 Err(_) => return,
             }
         }
@@ -287,7 +288,8 @@ async fn until_rival_deleted(api: &Api, rival: &Version) -> Result<(), Error> {
     let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
     while exists(&api.node.view().state.keys, &key, rival.create_revision()) {
         if api.node.cannot_serve() {
-            // `CutOff` would tell the client that its call has not started.
+            // Do not return `CutOff`, which would wrongly tell the client that its call had no
+            // effect.
             return Err(Error::NoLeader);
         }
         tokio::select! {
@@ -377,7 +379,8 @@ pub async fn observe(
         if seen == api.node.view().state.keys.revision() {
             tokio::select! {
                 first = changes.next() => seen = seen.max(first - 1),
-                // The client may have lost its permission.
+                // Also wake when users or roles change, because the client may have lost its
+                // permission.
                 _ = rare_changes.changed() => {}
             }
         }

@@ -30,7 +30,7 @@ pub async fn watch(
     responses: Responses<u32>,
 ) -> Result<(), Error> {
     let Some(service) = requests.next().await else { return Ok(()) };
-    // Whatever else the client sends is then dropped, and not kept.
+    // Drop the request stream, so that further messages from the client are not buffered.
     drop(requests);
     let mut changes = api.subscribers.subscribe_to_rare_changes();
     let mut sent = None;

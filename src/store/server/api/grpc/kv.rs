@@ -63,7 +63,8 @@ async fn check_cost(api: &Api, request: Request) -> Result<(Request, RangeSizes)
         return Ok((request, sizes));
     }
 
-    // The keys may just have been deleted at another member.
+    // The request seems too costly, but this member's state may be stale: the keys may just have
+    // been deleted through another member. So catch up, and estimate again.
     Box::pin(api.node.catch_up_if_behind()).await;
     let (request, cost) = cost_of(api, request).await?;
     Ok((request, cost?))
@@ -169,7 +170,8 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
 
     let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
     let is_no_op = draft.is_no_op();
-    // The write has taken effect, so a full queue must not fail it.
+    // The write has already taken effect, so if the queue for sorts is full, sort without admission
+    // instead of failing.
     let turn = if is_large_sort(ranges) { api.admission.sort().await.ok() } else { None };
     let response = values::complete(&api.node, draft).await.map_err(Error::for_applied_write)?;
     drop(turn);

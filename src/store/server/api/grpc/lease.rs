@@ -118,7 +118,8 @@ async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {
     // The leader does not know the caller, so this check is the only one.
     access::require_with_current_users(&api, RequiredPermission::WriteLease(id)).await?;
     SERIES.renewals.increment(1);
-    // Take the header first, so that the lease was not revoked at or before its revision.
+    // Take the header before the renewal. A successful renewal then proves that the lease still
+    // existed at the header's revision.
     let header = api.header();
     let ttl = match api.node.query(Query::Renew(id), None).await? {
         ReadResult::Renewed { ttl } => ttl,
@@ -166,7 +167,8 @@ pub async fn list(api: Arc<Api>, (): ()) -> Result<LeaseLeasesResponse, Error> {
     access::check_keys(&api, state, RequiredPermission::ReadLeases).await?;
     let mut timed = Vec::with_capacity(state.leases.len());
     let mut unasked = state.leases.iter().peekable();
-    // The core's thread gets a few at a time, so that its other work passes in between.
+    // Ask the Raft thread for the deadlines in small chunks, so that it can do its other work in
+    // between.
     while unasked.peek().is_some() {
         let part = Vec::from_iter(unasked.by_ref().take(tasks::FEW_ITEMS));
         let part = api.node.with_node(move |node, _| {

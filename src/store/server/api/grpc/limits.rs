@@ -79,7 +79,8 @@ impl Drop for RatePermit<'_> {
 
 /// Checks a write against this member's state.
 fn check<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>, (Error, LimitUse)> {
-    // The view is taken under the lock, so that the buckets never see a count go back.
+    // Read the state while holding the lock. Otherwise the rate limiters could be given an older
+    // state after a newer one, and see its counters go backwards.
     let mut rates = locked(&api.admission.rates);
     let state = &api.node.view().state;
     if let Some(used) = state.limits.exceeded_by(&state.keys, request) {

@@ -21,8 +21,9 @@ const MAX_LOST_KEYS: usize = 100;
 
 pub async fn alarm(api: Arc<Api>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let alarms = if request.action == alarm_action::GET {
-        // `etcdctl endpoint health` only reads a key and the alarms. If it passed here, an operator
-        // might stop a member that the majority needs (rule R89).
+        // Fail if the data directory is gone, because `etcdctl endpoint health` only reads a key
+        // and the alarms. If this member looked healthy, an operator might stop another member that
+        // the majority needs (rule R89).
         if DiskFigures::get().lacks_directory {
             return Err(Error::FilesGone);
         }
@@ -98,8 +99,8 @@ pub async fn defragment(api: Arc<Api>, (): ()) -> Result<(), Error> {
     loop {
         let free = free_bytes(&api).await;
         let result = defragment_once(&api).await;
-        // A defragmentation plans with the free space before it has freed anything, so another one
-        // may have enough.
+        // A defragmentation plans with the space that is free at its start. If it ran out of space
+        // but has freed some, try again.
         if result != Err(Error::NoRoomToCleanUp) || free_bytes(&api).await <= free {
             return result;
         }
@@ -122,7 +123,7 @@ async fn defragment_once(api: &Api) -> Result<(), Error> {
 }
 
 pub async fn hash(api: Arc<Api>, request: HashRequest) -> Result<HashResponse, Error> {
-    // The answer also has the current and the compacted revision.
+    // Catch up first, because the response also reports the current and the compacted revision.
     api.node.catch_up_if_behind().await;
     api.node.catch_up_with(request.revision).await;
     let own = api.clone();

@@ -77,17 +77,18 @@ fn labels(values: &[&str]) -> Vec<Label> {
     names.into_iter().zip(values).map(|(name, value)| Label::new(name, value.to_string())).collect()
 }
 
-/// The metric handles of one method. Finding them by their labels would slow every call down.
+/// The metric handles of one method. They are cached, because looking them up by their labels would
+/// slow every call down.
 pub struct MethodSeries {
     kind: &'static str,
     service: &'static str,
     method: &'static str,
     accounting: RequestAccounting,
     started: Counter,
-    /// The series exists from the first call on, because etcd's dashboard subtracts it from
-    /// `started`.
+    /// The count of successful calls. It is registered at the first call, because etcd's dashboard
+    /// subtracts it from the count of started calls.
     succeeded: Counter,
-    /// The series appears when the first call ends.
+    /// The histogram of call durations. It is registered when the first call ends.
     seconds: OnceLock<Latency>,
 }
 

@@ -15,9 +15,9 @@ pub enum Permission {
     PerRequest,
     /// Any user. The handler may ask for more.
     User,
-    /// Any user, according to users that have every acknowledged change (rule R71).
+    /// Any user, checked against a linearizable read of the users and roles (rule R71).
     CurrentUser,
-    /// The role `root`, according to users that have every acknowledged change.
+    /// The role `root`, checked against a linearizable read of the users and roles.
     Root,
 }
 

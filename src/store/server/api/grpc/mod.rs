@@ -82,7 +82,7 @@ impl Route {
             Handler::Unary(start) => {
                 let reservation = reserve_for(CallKind::Unary);
                 let unary = Unary { call: &call, codec, start, reservation };
-                // Each layer above would copy this large future.
+                // Box this large future, or each calling layer would copy it.
                 Box::pin(unary.serve(request.into_body())).await
             }
             Handler::ServerStream(start) | Handler::BidiStream(start) => {

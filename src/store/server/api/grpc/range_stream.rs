@@ -67,7 +67,8 @@ pub async fn range_stream(
             kv::range(api.clone(), part.clone()).await?;
         let (header, count) = first.get_or_insert((header, count)).clone();
         left -= kvs.len();
-        // The first chunk has fixed the revision, so the others need not ask the leader again.
+        // The first chunk has fixed the revision, so later chunks can be serializable reads at that
+        // revision.
         part.serializable = true;
         if part.revision <= 0 {
             part.revision = header.as_ref().map_or(0, |header| header.revision);
@@ -77,7 +78,7 @@ pub async fn range_stream(
             && target != sort_target::KEY
             && !part.range_end.is_empty()
         {
-            // The sorted chunk takes the memory permit of the unsorted one.
+            // Free the unsorted chunk first, because the sorted chunk reuses its memory permit.
             kvs.clear();
             kvs = sorted(&api, &part, end, target).await?;
         }

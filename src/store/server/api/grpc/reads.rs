@@ -136,7 +136,8 @@ impl Scan {
         let request = &self.request;
         state.authorize(self.caller.as_ref(), RequiredPermission::Keys(request))?;
 
-        // The branch of a transaction that would read too much may not be the one that runs.
+        // A transaction that seems too costly is not refused here, because its costly branch may
+        // not be the one that runs. Assume the largest sizes instead.
         let sizes = state.check_cost(request).unwrap_or_else(|_| RangeSizes::largest(&state.keys));
         if is_large_sort(sizes) && turn_to_sort.is_none() {
             return Ok(ScanAttempt::NeedsSortAdmission);

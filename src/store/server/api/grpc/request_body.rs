@@ -78,9 +78,9 @@ impl MeteredRequestBody {
         }
     }
 
-    /// Whether the unfinished request must give up its memory. A request is read without waiting
-    /// for admission, or a client that stops sending would block others. So only a full queue
-    /// refuses its ticket.
+    /// Whether this partly received request must be refused, to free its memory: it has stalled
+    /// while memory is short, or the admission queue is full. The request does not wait for
+    /// admission, or a client that stops sending would block others.
     fn is_refused(&mut self, context: &mut Context) -> bool {
         let Some((ticket, stall)) = &mut self.ticket else { return false };
         while stall.as_mut().poll(context).is_ready() {

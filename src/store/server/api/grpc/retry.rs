@@ -29,7 +29,7 @@ pub fn learner_code(client: Option<GoClient>) -> Code {
     if client >= Some(GoClient(3, 6)) { Code::FailedPrecondition } else { Code::Unavailable }
 }
 
-/// Whether the client never sends a token if its first login has brought none.
+/// Whether this client version never sends a token again if its first login returned none.
 pub fn needs_first_token(client: Option<GoClient>) -> bool {
     client.is_some_and(|version| version < GoClient(3, 5))
 }
@@ -38,8 +38,8 @@ pub fn is_go_client(headers: &HeaderMap) -> bool {
     GoClient::of(headers).is_some()
 }
 
-/// The status for a call that has not started. The Go client repeats a write only after this text,
-/// but then up to 100 times.
+/// The status for a call that was refused before it had any effect. etcd's Go client retries a
+/// write only if it gets this text, and then up to 100 times.
 pub fn not_started() -> Status {
     Status::unavailable("there is no connection available")
 }

@@ -77,7 +77,8 @@ impl<Q: Message + Default> Requests<Q> {
         }
         let request = match self.messages.next().await {
             Ok(message) => decode(message?),
-            // Only a broken connection or a cancellation has a source. Neither needs an answer.
+            // A status has a source error only if the connection broke or the client cancelled.
+            // There is then no client to report it to.
             Err(status) if status.source().is_some() => return None,
             Err(status) => Err(status),
         };

@@ -50,7 +50,8 @@ pub async fn watch(
                 None => is_client_sending = false,
             },
             _ = ticks.tick() => stream.watchers.tick(),
-            // With responses to send, nothing below is waited for.
+            // If responses are ready, this branch completes at once, so they are sent without
+            // waiting for another event.
             () = std::future::ready(()), if !ready.is_empty() => {}
             () = woken.notified() => {}
             _ = rare_changes.changed() => {}
@@ -139,7 +140,8 @@ impl<'a> StreamWatchers<'a> {
             None => Box::pin(self.poll_until_readable()).await,
         };
         if ready.as_ref().is_ok_and(Vec::is_empty) {
-            // The stream may now be idle for long.
+            // There is nothing to send, and the stream may stay idle for long, so release its
+            // reserved memory.
             self.responses.reservation().release();
         }
 
@@ -260,10 +262,11 @@ impl<'a> StreamWatchers<'a> {
     }
 
     async fn create(&mut self, mut request: WatchCreateRequest) -> WatchResponse {
-        // These are slices that would keep the connection's whole buffer alive.
+        // Copy the keys, because they are slices that would keep the connection's whole read buffer
+        // alive.
         request.key = Bytes::copy_from_slice(&request.key);
         request.range_end = Bytes::copy_from_slice(&request.range_end);
-        // A list may repeat a filter a million times.
+        // Deduplicate the filters, because a request may repeat one a million times.
         request.filters =
             [NO_PUT, NO_DELETE].into_iter().filter(|it| request.filters.contains(it)).collect();
 

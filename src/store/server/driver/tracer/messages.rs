@@ -10,7 +10,8 @@ use tracing::Span;
 use crate::telemetry::account::name_of;
 use crate::telemetry::spans::{Parent, span_below, time_message};
 
-/// A rare type gets a sample after this time, so that a short report has its time too.
+/// A rare message type is sampled at least this often, so that even a report on a short period has
+/// a timing for it.
 const MAX_SAMPLE_INTERVAL: Micros = Micros::from_seconds(1);
 
 /// A message that this member sends or receives.

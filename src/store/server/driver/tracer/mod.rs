@@ -46,8 +46,8 @@ pub struct Tracer {
     compacted: Revision,
 }
 
-/// The Unix time at which `clock` showed 0. A pause between two readings makes the result too
-/// early, so the latest of a few counts.
+/// The Unix time at which `clock` showed 0. A pause between reading the two clocks makes the result
+/// too early, so this takes the maximum of several attempts.
 fn origin_of(clock: MonotonicClock) -> Micros {
     (0..5).map(|_| unix_time().since(clock.now())).fold(Micros(0), Micros::max)
 }

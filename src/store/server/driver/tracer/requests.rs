@@ -32,7 +32,7 @@ struct Request {
 impl Request {
     fn begin(&mut self, stage: RequestPhase) {
         self.phase = stage;
-        // The old stage must end first.
+        // Close the previous stage's span before the next one opens.
         self.phase_span = Span::none();
         self.phase_span = match stage {
             RequestPhase::Queue => stage_of!(self.span, "queue"),

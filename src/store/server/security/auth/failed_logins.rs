@@ -72,7 +72,8 @@ impl FailedLogins {
 
     /// Counts a password that was checked, and is wrong.
     pub fn add(&mut self, login: Login, fingerprint: u64, now: Instant) {
-        // This bounds the map by the number of hashes that fit into the time of a record.
+        // Drop the expired records. Each new record costs a password hash, so the map cannot grow
+        // beyond the number of hashes that fit into one retention period.
         self.0.retain(|_, record| record.guesses_expire_at + WRONG_PASSWORD_RETENTION > now);
         let new = || LoginFailures {
             guesses_expire_at: now,

@@ -68,7 +68,7 @@ fn pair(
     if let Some(path) = private_path {
         let key = signing_key(Path::new(path)).map_err(|failure| failure.to_string())?;
         let own = key.public_key().and_then(|info| der::bare_key(&info));
-        // Otherwise the member would refuse every token that it issues.
+        // With mismatched keys, the member would reject every token that it issues.
         if public.is_some() && public != own {
             return Err("pub-key does not belong to priv-key".into());
         }

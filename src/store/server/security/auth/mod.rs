@@ -28,7 +28,8 @@ pub enum Tokens {
     Jwt(Jwt),
 }
 
-/// The time since 1970. Tokens travel between members, so a monotonic clock would not do.
+/// The time since 1970. Other members verify this member's tokens, so tokens cannot use a monotonic
+/// clock.
 pub fn now() -> Duration {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }

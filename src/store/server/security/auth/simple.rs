@@ -110,7 +110,8 @@ impl SimpleTokens {
         // Expired tokens are dropped whenever the table would grow.
         if used_at.len() == used_at.capacity() {
             used_at.retain(|_, time| is_recent(*time));
-            // Otherwise a full table of recent tokens would be searched for each request.
+            // Make room for as many tokens again. Otherwise a table that is full of unexpired
+            // tokens would be scanned on every request.
             let count = used_at.len();
             used_at.reserve(count + 1);
         }

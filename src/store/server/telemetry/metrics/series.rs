@@ -10,7 +10,7 @@ use metrics::{Counter, Gauge, counter, gauge};
 use super::families::*;
 use super::latency::Latency;
 
-/// A process runs one member, so all its series are in one recorder.
+/// The recorder of all metrics. It can be global because a process runs only one member.
 static EXPORTER: LazyLock<Exporter> = LazyLock::new(Exporter::default);
 
 /// Lets `counter!` and `gauge!` reach `/metrics`. A series that is made earlier counts nothing.

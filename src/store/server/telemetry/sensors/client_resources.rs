@@ -34,13 +34,13 @@ struct StreamDelay {
 #[derive(Default)]
 struct ResourceState {
     amount: u64,
-    /// The key prefix of most of the counted items, found by the Boyer-Moore majority vote, and its
-    /// lead over the others.
+    /// The key prefix that most of the counted resources have, found by the Boyer-Moore majority
+    /// vote. The next field is that algorithm's counter.
     prefix: Box<[u8]>,
     majority_vote_count: u64,
     delay: Option<StreamDelay>,
-    /// The revision up to which a watcher with a future start gets no event, and since when a
-    /// watcher has been so far ahead.
+    /// If a watcher starts at a future revision: the last revision that it skips, and since when
+    /// the stream has had such a watcher.
     future_start: Option<(Revision, Micros)>,
     certificate: Option<Validity>,
     streams: Option<OpenStreams>,
@@ -240,7 +240,8 @@ impl ResourceGuard {
         });
     }
 
-    /// A watcher of the stream starts after the revision `skipped`. The store is at `revision`.
+    /// Records that a watcher of this stream starts in the future, after the revision `skipped`.
+    /// `revision` is the store's current revision.
     pub fn set_future_start(&self, now: Micros, skipped: Revision, revision: Revision) {
         let own = &mut locked(&self.entry.state).future_start;
         let since = own.filter(|(earlier, _)| *earlier > revision).map_or(now, |(_, since)| since);

@@ -27,7 +27,8 @@ const LONG_WAIT: Micros = Micros::from_seconds(5);
 
 struct Candidate {
     client: Arc<str>,
-    /// Since when the candidate holds the lock while others wait, or waits for a stray key.
+    /// Since when this candidate has held the lock while others wait, or has itself waited behind a
+    /// stray key (one under the lock's name that belongs to no candidate).
     blocks_since: Option<Micros>,
 }
 
@@ -49,7 +50,7 @@ pub fn candidate_key(request: &Request) -> Option<Bytes> {
         _ => false,
     };
     let key = request.first_key().filter(|key| key.len() <= MAX_KEY_BYTES)?;
-    // A slice would keep the connection's whole buffer alive.
+    // Copy the key, because a slice would keep the connection's whole read buffer alive.
     request.any(is_candidate).then(|| Bytes::copy_from_slice(key))
 }
 
@@ -67,8 +68,8 @@ impl Locks {
     /// Records that the client `who` has put this `key` to queue for a lock.
     pub fn add(&self, key: Bytes, who: Arc<str>) {
         let mut candidates = locked(&self.0);
-        // Candidates from before the restart must leave room for those of this member's own
-        // clients.
+        // Candidates that were found after a restart have no known client. They may fill only half
+        // of the table, to leave room for this member's own clients.
         let room = if who.is_empty() { MAX_CANDIDATES / 2 } else { MAX_CANDIDATES };
         if candidates.len() < room {
             candidates.entry(key).or_insert(Candidate { client: who, blocks_since: None });
@@ -103,7 +104,8 @@ impl Locks {
                 *queues.entry(name.to_vec()).or_insert_with(|| holder_and_waiter_count(keys, name));
             let Some((holder, waiters)) = queue else { return false };
             let lease = holder.lease();
-            // No member has a stray key among its candidates, so the waiters report it.
+            // A stray key is under the lock's name, but belongs to no candidate. No member tracks
+            // such a key, so the candidates that wait behind it report it.
             let is_stray = lock_of(holder.key(), lease).is_none();
             let blocks = (is_stray || holder.key() == version.key()) && waiters > 0;
             *blocks_since = blocks.then(|| blocks_since.unwrap_or(now));

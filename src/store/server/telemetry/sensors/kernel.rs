@@ -42,7 +42,8 @@ pub fn count_disk_writes(spent: &mut Spent) {
     static WRITTEN_AT_START: OnceLock<u64> = OnceLock::new();
     let written = number_after_name(&read("/proc/self/io"), "write_bytes:").unwrap_or(0);
     let since_start = written.saturating_sub(*WRITTEN_AT_START.get_or_init(|| written));
-    // A file system in memory counts nothing.
+    // The kernel reports no written bytes for an in-memory file system, so keep the log's own count
+    // if that is higher.
     spent.bytes_written = spent.bytes_written.max(since_start);
     spent.syncs = laconic_wal::syncs() + HISTORY_SYNCS.load(Ordering::Relaxed);
 }
@@ -70,7 +71,8 @@ pub fn disk_meter() -> DiskCounters {
 fn cgroups(list: &str, controller: &str) -> Vec<PathBuf> {
     let entries = list.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
     let entries = Vec::from_iter(entries);
-    // Version 1 names its controllers. Version 2 has all that it does not name.
+    // With cgroup v1, a line names its controllers. The line without names is the cgroup v2
+    // hierarchy, which has all other controllers.
     let named = entries.iter().find(|(names, _)| names.split(',').any(|name| name == controller));
     let Some((mount, path)) = named.or(entries.iter().find(|(names, _)| names.is_empty())) else {
         return Vec::new();
@@ -105,7 +107,8 @@ impl Counters {
         });
         let machine = read("/proc/stat");
         let cpus = machine.lines().filter(|line| line.starts_with("cpu")).count().max(2) - 1;
-        // The name of the program comes before, and may contain anything.
+        // Parse the fields after the last `)`, because the program's name before it may contain any
+        // character.
         let process = read("/proc/self/stat");
         let after_name = process.rsplit(')').next().unwrap_or_default();
         Counters {
@@ -199,7 +202,8 @@ pub fn memory_kills(before: Option<MachineKills>) -> Option<MemoryKills> {
     let Some(now) = machine_kills() else { return cgroup_kills(&cgroup_list) };
     let count = match before {
         Some(before) if before.boot == now.boot => now.count.saturating_sub(before.count),
-        // A process with a low limit can be killed before it has noted anything.
+        // The last process recorded no count. With a low memory limit, it may have been killed
+        // before it could, so consider all of the machine's kills.
         None if limit < machine_memory() => now.count,
         _ => 0,
     };

@@ -20,12 +20,13 @@ use super::held_locks::Locks;
 use crate::reply::{self, Reply};
 use crate::tasks::locked;
 
-/// The receiver dates a lifecycle notice by its arrival, so the notice must be recent.
+/// A notice of this member's start or stop is sent only for this long, because the receiver takes
+/// the notice's arrival as the time of the event.
 const NOTICE_LIFETIME: Duration = Duration::from_secs(1);
 
 /// Something for the sampler to do.
 pub enum HistoryRequest {
-    /// The reply is the member's state, and its slices that are at most this old.
+    /// Reply with the member's state, and the time slices of its history that are at most this old.
     Read { age: Micros, reply: Reply<(MemberHistory, Vec<CompressedSlice>)> },
     /// Save everything, because the member ends with this event.
     Stop { event: Event, done: Reply<()> },
@@ -82,8 +83,8 @@ impl Meters {
         (meters, queued)
     }
 
-    /// Stores the driver's latest `reading` of its node. `longest_turn` is the longest time for
-    /// which the driver took no event before.
+    /// Stores the driver's latest `reading` of its node. `longest_turn` is the longest time since
+    /// the previous reading in which the driver handled no event.
     pub fn set_node(&self, reading: NodeReading, longest_turn: Micros) {
         let mut figures = locked(&self.node);
         figures.reading = reading;
@@ -135,7 +136,8 @@ impl Meters {
         (locked(&self.syncs).take(now), locked(&self.apply_jobs).take(now))
     }
 
-    /// The members that this one calls from now on are told of `event`.
+    /// Sets the start or stop `event` that this member announces in its next connections to other
+    /// members.
     pub fn set_lifecycle_notice(&self, event: &Event) {
         *locked(&self.lifecycle_notice) =
             (serde_json::to_string(event).unwrap_or_default(), Instant::now());

@@ -54,7 +54,7 @@ pub struct TcpMeter {
 impl TcpMeter {
     pub fn new(socket: &impl AsFd) -> TcpMeter {
         let mut meter = TcpMeter { previous_info: [0; 40] };
-        // The handshake is no traffic of the link.
+        // Discard a first reading, so that the handshake does not count as traffic.
         meter.take(socket);
         meter
     }

@@ -161,7 +161,7 @@ pub struct Collector {
     runtime: Runtime,
 }
 
-/// This output leaves out the headers, which may be secret.
+/// The debug output leaves out the HTTP headers, which may contain secrets.
 impl fmt::Debug for Collector {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         write!(out, "the collector at {}", self.destination.address)

@@ -28,7 +28,8 @@ const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// A member that stops waits this long for the collector.
 const SHUTDOWN_EXPORT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Counts the spans that find the queue full. The library would drop them without a figure.
+/// Counts the spans that are dropped because the export queue is full. The OpenTelemetry SDK would
+/// drop them without counting.
 #[derive(Debug)]
 struct Queue {
     batches: BatchSpanProcessor,
@@ -83,7 +84,8 @@ impl Provider {
             .with_max_queue_size(MAX_QUEUED_SPANS)
             .with_scheduled_delay(EXPORT_INTERVAL);
         let processor = BatchSpanProcessor::builder(collector).with_batch_config(batches.build());
-        // The member has sampled already, so that other work costs no span at all.
+        // The SDK's sampler only follows the parent. The member makes the sampling decision
+        // earlier, so that unsampled work creates no span at all.
         let provider = SdkTracerProvider::builder()
             .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
             .with_span_processor(Queue { batches: processor.build(), queued_spans });

@@ -67,7 +67,8 @@ impl Parent {
         let span = match self {
             Parent::Root => return Context::new(),
             Parent::Exported(span) => span.clone(),
-            // The sampler follows the parent, so any valid one that is not sampled will do.
+            // To prevent the export, use a dummy parent that is marked as not sampled. The SDK's
+            // sampler follows the parent.
             Parent::Local => {
                 let flags = TraceFlags::NOT_SAMPLED;
                 SpanContext::new(TraceId::from(1), SpanId::from(1), flags, true, TraceState::NONE)

@@ -13,10 +13,12 @@ use tracing_subscriber::{Layer, Registry};
 
 use crate::tasks::locked;
 
-/// Later entries extend the last run, so that a span's memory is bounded.
+/// The most separate periods (runs) that are recorded for a span. Later periods extend the last
+/// one, so that a span's memory is bounded.
 const MAX_RUNS: usize = 16;
 
-/// A process has one subscriber, so its sums are global too.
+/// The CPU times of the sampled messages. This is global, like the process's one `tracing`
+/// subscriber.
 static MESSAGE_CPU_TIMES: LazyLock<Mutex<TimeSamples>> = LazyLock::new(Mutex::default);
 
 /// The times that are measured for a span.
@@ -69,7 +71,8 @@ impl Layer<Registry> for Timer {
 
     fn on_close(&self, id: Id, context: Context<Registry>) {
         update(&id, context, |timed| {
-            // A message that was dropped from its queue has never been entered.
+            // Skip spans without CPU time. They belong to messages that were dropped from a queue
+            // before they were handled.
             if let SpanTiming::Message { kind, side, busy_ns: busy_ns @ 1.., .. } = *timed {
                 locked(&MESSAGE_CPU_TIMES).add(kind, side, 1, busy_ns);
             }

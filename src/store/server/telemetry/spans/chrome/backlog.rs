@@ -12,7 +12,8 @@ use crate::tasks::locked;
 /// Further records are dropped, so that a stalled disk costs only a few megabytes of memory.
 const MAX_RECORDS: usize = 1 << 16;
 
-/// A process has one subscriber, so this is global too.
+/// The records that wait to be written. This is global, like the process's one `tracing`
+/// subscriber.
 static BACKLOG: Mutex<Backlog> = Mutex::new(Backlog { records: Vec::new(), names: Vec::new() });
 
 pub struct Backlog {

@@ -70,7 +70,8 @@ impl Relabeller {
         event["pid"] = process::id().into();
         let name = event["name"].as_str().unwrap_or_default();
         let Some(label) = message_label(name, &event["args"]) else { return vec![event] };
-        // The names of spans are promised, so the label gets a slice of its own around the span.
+        // Span names are a stable interface and must not change. So the message's label goes on an
+        // extra trace event that encloses the span.
         let around = json!({
             "ph": event["ph"], "name": label, "cat": MESSAGE, "ts": event["ts"],
             "pid": event["pid"], "tid": event["tid"], "id": event["id"],

@@ -27,7 +27,8 @@ pub use backlog::Backlog;
 use events::Relabeller;
 pub use reader::MemberTrace;
 
-/// The library's queue has no bound. So no span is opened for it while this many events wait.
+/// The queue of `tracing-chrome` is unbounded, so no new span is passed to it while this many
+/// events wait.
 const MAX_QUEUED_EVENTS: i64 = 20_000;
 /// The interval at which the trace is flushed. A member that is killed loses the events of this
 /// time.
@@ -96,7 +97,8 @@ impl Writer {
         let lines = Vec::from_iter(self.buffer.drain(..bytes));
         let mut events = String::new();
         for line in String::from_utf8_lossy(&lines).lines() {
-            // The other lines have a bracket, or name a thread, which has no track here.
+            // Skip the lines without a timestamp. They are the JSON array's brackets, or the names
+            // of threads, which this trace does not show.
             let event = serde_json::from_str::<Value>(line.trim_end_matches(',')).ok();
             let Some(event) = event.filter(|event| event.get("ts").is_some()) else { continue };
             self.queued_events.fetch_sub(1, Ordering::Relaxed);
@@ -174,7 +176,8 @@ pub fn open(
 
     let queued = Arc::new(AtomicI64::new(0));
     let counted = queued.clone();
-    // The library asks for a name once for each event that it queues.
+    // Count the queued events here, because `tracing-chrome` calls this function exactly once for
+    // each event that it queues.
     let name_of = move |it: &EventOrSpan<Registry>| {
         counted.fetch_add(1, Ordering::Relaxed);
         match it {

@@ -83,9 +83,11 @@ impl MemberTrace {
         let mut problem = None;
         for (line, number) in lines.zip(3..) {
             let line = line?;
-            // Only a further line shows that the one before was not just cut off.
+            // A bad line counts as damage only if another line follows. A bad last line may just be
+            // incomplete.
             trace.damage = trace.damage.or(problem.take());
-            // A member that still runs may have replaced this end by now.
+            // Stop at the closing bracket. A running member may since have overwritten it with more
+            // events, so the bytes after it are unreliable.
             if line == b"]" {
                 break;
             }
