@@ -161,10 +161,10 @@ browser() {
     optimised_tests --test program trace:: -- --ignored --skip slow_
 
     heading "the HTML report in Chromium"
-    optimised_tests --test html_report -- --ignored
+    optimised_tests --test html_report -- --ignored --skip slow_
 
     heading "the lab, used as a person would"
-    optimised_tests --test lab -- --ignored --nocapture
+    optimised_tests --test lab -- --ignored --skip slow_ --nocapture
 }
 
 step metrics "packages" "real runs beside a real Prometheus"

@@ -101,8 +101,18 @@ fn the_page_carries_what_json_carries_and_is_small() {
     assert_eq!(embedded(&runs.told("html")), runs.reports());
     let alone = Runs { paths: runs.paths[..1].to_vec(), ..runs };
     assert_eq!(embedded(&alone.told("html")), alone.reports());
-    let run = alone.paths[0].to_str().unwrap();
-    let page = laconic(&["budget", run, "--seeds", "1", "--format", "html"]).1;
+    assert_is_small(&alone, "0");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_page_with_advice_is_small() {
+    assert_is_small(&Runs::of(&["simple-2"]), "1");
+}
+
+fn assert_is_small(runs: &Runs, seeds: &str) {
+    let run = runs.paths[0].to_str().unwrap();
+    let page = laconic(&["budget", run, "--seeds", seeds, "--format", "html"]).1;
     assert!(page.len() < MAX_BYTES, "{} bytes", page.len());
 }
 

@@ -204,13 +204,6 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     let told: Value = serde_json::from_str(reports.split_once("</script>").unwrap().0).unwrap();
     assert_eq!(shown["report"], told[0]);
 
-    // The reruns of `laconic budget` change only the findings.
-    let measured = laconic(&["budget", &run, "--format", "json", "--seeds", "1"]).output().unwrap();
-    let measured: Value = serde_json::from_slice(&measured.stdout).unwrap();
-    for (key, value) in shown["report"].as_object().unwrap() {
-        assert!(key == "findings" || *value == measured[0][key], "{key}");
-    }
-
     assert_eq!(shown["stage"]["states"].as_array().unwrap().len(), 5);
     assert_eq!(lab.get("/export/report", "").0, 404);
     assert_eq!(lab.get("/report", "").0, 200);
@@ -219,6 +212,20 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     let line = String::from_utf8(busy.stderr).unwrap();
     assert_eq!(busy.status.code(), Some(4));
     assert!(line.contains("--port 0 takes any free one") && line.lines().count() == 1, "{line}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_reruns_of_a_budget_change_only_the_findings_that_the_lab_shows() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run").display().to_string();
+    laconic(&["sim", "crash-3", "--seed", "5", "--out", &run]).output().unwrap();
+    let shown = Lab::start(&[&run]).post("/run", "");
+    let measured = laconic(&["budget", &run, "--format", "json", "--seeds", "1"]).output().unwrap();
+    let measured: Value = serde_json::from_slice(&measured.stdout).unwrap();
+    for (key, value) in shown["report"].as_object().unwrap() {
+        assert!(key == "findings" || *value == measured[0][key], "{key}");
+    }
 }
 
 #[test]

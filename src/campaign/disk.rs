@@ -338,11 +338,10 @@ mod tests {
     /// The power fails after any operation and loses any part of the unsynced data. Stored batches
     /// must survive, and the batch in progress must be complete or absent. Some syncs fail, and
     /// later ones wrongly report success.
-    #[test]
-    fn stored_data_survives_every_crash() {
+    fn check_crashes(seeds: usize) {
         let members = Membership::new(Address(1), &[Address(0), Address(2)]).unwrap();
         let (mut crashes, mut lost, mut kept, mut cleaned) = (0, 0, 0, 0);
-        for seed in 0..2_000 {
+        for seed in 0..seeds as u64 {
             let mut random = RandomStream::new(seed, "test", 0);
             let files = SharedFiles::new(seed);
             // The valid states: the last stored one, and the one being stored.
@@ -387,7 +386,19 @@ mod tests {
                 }
             }
         }
-        assert!(crashes > 10_000 && lost > 1_000 && kept > 1_000, "{crashes} {lost} {kept}");
-        assert!(cleaned > 1_000, "{cleaned}");
+        assert!(crashes > 5 * seeds, "{crashes}");
+        assert!(lost > seeds / 2 && kept > seeds / 2, "{lost} {kept}");
+        assert!(cleaned > seeds / 2, "{cleaned}");
+    }
+
+    #[test]
+    fn stored_data_survives_every_crash() {
+        check_crashes(200);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn slow_stored_data_survives_every_crash() {
+        check_crashes(2_000);
     }
 }

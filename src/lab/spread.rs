@@ -62,7 +62,8 @@ mod tests {
     #[test]
     fn the_spread_is_that_of_the_runs_on_these_seeds() {
         let settings =
-            Settings::parse("scenario=simple-1&seed=5&against=profile%3Dtextbook").unwrap();
+            Settings::parse("scenario=simple-1&requests=50&seed=5&against=profile%3Dtextbook")
+                .unwrap();
         let told = json!(spread(&settings, &|| true).unwrap());
         let rows = told["rows"].as_array().unwrap();
         assert_eq!((&rows[0]["profile"], &rows[1]["profile"]), (&json!("before"), &json!("now")));

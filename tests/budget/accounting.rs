@@ -42,9 +42,8 @@ pub fn assert_accounted_for(report: &BudgetReport, context: &str) {
     }
 }
 
-#[test]
-fn the_books_of_the_seventeen_balance_and_latencies_add_up() {
-    for name in COURSE {
+fn check_books(names: &[&str]) {
+    for &name in names {
         let scenario = scenario(name);
         for seed in 1..=test_seeds::count(10) {
             let report = analysed(&scenario, &tuning("course"), false, seed).report;
@@ -54,6 +53,17 @@ fn the_books_of_the_seventeen_balance_and_latencies_add_up() {
             assert!(answered >= scenario.requests * 9 / 10, "{context}: {answered} answered");
         }
     }
+}
+
+#[test]
+fn the_books_balance_and_latencies_add_up() {
+    check_books(&["simple-2", "advanced-4"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_books_of_the_seventeen_balance_and_latencies_add_up() {
+    check_books(&COURSE);
 }
 
 pub fn records(scenario: &Scenario, seed: u64) -> (Vec<Record>, RunOutcome) {

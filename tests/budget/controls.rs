@@ -40,7 +40,67 @@ fn asked(change: impl FnOnce(&mut Scenario)) -> Case {
     case
 }
 
-fn assert_controls<const N: usize>(name: &str, mut flawed: [Case; N], sound: Vec<Case>) {
+/// The runs on which a finding must fire, and those on which it must not.
+struct Controls {
+    flawed: Vec<Case>,
+    sound: Vec<Case>,
+}
+
+impl Controls {
+    fn new(flawed: [Case; 3], sound: Vec<Case>) -> Controls {
+        Controls { flawed: flawed.into(), sound }
+    }
+
+    /// Keeps only the first run of each kind.
+    fn first(mut self) -> Controls {
+        self.flawed.truncate(1);
+        self.sound.truncate(1);
+        self
+    }
+}
+
+/// Each name is that of a finding, and of the function that returns its controls. Each finding gets
+/// a plain test with its first controls, and one slow test has all the controls.
+macro_rules! test_controls {
+    ($($name:ident),* $(,)?) => {
+        mod first {
+            $(#[test]
+            fn $name() {
+                super::assert_controls(stringify!($name), super::$name().first());
+            })*
+        }
+
+        #[test]
+        #[ignore = "slow"]
+        fn slow_each_finding_fires_at_every_magnitude_and_on_no_sound_run() {
+            $(assert_controls(stringify!($name), $name());)*
+        }
+    };
+}
+
+test_controls!(
+    needless_heartbeats,
+    frequent_heartbeats,
+    surplus_answers,
+    confirm_rounds,
+    commit_messages,
+    wide_fan_out,
+    chain_instead,
+    small_batches,
+    short_linger,
+    catch_up,
+    early_resends,
+    needed_resends,
+    dead_letters,
+    rejections,
+    split_votes,
+    disrupted_leaders,
+    shared_syncs,
+    waits_for_disks,
+    budget_exceeded
+);
+
+fn assert_controls(name: &str, Controls { mut flawed, sound }: Controls) {
     // A finding is withheld if its change would go below the simulator's minimum, so remove that.
     for case in &mut flawed {
         case.scenario.tests.maximum_appends_batched_fraction = 1.0;
@@ -63,8 +123,7 @@ fn assert_controls<const N: usize>(name: &str, mut flawed: [Case; N], sound: Vec
     });
 }
 
-#[test]
-fn needless_heartbeats() {
+fn needless_heartbeats() -> Controls {
     let always = |interval_us| {
         tuned(|tuning| {
             tuning.heartbeat_always = true;
@@ -72,74 +131,70 @@ fn needless_heartbeats() {
         })
     };
     let flawed = [150_000, 250_000, 400_000].map(always);
-    assert_controls("needless_heartbeats", flawed, vec![plain()]);
+    Controls::new(flawed, vec![plain()])
 }
 
-#[test]
-fn frequent_heartbeats() {
+fn frequent_heartbeats() -> Controls {
     let flawed = [20_000, 50_000, 100_000]
         .map(|interval_us| tuned(|tuning| tuning.heartbeat_interval_us = interval_us));
-    assert_controls("frequent_heartbeats", flawed, vec![plain()]);
+    Controls::new(flawed, vec![plain()])
 }
 
-#[test]
-fn surplus_answers() {
+fn surplus_answers() -> Controls {
     let everyone = |interval_us| {
         tuned(|tuning| {
             tuning.heartbeat_answers = HeartbeatAnswers::Everyone;
             tuning.heartbeat_interval_us = interval_us;
         })
     };
-    assert_controls("surplus_answers", [20_000, 50_000, 100_000].map(everyone), vec![plain()]);
-    // Where the members of a quorum take turns to answer, all answers are needed.
+    Controls::new([20_000, 50_000, 100_000].map(everyone), vec![plain()])
+}
+
+#[test]
+fn all_answers_are_needed_where_the_members_of_a_quorum_take_turns() {
     let report = analysed(&scenario("simple-2"), &tuning("fast"), false, 1).report;
     let numbers: Vec<f64> =
         finding(&report, "surplus_answers").numbers.iter().map(|number| number.value).collect();
     assert!(numbers[0] >= 20.0 && numbers[1] <= numbers[0] / 10.0, "{numbers:?}");
 }
 
-#[test]
-fn confirm_rounds() {
+fn confirm_rounds() -> Controls {
     let flawed = [0.2, 0.5, 0.8].map(|mix| {
         let mut case = tuned(|tuning| tuning.reads = Reads::Confirm);
         case.scenario.mix = mix;
         case
     });
-    assert_controls("confirm_rounds", flawed, vec![plain()]);
+    Controls::new(flawed, vec![plain()])
 }
 
-#[test]
-fn commit_messages() {
+fn commit_messages() -> Controls {
     let flawed = [200, 500, 1_000].map(|requests| {
         let mut case = tuned(|tuning| tuning.eager_commit = true);
         case.scenario.requests = requests;
         case
     });
-    assert_controls("commit_messages", flawed, vec![plain()]);
+    Controls::new(flawed, vec![plain()])
 }
 
-#[test]
-fn wide_fan_out() {
+fn wide_fan_out() -> Controls {
     let flawed = [3, 5, 9].map(|replicas| {
         let mut case = tuned(|tuning| tuning.fan_out = FanOut::Star);
         case.scenario.replicas = replicas;
         case
     });
     let chain = tuned(|tuning| tuning.fan_out = FanOut::Chain);
-    assert_controls("wide_fan_out", flawed, vec![plain(), chain]);
+    Controls::new(flawed, vec![plain(), chain])
 }
 
-#[test]
-fn chain_instead() {
+fn chain_instead() -> Controls {
     let flawed = [5, 7, 9].map(|replicas| asked(|scenario| scenario.replicas = replicas));
     let chain = tuned(|tuning| tuning.fan_out = FanOut::Chain);
     let three = asked(|scenario| scenario.replicas = 3);
     let lossy = asked(|scenario| scenario.drops = 0.1);
-    assert_controls("chain_instead", flawed, vec![chain, three, lossy]);
+    Controls::new(flawed, vec![chain, three, lossy])
 }
 
-#[test]
-fn small_batches() {
+fn small_batches() -> Controls {
     let flawed = [1, 2, 4].map(|most| {
         let mut case = tuned(|tuning| tuning.batch_most_entries = most);
         // Many requests at each moment: the simulator sends all that is due together.
@@ -148,7 +203,7 @@ fn small_batches() {
         case.scenario.max_packets = 900_000;
         case
     });
-    assert_controls("small_batches", flawed, vec![plain()]);
+    Controls::new(flawed, vec![plain()])
 }
 
 /// A number of `requests`, evenly spread over thirty seconds.
@@ -159,31 +214,22 @@ fn evenly(requests: u64, linger_us: u64) -> Case {
     case
 }
 
-#[test]
-fn short_linger() {
-    assert_controls("short_linger", [evenly(5_000, 0)], vec![evenly(400, 0)]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn slow_short_linger() {
+fn short_linger() -> Controls {
     let flawed = [5_000, 10_000, 20_000].map(|requests| evenly(requests, 0));
     let sound = vec![evenly(400, 0), evenly(10_000, 10_000)];
-    assert_controls("short_linger", flawed, sound);
+    Controls::new(flawed, sound)
 }
 
-#[test]
-fn catch_up() {
+fn catch_up() -> Controls {
     let flawed = [1, 2, 3].map(|lag| {
         let mut case = evenly(6_000, 20_000);
         case.tuning.lag_most_entries = lag;
         case
     });
-    assert_controls("catch_up", flawed, vec![plain(), evenly(6_000, 20_000)]);
+    Controls::new(flawed, vec![plain(), evenly(6_000, 20_000)])
 }
 
-#[test]
-fn early_resends() {
+fn early_resends() -> Controls {
     let late = |delay_ms, resend_timeout_us| {
         let mut case = asked(|scenario| {
             scenario.network.delayed = 1.0;
@@ -193,41 +239,37 @@ fn early_resends() {
         case
     };
     let flawed = [late(8, 1_000), late(15, 2_000), late(40, 5_000)];
-    assert_controls("early_resends", flawed, vec![plain(), late(8, 50_000)]);
+    Controls::new(flawed, vec![plain(), late(8, 50_000)])
 }
 
-#[test]
-fn needed_resends() {
+fn needed_resends() -> Controls {
     let flawed = [0.05, 0.10, 0.15].map(|drops| asked(|scenario| scenario.drops = drops));
-    assert_controls("needed_resends", flawed, vec![plain()]);
+    Controls::new(flawed, vec![plain()])
 }
 
 fn event(kind: EventKind, at: u64) -> Event {
     Event { kind, at: seconds(at) }
 }
 
-#[test]
-fn dead_letters() {
+fn dead_letters() -> Controls {
     let killed = |times: &[u64]| {
         let events = times.iter().map(|at| event(EventKind::KillNonLeader, *at)).collect();
         asked(|scenario| scenario.events = events)
     };
-    assert_controls("dead_letters", [killed(&[15]), killed(&[5]), killed(&[2, 4])], vec![plain()]);
+    Controls::new([killed(&[15]), killed(&[5]), killed(&[2, 4])], vec![plain()])
 }
 
-#[test]
-fn rejections() {
+fn rejections() -> Controls {
     let cut = |times: &[u64]| {
         let cut = |at: &u64| [event(EventKind::CutLeader, *at), event(EventKind::PartEnd, at + 4)];
         let events = times.iter().flat_map(cut).collect();
         asked(|scenario| scenario.events = events)
     };
     let flawed = [cut(&[5]), cut(&[5, 15]), cut(&[3, 11, 19])];
-    assert_controls("rejections", flawed, vec![plain()]);
+    Controls::new(flawed, vec![plain()])
 }
 
-#[test]
-fn split_votes() {
+fn split_votes() -> Controls {
     // After each death of a leader, the timeouts are closer together than a message takes.
     let crowded = |delay_ms, spread_us| {
         let mut case = asked(|scenario| {
@@ -244,11 +286,10 @@ fn split_votes() {
         case
     };
     let flawed = [40, 80, 160].map(|delay_ms| crowded(delay_ms, 1_000));
-    assert_controls("split_votes", flawed, vec![plain(), crowded(10, 700_000)]);
+    Controls::new(flawed, vec![plain(), crowded(10, 700_000)])
 }
 
-#[test]
-fn disrupted_leaders() {
+fn disrupted_leaders() -> Controls {
     let healed = |pre_vote: bool, lasts: u64| {
         let mut case = tuned(|tuning| tuning.pre_vote = pre_vote);
         let begin = event(EventKind::PartEasy, 5);
@@ -256,7 +297,7 @@ fn disrupted_leaders() {
         case
     };
     let flawed = [5, 8, 12].map(|lasts| healed(false, lasts));
-    assert_controls("disrupted_leaders", flawed, vec![plain(), healed(true, 8)]);
+    Controls::new(flawed, vec![plain(), healed(true, 8)])
 }
 
 /// The same with disks.
@@ -264,19 +305,17 @@ fn stored(case: Case) -> Case {
     Case { scenario: with_disks(case.scenario), ..case }
 }
 
-#[test]
-fn shared_syncs() {
+fn shared_syncs() -> Controls {
     let briefly = |requests, linger_us| {
         let mut case = evenly(requests, linger_us);
         case.scenario.lifetime = seconds(10);
         stored(case)
     };
     let flawed = [2_000, 4_000, 6_000].map(|requests| briefly(requests, 0));
-    assert_controls("shared_syncs", flawed, vec![briefly(150, 0), briefly(4_000, 10_000)]);
+    Controls::new(flawed, vec![briefly(150, 0), briefly(4_000, 10_000)])
 }
 
-#[test]
-fn waits_for_disks() {
+fn waits_for_disks() -> Controls {
     let chain = |replicas| {
         let mut case = stored(tuned(|tuning| tuning.fan_out = FanOut::Chain));
         case.scenario.replicas = replicas;
@@ -285,7 +324,7 @@ fn waits_for_disks() {
     let mut far = stored(plain());
     far.scenario.network.one_way = Micros::from_millis(20);
     far.tuning = tuning("wan");
-    assert_controls("waits_for_disks", [3, 5, 9].map(chain), vec![far]);
+    Controls::new([3, 5, 9].map(chain), vec![far])
 }
 
 /// No virtual disk is slower than the others, so the records are changed.
@@ -321,12 +360,11 @@ fn slow_disk() {
     }
 }
 
-#[test]
-fn budget_exceeded() {
+fn budget_exceeded() -> Controls {
     let limited = |limits: Limits| asked(|scenario| scenario.budget = limits);
     let commit = |most| Limits { messages_per_commit: Some(most), ..Limits::default() };
     let idle = Limits { idle_messages_per_second: Some(2.0), ..Limits::default() };
     let late = Limits { p99_latency_us: Some(100.0), ..Limits::default() };
     let flawed = [limited(commit(1.0)), limited(idle), limited(late)];
-    assert_controls("budget_exceeded", flawed, vec![plain(), limited(commit(10.0))]);
+    Controls::new(flawed, vec![plain(), limited(commit(10.0))])
 }

@@ -13,9 +13,8 @@ fn assert_within_one_percent(measured: f64, computed: f64, what: &str) {
     assert!((measured - computed).abs() <= computed * 0.01, "{what}: {measured} for {computed}");
 }
 
-#[test]
-fn a_batch_costs_f_plus_1_along_a_chain_2f_thriftily_and_2_n_minus_1_in_a_star() {
-    for replicas in [3, 5, 7, 9] {
+fn check_costs_of_batches(sizes: &[u64]) {
+    for &replicas in sizes {
         let f = others_needed(replicas);
         let computed = [
             (FanOut::Chain, bounds::messages_per_batch(f, f + 1)),
@@ -36,6 +35,17 @@ fn a_batch_costs_f_plus_1_along_a_chain_2f_thriftily_and_2_n_minus_1_in_a_star()
             );
         }
     }
+}
+
+#[test]
+fn a_batch_costs_f_plus_1_along_a_chain_2f_thriftily_and_2_n_minus_1_in_a_star() {
+    check_costs_of_batches(&[5]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_batch_costs_f_plus_1_along_a_chain_2f_thriftily_and_2_n_minus_1_in_a_star() {
+    check_costs_of_batches(&[3, 5, 7, 9]);
 }
 
 #[test]

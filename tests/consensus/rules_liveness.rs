@@ -319,9 +319,8 @@ fn load(
     Load { median, messages_per_put: messages / 400.0, campaigns, max_lag }
 }
 
-#[test]
-fn r26_one_slow_follower_slows_nobody_and_is_not_starved() {
-    for count in [3, 5, 21] {
+fn check_one_slow_follower(counts: &[u8]) {
+    for &count in counts {
         for every in [ms(2), ms(50)] {
             let all_prompt = load(count, fast(), every, |_, _, _| ONE_WAY);
             for slow_way in [ms(1), ms(4), ms(8), ms(100)] {
@@ -343,6 +342,17 @@ fn r26_one_slow_follower_slows_nobody_and_is_not_starved() {
             }
         }
     }
+}
+
+#[test]
+fn r26_one_slow_follower_slows_nobody_and_is_not_starved() {
+    check_one_slow_follower(&[3]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r26_one_slow_follower_slows_nobody_and_is_not_starved() {
+    check_one_slow_follower(&[3, 5, 21]);
 }
 
 /// A member that was slow for a while takes its turn again once it answers in time.

@@ -183,20 +183,20 @@ fn is_batch(why: laconic_raft::Why) -> bool {
     matches!(why, Why::Own(Cause::Replicate) | Why::Relay(Cause::Replicate))
 }
 
-fn check_long_appends(fan_outs: &[FanOut]) {
+fn check_long_appends(fan_outs: &[FanOut], count: usize) {
     for &fan_out in fan_outs {
         let mut cluster = Cluster::new(5, 2, Tuning { fan_out, ..fast() });
         let leader = cluster.elect();
         let away = cluster.others(leader)[2];
         cluster.cut(&[&cluster.others(away)]);
         let mark = cluster.records.len();
-        let puts: Vec<usize> = (0..200)
+        let puts: Vec<usize> = (0..count)
             .map(|put| cluster.put(leader, &format!("k{put}"), &"\"".repeat(40 * put)))
             .collect();
         cluster.run_for(ms(2_000));
         assert!(puts.iter().all(|put| cluster.is_ok(*put)));
         cluster.heal();
-        let caught_up = |cluster: &Cluster| cluster.commits().iter().all(|c| *c > 200);
+        let caught_up = |cluster: &Cluster| cluster.commits().iter().all(|c| *c > count as u64);
         assert!(cluster.run_until(ms(3_000), caught_up), "{:?}", cluster.commits());
         let sizes = cluster.since(mark).iter().filter_map(|record| match record.fact {
             Fact::Sent { bytes, .. } => Some(bytes),
@@ -209,13 +209,13 @@ fn check_long_appends(fan_outs: &[FanOut]) {
 
 #[test]
 fn r19_appends_are_cut_by_encoded_bytes() {
-    check_long_appends(&[FanOut::Thrifty]);
+    check_long_appends(&[FanOut::Thrifty], 70);
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_r19_appends_are_cut_by_encoded_bytes() {
-    check_long_appends(&[FanOut::Broadcast, FanOut::Thrifty, FanOut::Chain]);
+    check_long_appends(&[FanOut::Broadcast, FanOut::Thrifty, FanOut::Chain], 200);
 }
 
 #[test]

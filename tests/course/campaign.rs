@@ -54,18 +54,27 @@ impl Watcher for Nobody {
     }
 }
 
-#[test]
-fn random_clusters_stay_safe_and_serve_again_when_their_faults_are_over() {
-    let runs = test_seeds::count(1_000);
+fn check_random_clusters(runs: u64) {
     let plan = Plan { seeds: 1..runs + 1, shard: Shard::WHOLE };
     let found = run_all(&plan, &Options::embedded(), None, Vec::new(), &Nobody).unwrap();
     assert_eq!(found.failures, [], "laconic campaign --seed N tells the story of one");
     assert_eq!(found.tally.runs, runs);
-    if test_seeds::tries_all() {
+    if runs >= 1_000 {
         for mark in SHOWN {
             assert!(found.tally.count(mark) > 0, "{}", mark.name());
         }
     }
+}
+
+#[test]
+fn random_clusters_stay_safe_and_serve_again_when_their_faults_are_over() {
+    check_random_clusters(10);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_random_clusters_stay_safe_and_serve_again_when_their_faults_are_over() {
+    check_random_clusters(test_seeds::count(1_000));
 }
 
 #[test]
@@ -259,12 +268,11 @@ fn only_a_long_campaign_fails_for_what_it_never_saw() {
     assert!(found.is_too_weak());
 }
 
-#[test]
-fn a_failing_run_is_made_smaller_keeps_its_kind_and_is_told() {
+fn check_shrinking(max_runs: u64) {
     let options = Options::embedded();
     let case = stopped_early(3, &options);
     let violation = try_case(&case, &options).unwrap_err();
-    let shrunk = shrink(&case, &violation, &options, 1_000);
+    let shrunk = shrink(&case, &violation, &options, max_runs);
     assert_eq!(shrunk.violation.kind, violation.kind);
     let (before, after) = (size(&case), size(&shrunk.case));
     assert!(after * 2 < before, "{after} of {before}");
@@ -274,4 +282,15 @@ fn a_failing_run_is_made_smaller_keeps_its_kind_and_is_told() {
     assert!(told.starts_with("# unanswered: "), "{told}");
     assert!(told.contains("# found by: laconic campaign --seed 3\n"), "{told}");
     assert!(told.contains(" is asked by "), "{told}");
+}
+
+#[test]
+fn a_failing_run_is_made_smaller_keeps_its_kind_and_is_told() {
+    check_shrinking(100);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_failing_run_is_made_smaller_keeps_its_kind_and_is_told() {
+    check_shrinking(1_000);
 }

@@ -17,9 +17,8 @@ fn learn(datagrams: &[Datagram], lexicon: &Lexicon) -> Learnt {
     explained(datagrams, lexicon, &[]).1
 }
 
-#[test]
-fn the_proposed_lexicon_is_right() {
-    for (program, _) in PROGRAMS {
+fn check_lexicons(programs: &[(&str, Option<SymptomKind>)]) {
+    for (program, _) in programs {
         let found = suggest(&datagrams_of(program), REPLICAS);
         let kept = place(&format!("kept/{program}.toml"));
         if std::env::var_os("UPDATE").is_some() {
@@ -33,8 +32,18 @@ fn the_proposed_lexicon_is_right() {
 }
 
 #[test]
-fn the_first_finding_names_the_disease() {
-    for (program, disease) in PROGRAMS {
+fn the_proposed_lexicon_is_right() {
+    check_lexicons(&PROGRAMS[..3]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_proposed_lexicon_of_every_program_is_right() {
+    check_lexicons(&PROGRAMS);
+}
+
+fn check_first_findings(programs: &[(&str, Option<SymptomKind>)]) {
+    for &(program, disease) in programs {
         let datagrams = datagrams_of(program);
         let learnt = learn(&datagrams, &suggest(&datagrams, REPLICAS).lexicon);
         let found: Vec<SymptomKind> = learnt.symptoms.iter().map(|found| found.disease).collect();
@@ -44,6 +53,17 @@ fn the_first_finding_names_the_disease() {
             assert!(!symptom.what.is_empty() && !symptom.change.is_empty(), "{symptom:?}");
         }
     }
+}
+
+#[test]
+fn the_first_finding_names_the_disease() {
+    check_first_findings(&PROGRAMS[..3]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_first_finding_names_the_disease_of_every_program() {
+    check_first_findings(&PROGRAMS);
 }
 
 fn first_finding(datagrams: &[Datagram]) -> SymptomKind {

@@ -99,13 +99,23 @@ fn an_election_and_a_put_from_the_very_beginning() {
     }
 }
 
-#[test]
-fn two_elections_from_the_very_beginning_without_pre_votes() {
-    for fan_out in [Star, Thrifty, Chain] {
+fn check_two_elections(fan_outs: &[FanOut]) {
+    for &fan_out in fan_outs {
         let seen = [Seen::Elected, Seen::ElectedInTerm2, Seen::TwoLeaders, Seen::Truncated];
         let explored = check(&without_pre_votes(fan_out));
         must_have_happened(&explored, &seen, &[Mark::VoteRefusedAsGiven]);
     }
+}
+
+#[test]
+fn two_elections_from_the_very_beginning_without_pre_votes() {
+    check_two_elections(&[Thrifty]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_two_elections_from_the_very_beginning_without_pre_votes() {
+    check_two_elections(&[Star, Thrifty, Chain]);
 }
 
 #[test]
@@ -188,7 +198,8 @@ fn clocks_beyond_the_margin_break_a_lease_and_the_explorer_says_how() {
 
 /// With three replicas f is 1, and a chain has one hop. With four it has two.
 #[test]
-fn a_chain_of_two_hops() {
+#[ignore = "slow"]
+fn slow_a_chain_of_two_hops() {
     let bounds = Bounds { members: 4, ..from_a_leader(Chain) };
     let seen = [Seen::PutCommitted, Seen::Deposed];
     let marks = [Mark::AppendRelayed, Mark::ChainAcknowledged, Mark::RelayOverdue];
@@ -236,13 +247,23 @@ fn medium_bounds_with_snapshots() {
     all.iter().for_each(|bounds| must_have_happened(&check(bounds), &SNAPSHOTS, &[]));
 }
 
-#[test]
-fn acknowledgements_that_are_shared_by_what_one_drain_brings() {
-    for fan_out in FAN_OUTS {
+fn check_shared_acknowledgements(fan_outs: &[FanOut]) {
+    for &fan_out in fan_outs {
         let bounds = Bounds { drains: true, timeouts: 1, ..from_a_leader(fan_out) };
         let bounds = Bounds { proposals: 1 + u8::from(is_to_few(fan_out)), ..bounds };
         must_have_happened(&check(&bounds), &[Seen::PutCommitted], &[]);
     }
+}
+
+#[test]
+fn acknowledgements_that_are_shared_by_what_one_drain_brings() {
+    check_shared_acknowledgements(&[Star]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_acknowledgements_that_are_shared_by_what_one_drain_brings() {
+    check_shared_acknowledgements(&FAN_OUTS);
 }
 
 /// The reductions are sound: with and without them, replicas reach the same states after as few

@@ -231,15 +231,22 @@ fn rules_in(word: &str) -> Vec<u32> {
 /// All sections and rules that a text cites.
 fn citations(text: &str) -> Vec<Citation> {
     let words = words(text);
+    // Most texts cite no section, and looking for one after each word takes long.
+    let has_sections = text.contains('§') || text.contains("section");
     let mut found = Vec::new();
     for (place, word) in words.iter().enumerate() {
-        let after = &words[place + 1..];
-        if names_document(word, "design") {
-            found.extend(sections(after).into_iter().map(|n| Citation::Design(n.to_owned())));
-        } else if names_document(word, "interface") {
-            found.extend(sections(after).into_iter().map(|n| Citation::Interface(n.to_owned())));
+        if has_sections {
+            for number in sections(&words[place + 1..]) {
+                if names_document(word, "design") {
+                    found.push(Citation::Design(number.to_owned()));
+                } else if names_document(word, "interface") {
+                    found.push(Citation::Interface(number.to_owned()));
+                }
+            }
         }
-        found.extend(rules_in(word).into_iter().map(Citation::Rule));
+        if word.contains('R') {
+            found.extend(rules_in(word).into_iter().map(Citation::Rule));
+        }
     }
     found
 }

@@ -64,7 +64,9 @@ fn exists(page: &Path, target: &str) -> bool {
 
 /// The pages of the manual that `text` names by their path, each with its anchor if it has one.
 fn named_pages(text: &str) -> Vec<&str> {
-    let words = text.split(|it: char| !it.is_ascii_alphanumeric() && !"/._-#".contains(it));
+    let is_separator = |it: char| !it.is_ascii_alphanumeric() && !"/._-#".contains(it);
+    let lines = text.lines().filter(|line| line.contains("docs/"));
+    let words = lines.flat_map(|line| line.split(is_separator));
     let paths = words.filter_map(|word| Some(word[word.find("docs/")?..].trim_end_matches('.')));
     paths.filter(|path| path.contains(".md")).collect()
 }

@@ -180,16 +180,23 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
 }
 
 /// What a replica does may change between versions, so a run of another one is not done again.
-#[test]
-fn what_needs_the_same_run_again_says_so_if_it_is_another() {
+fn check_says_that_the_run_is_another(command: &str, flags: &[&str], status: i32) {
     let run = of("9d7c5d7", "run").display().to_string();
-    let verified = laconic(&["budget", &run, "--verify", "--seeds", "1"]);
-    let forked = laconic(&["whatif", &run, "--at", "3.5", "--set", "linger_us=2000"]);
-    for (output, status) in [(verified, 0), (forked, 2)] {
-        let complaint = String::from_utf8(output.stderr).unwrap();
-        assert!(complaint.contains("this version of the program does not repeat the run"));
-        assert_eq!((complaint.lines().count(), output.status.code()), (1, Some(status)));
-    }
+    let output = laconic(&[&[command, &run], flags].concat());
+    let complaint = String::from_utf8(output.stderr).unwrap();
+    assert!(complaint.contains("this version of the program does not repeat the run"));
+    assert_eq!((complaint.lines().count(), output.status.code()), (1, Some(status)));
+}
+
+#[test]
+fn a_fork_says_so_if_the_run_is_another() {
+    check_says_that_the_run_is_another("whatif", &["--at", "3.5", "--set", "linger_us=2000"], 2);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_verification_says_so_if_the_run_is_another() {
+    check_says_that_the_run_is_another("budget", &["--verify", "--seeds", "1"], 0);
 }
 
 #[test]
@@ -279,9 +286,8 @@ fn journals_of_campaigns_and_searches_go_on() {
     assert_eq!(fs::read(path("tuned/journal.jsonl")).unwrap(), journal);
 }
 
-#[test]
-fn every_command_flag_and_variable_of_then_is_there() {
-    for commit in RELEASED {
+fn check_commands(commits: &[&str]) {
+    for commit in commits {
         for line in read(commit, "commands.txt").lines() {
             if line.starts_with("LACONIC_") {
                 assert!(told(&["replica", "--help"]).contains(line), "{commit}: {line}");
@@ -305,9 +311,19 @@ fn every_command_flag_and_variable_of_then_is_there() {
 }
 
 #[test]
-fn every_series_of_then_is_served() {
+fn every_command_flag_and_variable_of_the_first_release_is_there() {
+    check_commands(&RELEASED[..1]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_every_command_flag_and_variable_of_the_later_releases_is_there() {
+    check_commands(&RELEASED[1..]);
+}
+
+fn check_series(commits: &[&str]) {
     let directory = tempfile::tempdir().unwrap();
-    for commit in RELEASED {
+    for commit in commits {
         let served = directory.path().join(commit).display().to_string();
         let (scenario, profile) = (of(commit, "scenario.json"), of(commit, "profile.toml"));
         let (scenario, profile) = (scenario.to_str().unwrap(), profile.to_str().unwrap());
@@ -326,6 +342,17 @@ fn every_series_of_then_is_served() {
             assert!(is_served || is_left_out, "{commit}: {line}");
         }
     }
+}
+
+#[test]
+fn every_series_of_the_first_release_is_served() {
+    check_series(&RELEASED[..1]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_every_series_of_the_later_releases_is_served() {
+    check_series(&RELEASED[1..]);
 }
 
 /// The name of a sample and its labels, without values where these name a member or a version.

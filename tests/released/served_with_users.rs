@@ -5,6 +5,7 @@
 //! is its user's name in capitals. Since 0.3.0 the stores also have limits by prefix, and since
 //! 0.4.0 a full prefix has used its overdraft. `tests/serve/keep_release.py` writes these files.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -16,7 +17,9 @@ use serde_json::{Value, json};
 use crate::member::{Member, PATIENCE, free_address};
 use crate::{assert_agrees, of, read_json, told, unpack, unpacked};
 
-const COMMITS: [&str; 5] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770", "d9ea5af"];
+/// The plain tests open the files of this release, and a slow test those of the earlier ones.
+const LATEST: &str = "d9ea5af";
+const EARLIER: [&str; 4] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770"];
 /// `answers.json` has only the length and the checksum of a longer text.
 const MAX_TEXT_BYTES: usize = 100;
 
@@ -38,11 +41,16 @@ fn post(address: &str, path: &str, token: Option<&str>, request: &Value) -> (u64
     (status, serde_json::from_str(body).unwrap())
 }
 
-fn post_as(user: &str, address: &str, path: &str, request: &Value) -> (u64, Value) {
+/// Returns a token of this user.
+fn log_in(user: &str, address: &str) -> String {
     let login = json!({"name": user, "password": user.to_uppercase()});
     let (status, answer) = post(address, "auth/authenticate", None, &login);
     assert_eq!(status, 200, "{user}: {answer}");
-    post(address, path, answer["token"].as_str(), request)
+    answer["token"].as_str().unwrap().to_owned()
+}
+
+fn post_as(user: &str, address: &str, path: &str, request: &Value) -> (u64, Value) {
+    post(address, path, Some(&log_in(user, address)), request)
 }
 
 /// Shortens long texts, and removes what depends on the member or on the time.
@@ -70,9 +78,12 @@ fn assert_same_answers(member: &mut Member, commit: &str, case: &str) {
     let rows = read_json(commit, &format!("served/{case}/answers.json"));
     let rows = rows.as_array().unwrap();
     assert!(!rows.is_empty());
+    // A login hashes the password, which takes longer than most requests.
+    let mut tokens = BTreeMap::new();
     for row in rows {
         let (user, path) = (row["user"].as_str().unwrap(), row["path"].as_str().unwrap());
-        let (status, mut answer) = post_as(user, address, path, &row["request"]);
+        let token = tokens.entry(user).or_insert_with(|| log_in(user, address));
+        let (status, mut answer) = post(address, path, Some(token), &row["request"]);
         normalise(&mut answer);
         assert_eq!(row["status"], status, "{commit}: {row}: {answer}");
         assert_eq!(row["answer"], answer, "{commit}: {user}: {path} {}", row["request"]);
@@ -96,60 +107,79 @@ fn check_and_continue(member: &mut Member, commit: &str, case: &str) {
     assert_eq!(answer["header"]["revision"], "22", "{answer}");
 }
 
-fn open(case: &str, name: &str) {
-    for commit in COMMITS {
-        let directory = tempfile::tempdir().unwrap();
-        unpack(&of(commit, &format!("served/{case}/data")), &directory.path().join(name));
-        check_and_continue(
-            &mut Member::start(directory.path(), name, &free_address(), &[]),
-            commit,
-            case,
-        );
-    }
+fn open(commit: &str, case: &str, name: &str) {
+    let directory = tempfile::tempdir().unwrap();
+    unpack(&of(commit, &format!("served/{case}/data")), &directory.path().join(name));
+    check_and_continue(
+        &mut Member::start(directory.path(), name, &free_address(), &[]),
+        commit,
+        case,
+    );
 }
 
 #[test]
 fn the_directory_of_a_killed_member_with_only_a_log_opens() {
-    open("log", "m1");
+    open(LATEST, "log", "m1");
 }
 
 /// Its values are in the log, and in a file that a clean-up wrote. Entries follow its snapshot.
 #[test]
 fn the_directory_of_a_killed_member_with_a_snapshot_opens() {
-    open("cleaned", "m1");
+    open(LATEST, "cleaned", "m1");
 }
 
 #[test]
 fn a_directory_that_was_restored_from_a_backup_opens() {
-    open("restored", "m1");
+    open(LATEST, "restored", "m1");
 }
 
 /// `m2` joined, got a snapshot, and stayed when the founder was removed.
 #[test]
 fn a_directory_after_a_membership_change_opens() {
-    open("joined", "m2");
+    open(LATEST, "joined", "m2");
+}
+
+fn restore(commit: &str) {
+    let directory = tempfile::tempdir().unwrap();
+    let backup = directory.path().join("backup");
+    fs::write(&backup, unpacked(&of(commit, "served/backup/backup.gz"))).unwrap();
+    let flags = ["--restore", backup.to_str().unwrap()];
+    let mut member = Member::start(directory.path(), "m1", &free_address(), &flags);
+    check_and_continue(&mut member, commit, "backup");
 }
 
 #[test]
 fn a_backup_restores() {
-    for commit in COMMITS {
-        let directory = tempfile::tempdir().unwrap();
-        let backup = directory.path().join("backup");
-        fs::write(&backup, unpacked(&of(commit, "served/backup/backup.gz"))).unwrap();
-        let flags = ["--restore", backup.to_str().unwrap()];
-        let mut member = Member::start(directory.path(), "m1", &free_address(), &flags);
-        check_and_continue(&mut member, commit, "backup");
+    restore(LATEST);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_directories_and_backups_of_the_earlier_releases_open() {
+    for commit in EARLIER {
+        for (case, name) in [("log", "m1"), ("cleaned", "m1"), ("restored", "m1"), ("joined", "m2")]
+        {
+            open(commit, case, name);
+        }
+        restore(commit);
     }
 }
 
 /// `laconic budget --endpoints URL --out run` saved it from three members.
 #[test]
-fn a_saved_live_budget_has_the_same_figures() {
+fn a_saved_live_budget_opens() {
+    let run = of("9fc8b99", "budget/run").display().to_string();
+    assert!(told(&["budget", "diff", &run, &run]).contains("syncs"));
+}
+
+/// Each report replays the saved load for its advice, which takes seconds.
+#[test]
+#[ignore = "slow"]
+fn slow_a_saved_live_budget_has_the_same_figures() {
     let run = of("9fc8b99", "budget/run").display().to_string();
     let report = serde_json::from_str(&told(&["budget", &run, "--format", "json"])).unwrap();
     assert_agrees(&read_json("9fc8b99", "budget/report.json"), &report, "live");
     for format in ["text", "markdown", "html"] {
         assert!(told(&["budget", &run, "--format", format]).contains("/config/"), "{format}");
     }
-    assert!(told(&["budget", "diff", &run, &run]).contains("syncs"));
 }

@@ -188,10 +188,12 @@ mod tests {
         for place in 0..85 {
             keys.extend(b"\0./0".map(|byte| [&keys[place][..], &[byte]].concat()));
         }
-        for start in &keys[1..] {
+        // In this order, the keys of a range follow its start without a gap.
+        keys.sort();
+        for (place, start) in keys.iter().enumerate().skip(1) {
             for end in &keys {
                 let topics = topics_of(start, end);
-                let mut watched = keys.iter().filter(|key| in_range(key, start, end));
+                let mut watched = keys[place..].iter().take_while(|key| in_range(key, start, end));
                 assert!(watched.all(|key| topics.matches_key(key)), "from {start:?} to {end:?}");
             }
         }

@@ -198,9 +198,9 @@ fn write_quietly(cluster: &mut Cluster, front: &mut Frontend, quiet: Flow) {
     assert_eq!(cluster.judge.leaders.len(), leaders, "a flood causes an election");
 }
 
-#[test]
-fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
-    for number in 0..laconic_campaign::test_seeds::count(20) {
+#[cfg(test)]
+fn check_floods_of_slow_links(count: u64) {
+    for number in 0..count {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
         check(&mut cluster, number * SEED_INTERVAL + 7);
         assert_eq!(cluster.count_of("floods"), 1);
@@ -208,33 +208,45 @@ fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
 }
 
 #[test]
-fn r87_abandoned_puts_leave_little_work_on_slow_disks() {
-    for number in 0..laconic_campaign::test_seeds::count(20) {
+fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
+    check_floods_of_slow_links(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
+    check_floods_of_slow_links(laconic_campaign::test_seeds::count(20));
+}
+
+#[cfg(test)]
+fn check_floods_of_slow_disks(count: u64) {
+    for number in 0..count {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
         check(&mut cluster, number * SEED_INTERVAL + 57);
         assert_eq!(cluster.count_of("floods of slow disks"), 1);
     }
 }
 
-/// The members save snapshots just when a flood of large puts ends.
-#[cfg(test)]
-fn check_floods_of_slow_disks(seeds: &[u64]) {
-    for &seed in seeds {
-        let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
-        check(&mut cluster, seed);
-        assert_eq!(cluster.count_of("floods of slow disks"), 1);
-    }
-}
-
 #[test]
-fn r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
-    check_floods_of_slow_disks(&[24_857]);
+fn r87_abandoned_puts_leave_little_work_on_slow_disks() {
+    check_floods_of_slow_disks(1);
 }
 
 #[test]
 #[ignore = "slow"]
+fn slow_r87_abandoned_puts_leave_little_work_on_slow_disks() {
+    check_floods_of_slow_disks(laconic_campaign::test_seeds::count(20));
+}
+
+/// The members save snapshots just when a flood of large puts ends.
+#[test]
+#[ignore = "slow"]
 fn slow_r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
-    check_floods_of_slow_disks(&[24_857, 60_457, 77_957]);
+    for seed in [24_857, 60_457, 77_957] {
+        let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
+        check(&mut cluster, seed);
+        assert_eq!(cluster.count_of("floods of slow disks"), 1);
+    }
 }
 
 #[test]

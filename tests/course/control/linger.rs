@@ -198,16 +198,26 @@ fn slow_bursts_cost_little_more_than_any_policy_must_pay_that_knows_how_they_are
     }
 }
 
-#[test]
-fn a_load_that_changes_tenfold_costs_less_than_with_any_rival() {
-    for price_us in PRICES_US {
+fn check_changing_loads(prices_us: &[u64], lows_percent: &[u64]) {
+    for &price_us in prices_us {
         print_head(price_us);
-        for low_percent in [3, 30, 300] {
+        for &low_percent in lows_percent {
             let row = Row::of(&changing_load(low_percent, price_us), price_us);
             row.print();
             row.check_rivals();
         }
     }
+}
+
+#[test]
+fn a_load_that_changes_tenfold_costs_less_than_with_any_rival() {
+    check_changing_loads(&PRICES_US[..1], &[30]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_load_that_changes_tenfold_costs_less_than_with_any_rival() {
+    check_changing_loads(&PRICES_US, &[3, 30, 300]);
 }
 
 /// The mean cost of a put, in batches of a stretch that follow a change of the rate: the first

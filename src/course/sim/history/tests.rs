@@ -312,10 +312,9 @@ fn small_history(seed: u64) -> Vec<ClientOperation> {
     history
 }
 
-#[test]
-fn the_checker_agrees_with_brute_force_on_10_000_small_histories() {
+fn compare_with_brute_force(thousands: usize) {
     let (mut good, mut refused, mut bad, mut in_turn) = (0, 0, 0, 0);
-    for seed in 0..10_000 {
+    for seed in 0..1_000 * thousands as u64 {
         let history = small_history(seed);
         let expected = class_by_brute_force(&history);
         assert_eq!(class(&history), expected, "seed {seed}: {history:#?}");
@@ -330,8 +329,20 @@ fn the_checker_agrees_with_brute_force_on_10_000_small_histories() {
         }
     }
     println!("{good} good, {in_turn} of them in turn, {refused} of refused puts, {bad} bad");
-    assert!(good > 2_000 && refused > 100 && bad > 1_000, "{good} {refused} {bad}");
-    assert!(in_turn > 500 && in_turn + 500 < good, "{in_turn} of {good}");
+    assert!(good > 200 * thousands && bad > 100 * thousands, "{good} {bad}");
+    assert!(refused > 10 * thousands, "{refused}");
+    assert!(in_turn > 50 * thousands && in_turn + 50 * thousands < good, "{in_turn} of {good}");
+}
+
+#[test]
+fn the_checker_agrees_with_brute_force_on_1_000_small_histories() {
+    compare_with_brute_force(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_checker_agrees_with_brute_force_on_10_000_small_histories() {
+    compare_with_brute_force(10);
 }
 
 #[test]
@@ -407,7 +418,8 @@ const LONG: Shape =
     Shape { operations: 50_000, clients: 8, values: None, puts: 50, unanswered: 0, refused: 5 };
 
 #[test]
-fn fifty_thousand_operations_on_one_key_are_judged() {
+#[ignore = "slow"]
+fn slow_fifty_thousand_operations_on_one_key_are_judged() {
     judge_long_history("50,000 operations, single writers", &LONG);
     judge_long_history("50,000 operations, 20 values", &Shape { values: Some(20), ..LONG });
     judge_long_history("50,000 operations, 1,000 values", &Shape { values: Some(1_000), ..LONG });

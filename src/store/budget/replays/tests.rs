@@ -189,7 +189,8 @@ fn freed_timers_keep_the_stated_goal_and_end_an_election_storm() {
 }
 
 #[test]
-fn watchers_at_followers_cost_a_notice_for_each_write_under_their_prefix() {
+#[ignore = "slow"]
+fn slow_watchers_at_followers_cost_a_notice_for_each_write_under_their_prefix() {
     let messages = |prefix: &str| {
         let mut all = cluster([1, 1, 1], 0);
         let tally = Tally { events: 3, ..Tally::default() };

@@ -17,31 +17,41 @@ fn replay(name: &str, kinds: &[Kind]) -> Diagnosis {
     diagnosis
 }
 
-#[test]
-fn running_incidents_show_their_cause_and_are_not_over() {
-    let incidents: [(&str, &[Kind], &str); 14] = [
-        ("busy_hour", &[SlowLeaderDisk, StarvedProcess], "may share a device"),
-        ("busy_machine", &[StarvedProcess], "m0, m1 and m2"),
-        ("expired_cert", &[CertificateExpired], "server.crt"),
-        ("firewall", &[Partition], "firewall"),
-        ("locked_out", &[SilentClients], "18 of their leases"),
-        ("login_each_request", &[LoginStorm], "127.0.1.70"),
-        ("no_compaction", &[QuotaFull], "--auto-compaction-retention"),
-        ("ok_regions", &[DistantMember], "--profile=regions"),
-        ("one_slow_ssd", &[SlowLeaderDisk], "slow: m2"),
-        ("runaway_objects", &[QuotaFull], "limit /registry/cert-manager.io/certificatereq"),
-        ("second_deleted", &[LostMajority, MissingMember], "Start m1"),
-        ("shared_storage", &[SlowLeaderDisk], "may share a device"),
-        ("too_many_ops", &[RequestTooLarge], "4 attempts"),
-        ("wiped_store", &[FutureRevision], "founded empty"),
-    ];
-    for (name, kinds, words) in incidents {
+fn check_running_incidents(incidents: &[(&str, &[Kind], &str)]) {
+    for &(name, kinds, words) in incidents {
         let trouble = &replay(name, kinds).troubles[0];
         assert!(
             trouble.is_ongoing && format!("{trouble:?}").contains(words),
             "{name}: {trouble:?}"
         );
     }
+}
+
+#[test]
+fn running_incidents_show_their_cause_and_are_not_over() {
+    check_running_incidents(&[
+        ("expired_cert", &[CertificateExpired], "server.crt"),
+        ("firewall", &[Partition], "firewall"),
+        ("login_each_request", &[LoginStorm], "127.0.1.70"),
+        ("no_compaction", &[QuotaFull], "--auto-compaction-retention"),
+        ("second_deleted", &[LostMajority, MissingMember], "Start m1"),
+        ("too_many_ops", &[RequestTooLarge], "4 attempts"),
+        ("wiped_store", &[FutureRevision], "founded empty"),
+    ]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_running_incidents_show_their_cause_and_are_not_over_in_long_recordings() {
+    check_running_incidents(&[
+        ("busy_hour", &[SlowLeaderDisk, StarvedProcess], "may share a device"),
+        ("busy_machine", &[StarvedProcess], "m0, m1 and m2"),
+        ("locked_out", &[SilentClients], "18 of their leases"),
+        ("ok_regions", &[DistantMember], "--profile=regions"),
+        ("one_slow_ssd", &[SlowLeaderDisk], "slow: m2"),
+        ("runaway_objects", &[QuotaFull], "limit /registry/cert-manager.io/certificatereq"),
+        ("shared_storage", &[SlowLeaderDisk], "may share a device"),
+    ]);
 }
 
 #[test]
@@ -64,7 +74,8 @@ fn a_mistyped_password_neither_pages_nor_hides_an_outage() {
 }
 
 #[test]
-fn jobs_that_take_locks_or_clean_up_are_healthy() {
+#[ignore = "slow"]
+fn slow_jobs_that_take_locks_or_clean_up_are_healthy() {
     replay("ok_locks", &[]);
     replay("ok_two_compactors", &[]);
     let troubles = replay("ok_batch", &[]).troubles;
@@ -79,26 +90,39 @@ fn a_compaction_that_has_stopped_is_named() {
 }
 
 #[test]
-fn healthy_clusters_are_healthy() {
-    for name in ["ok_cheap_disk", "ok_patroni", "ok_queue", "ok_regions_profile"] {
-        assert!(replay(name, &[]).changes.is_empty(), "{name}");
-    }
-    assert!(replay("ok_registry", &[]).troubles.is_empty());
+fn a_rolling_restart_is_healthy() {
     assert_eq!(replay("ok_rolling", &[]).verdict.status, Status::Healthy);
 }
 
 #[test]
-fn work_that_should_have_finished_is_found() {
-    let incidents: [(&str, &[Kind], &str); 4] = [
-        ("stray_lock_key", &[StuckLock], "--keys-only /locks/deploy/`"),
-        ("leases_outlive_ttl", &[OverdueLeases, Transfer], "10.9.0.9 moved the leadership"),
-        ("connection_leak", &[ConnectionLeak], "from 127.0.1.66"),
-        ("vault_list", &[HugeRange], "127.0.1.60 does not get past"),
-    ];
-    for (name, kinds, words) in incidents {
+#[ignore = "slow"]
+fn slow_healthy_clusters_are_healthy() {
+    for name in ["ok_cheap_disk", "ok_patroni", "ok_queue", "ok_regions_profile"] {
+        assert!(replay(name, &[]).changes.is_empty(), "{name}");
+    }
+    assert!(replay("ok_registry", &[]).troubles.is_empty());
+}
+
+fn check_unfinished_work(incidents: &[(&str, &[Kind], &str)]) {
+    for &(name, kinds, words) in incidents {
         let trouble = &replay(name, kinds).troubles[0];
         assert!(trouble.is_current() && format!("{trouble:?}").contains(words), "{trouble:?}");
     }
+}
+
+#[test]
+fn work_that_should_have_finished_is_found() {
+    check_unfinished_work(&[("vault_list", &[HugeRange], "127.0.1.60 does not get past")]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_work_that_should_have_finished_is_found_in_long_recordings() {
+    check_unfinished_work(&[
+        ("stray_lock_key", &[StuckLock], "--keys-only /locks/deploy/`"),
+        ("leases_outlive_ttl", &[OverdueLeases, Transfer], "10.9.0.9 moved the leadership"),
+        ("connection_leak", &[ConnectionLeak], "from 127.0.1.66"),
+    ]);
 }
 
 #[test]

@@ -97,19 +97,19 @@ fn slice(rank: u8, seconds: Range<u64>) -> Slice {
     slice
 }
 
-/// Asks the doctor about the last hour after each `pause`, and at last about the whole week.
-fn check_week(pause: u64) {
+/// Asks the doctor about the last hour after each `pause`, and at last about all the `days`.
+fn check_days(days: u64, pause: u64) {
     let mut histories = Vec::from_iter(ALL.map(|_| History::default()));
     let mut evidence = World::of(0, 0).evidence;
     let mut now = 0;
-    while now < 7 * DAY {
+    while now < days * DAY {
         let is_rolling = (21 * HOUR..21 * HOUR + 60).contains(&(now % DAY));
         let next = if is_rolling { now + 2 } else { (now + 1).next_multiple_of(STEP) };
         for rank in ALL.filter(|rank| !downtime(*rank, now).contains(&now)) {
             histories[usize::from(rank)].push(CompressedSlice::of(&slice(rank, now..next)));
         }
         now = next;
-        if now.is_multiple_of(pause) || now == 7 * DAY {
+        if now.is_multiple_of(pause) || now == days * DAY {
             for (member, history) in evidence.members.iter_mut().zip(&histories) {
                 member.slices =
                     history.since(Micros(0)).iter().map(CompressedSlice::unpack).collect();
@@ -122,19 +122,25 @@ fn check_week(pause: u64) {
             }
         }
     }
-    let week = diagnose(&evidence, Period::ALWAYS);
-    assert_eq!(week.verdict.status, Status::Healthy, "{:#?}", week.troubles);
-    let restarts = week.troubles.iter().find(|trouble| trouble.kind == Kind::Restart);
+    let whole = diagnose(&evidence, Period::ALWAYS);
+    assert_eq!(whole.verdict.status, Status::Healthy, "{:#?}", whole.troubles);
+    let restarts = whole.troubles.iter().find(|trouble| trouble.kind == Kind::Restart);
     assert_eq!(restarts.unwrap().members.len(), 3);
 }
 
 #[test]
-fn a_healthy_week_gives_no_warning() {
-    check_week(11 * HOUR);
+fn a_healthy_day_gives_no_warning() {
+    check_days(1, 11 * HOUR);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_healthy_week_gives_no_warning() {
+    check_days(7, 11 * HOUR);
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_a_healthy_week_gives_no_warning_at_any_time() {
-    check_week(5 * STEP);
+    check_days(7, 5 * STEP);
 }

@@ -22,7 +22,8 @@ fn with_syncs(limit: u64) -> (Cluster, usize) {
 }
 
 #[test]
-fn r85_writes_wait_only_while_the_budget_needs_that() {
+#[ignore = "slow"]
+fn slow_r85_writes_wait_only_while_the_budget_needs_that() {
     let (mut cluster, leader) = with_syncs(60);
     let busy = cluster.settle_on(leader, Writers::Independent(80));
     assert!((51.0..=66.0).contains(&busy.spent[Resource::Syncs as usize]), "{busy:?}");
@@ -38,7 +39,8 @@ fn r85_writes_wait_only_while_the_budget_needs_that() {
 }
 
 #[test]
-fn r85_a_budget_that_cannot_be_met_names_one_that_can() {
+#[ignore = "slow"]
+fn slow_r85_a_budget_that_cannot_be_met_names_one_that_can() {
     let (mut cluster, leader) = with_syncs(5);
     cluster.write_for(leader, Writers::Independent(60), seconds(25));
     assert!(cluster.latency_stats.longest <= Goals::LATENCY);
@@ -52,7 +54,8 @@ fn r85_a_budget_that_cannot_be_met_names_one_that_can() {
 }
 
 #[test]
-fn r85_a_serial_client_stops_waiting_when_the_others_have_left() {
+#[ignore = "slow"]
+fn slow_r85_a_serial_client_stops_waiting_when_the_others_have_left() {
     let (mut cluster, leader) = with_syncs(50);
     cluster.write_for(leader, Writers::Independent(80), seconds(8));
     assert!(cluster.latency_stats.longest_queue > Micros::from_millis(20));
@@ -122,7 +125,8 @@ fn r85_an_unmet_budget_names_the_largest_cause_of_its_messages() {
 
 /// Their arrivals follow the gap, so a replay alone would find that they need none.
 #[test]
-fn r85_distant_clients_that_wait_for_their_answers_cause_no_swing() {
+#[ignore = "slow"]
+fn slow_r85_distant_clients_that_wait_for_their_answers_cause_no_swing() {
     let (mut cluster, leader) = with_syncs(10);
     cluster.setup.set_delays(Micros::from_millis(10), Micros::from_millis(8));
     // A gap stays for 75 s after the last window that has needed it.

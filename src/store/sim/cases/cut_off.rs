@@ -1,13 +1,16 @@
 //! Members that lag, cannot reach their leader, or cannot use their disk.
 
 use laconic_mvcc::command::AuthChange;
-use laconic_mvcc::node::Node;
+use laconic_mvcc::node::{Node, Settings};
 use laconic_raft::Micros;
 
-use super::script::{MOMENT, apart, seconds, started};
+use super::script::{MOMENT, apart, seconds, started, started_with};
+use crate::case::scaled;
 use crate::cluster::Cluster;
 use crate::judge::Call;
 use crate::workload::{put, put_of};
+
+const PUT_BYTES: u64 = 200_000;
 
 /// The follower that is cut off asks for pre-votes, so the other follower makes inquiries.
 #[test]
@@ -64,9 +67,20 @@ impl Cluster {
     /// Puts 4 MB a second at `host` for `count` seconds, which fills a follower's window in two.
     /// Returns whether the member `watched` was left behind at any time.
     fn is_left_behind_under_load(&mut self, watched: usize, host: usize, count: u64) -> bool {
+        self.is_left_behind_under_puts(watched, host, count, PUT_BYTES)
+    }
+
+    /// The same with twenty puts a second of this many `bytes`.
+    fn is_left_behind_under_puts(
+        &mut self,
+        watched: usize,
+        host: usize,
+        count: u64,
+        bytes: u64,
+    ) -> bool {
         let mut was_left_behind = false;
         for _ in 0..20 * count {
-            self.ask(host, put_of(200_000));
+            self.ask(host, put_of(bytes));
             self.run_for(MOMENT);
             was_left_behind |= self.is_left_behind(watched);
         }
@@ -80,18 +94,28 @@ impl Cluster {
     }
 }
 
-#[test]
-fn r72_a_member_with_a_frozen_disk_is_left_behind_until_it_has_caught_up() {
+fn check_frozen_disks(change: fn(&mut Settings), bytes: u64) {
     for place in [0, 1] {
-        let (mut cluster, hosts @ [_, _, healthy]) = started();
+        let (mut cluster, hosts @ [_, _, healthy]) = started_with(0, change);
         let frozen = hosts[place];
         cluster.hosts[frozen].stalled_until = cluster.now + seconds(8);
-        assert!(!cluster.is_left_behind_under_load(frozen, healthy, 2));
-        assert!(cluster.is_left_behind_under_load(frozen, healthy, 3));
+        assert!(!cluster.is_left_behind_under_puts(frozen, healthy, 2, bytes));
+        assert!(cluster.is_left_behind_under_puts(frozen, healthy, 3, bytes));
 
         assert!(cluster.run_until(seconds(8), |it| !it.node(frozen).is_left_behind()));
         assert_eq!(cluster.node(frozen).state().index, cluster.judge.commit());
     }
+}
+
+#[test]
+fn r72_a_member_with_a_frozen_disk_is_left_behind_until_it_has_caught_up() {
+    check_frozen_disks(|settings| *settings = scaled(settings.clone(), 20), PUT_BYTES / 20);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r72_a_member_with_a_frozen_disk_is_left_behind_until_it_has_caught_up() {
+    check_frozen_disks(|_| {}, PUT_BYTES);
 }
 
 #[test]

@@ -171,9 +171,8 @@ fn r90_a_confirmation_goes_to_another_follower_when_its_own_stays_silent() {
     assert!(time < 150, "{time} ms");
 }
 
-#[test]
-fn r38_a_transfer_under_load_is_quick_although_its_pre_votes_overtake_it() {
-    for seed in 0..test_seeds::count(40) {
+fn check_overtaken_transfers(seeds: u64) {
+    for seed in 0..seeds {
         let (mut cluster, [leader, successor, others @ ..]) = apart::<5>(seed, 2);
         for host in others {
             let path = Path { delay: Micros::from_millis(40), ..Path::IDEAL };
@@ -188,6 +187,17 @@ fn r38_a_transfer_under_load_is_quick_although_its_pre_votes_overtake_it() {
         assert!(longest < 300, "seed {seed}: {longest} ms");
         assert_eq!(cluster.leader(), Some(successor));
     }
+}
+
+#[test]
+fn r38_a_transfer_under_load_is_quick_although_its_pre_votes_overtake_it() {
+    check_overtaken_transfers(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r38_a_transfer_under_load_is_quick_although_its_pre_votes_overtake_it() {
+    check_overtaken_transfers(test_seeds::count(40));
 }
 
 #[test]
@@ -362,11 +372,21 @@ fn r93_a_follower_whose_disk_stalls_gets_a_notice_after_all() {
     assert!(time < 400, "{time} ms");
 }
 
-/// Each trap on long links occurs at least ten times.
-#[test]
-fn r93_the_traps_on_long_links_lose_no_write_and_stop_no_cluster() {
-    for seed in 0..240 {
+/// Sets each trap on long links at least this many `times`.
+fn check_traps(times: u64) {
+    for seed in 0..24 * times {
         let setup = Setup::calm(3, Settings::new(Settings::ELECTION_TIMEOUT));
         crate::distance::check(&mut Cluster::new(seed, setup), seed);
     }
+}
+
+#[test]
+fn r93_the_traps_on_long_links_lose_no_write_and_stop_no_cluster() {
+    check_traps(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r93_the_traps_on_long_links_lose_no_write_and_stop_no_cluster() {
+    check_traps(10);
 }

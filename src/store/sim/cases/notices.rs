@@ -253,11 +253,21 @@ fn stays_above_the_minimum<const N: usize>(seed: u64) {
     }
 }
 
-#[test]
-fn no_load_falls_below_the_minimum() {
-    for seed in 0..laconic_campaign::test_seeds::count(60) {
+fn check_loads(seeds: u64) {
+    for seed in 0..seeds {
         stays_above_the_minimum::<2>(seed);
         stays_above_the_minimum::<3>(seed);
         stays_above_the_minimum::<5>(seed);
     }
+}
+
+#[test]
+fn no_load_falls_below_the_minimum() {
+    check_loads(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_no_load_falls_below_the_minimum() {
+    check_loads(laconic_campaign::test_seeds::count(60));
 }

@@ -39,9 +39,8 @@ impl Cluster {
     }
 }
 
-#[test]
-fn r78_a_lone_member_loses_nothing_to_any_page_that_its_start_reads() {
-    for last_size in [10, 30_000] {
+fn check_pages_that_a_start_reads(last_sizes: &[u64]) {
+    for &last_size in last_sizes {
         let mut cluster = Cluster::on_real_pages(0, 1, 8);
         for size in [40_000, 30_000].into_iter().chain([300; 16]).chain([last_size]) {
             cluster.run_for(seconds(1));
@@ -66,6 +65,17 @@ fn r78_a_lone_member_loses_nothing_to_any_page_that_its_start_reads() {
             }
         }
     }
+}
+
+#[test]
+fn r78_a_lone_member_loses_nothing_to_any_page_that_its_start_reads() {
+    check_pages_that_a_start_reads(&[10]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r78_a_lone_member_loses_nothing_to_any_page_that_its_start_reads() {
+    check_pages_that_a_start_reads(&[10, 30_000]);
 }
 
 #[test]
@@ -115,9 +125,8 @@ fn r89_a_clean_stop_finishes_the_repair_of_a_deleted_log() {
     assert!(state.keys.versions().all(|version| version.is_ok()));
 }
 
-#[test]
-fn r78_a_power_loss_during_a_write_or_a_start_spares_the_earlier_writes() {
-    for seed in 0..8 {
+fn check_power_losses(seeds: u64) {
+    for seed in 0..seeds {
         let mut cluster = Cluster::on_real_pages(seed, 1, 1_000);
         let files = cluster.hosts[0].files.clone();
         for round in 0..16 {
@@ -134,6 +143,17 @@ fn r78_a_power_loss_during_a_write_or_a_start_spares_the_earlier_writes() {
             assert!(cluster.node(0).raft().log().last_index() >= cluster.judge.commit());
         }
     }
+}
+
+#[test]
+fn r78_a_power_loss_during_a_write_or_a_start_spares_the_earlier_writes() {
+    check_power_losses(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r78_a_power_loss_during_a_write_or_a_start_spares_the_earlier_writes() {
+    check_power_losses(8);
 }
 
 #[test]

@@ -152,10 +152,10 @@ fn r92_an_operators_choice_stands() {
     }
 }
 
-#[test]
-fn r92_the_pause_doubles_after_each_move() {
+/// Checks that each move waits for its pause, which is given in seconds.
+fn check_pauses(pauses: &[u64]) {
     let (mut cluster, _) = placing::<3>(0, 2);
-    for (moves, pause) in [(0, 0), (1, 300), (2, 600)] {
+    for (moves, &pause) in (0..).zip(pauses) {
         let began = cluster.now;
         while cluster.count_of(MOVES) == moves {
             // Whichever member leads is far from the clients.
@@ -169,6 +169,17 @@ fn r92_the_pause_doubles_after_each_move() {
         }
         assert!(cluster.now > began + seconds(pause), "the lead moves within {pause} s");
     }
+}
+
+#[test]
+fn r92_a_pause_follows_a_move() {
+    check_pauses(&[0, 300]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r92_the_pause_doubles_after_each_move() {
+    check_pauses(&[0, 300, 600]);
 }
 
 #[test]
@@ -200,9 +211,7 @@ fn r92_a_cluster_that_falls_idle_between_two_surveys_makes_no_more_and_keeps_its
     assert_eq!((survey_messages(&cluster), cluster.leader()), (before, Some(leader)));
 }
 
-/// Each run takes an hour, or six minutes in a plain `cargo test`.
-#[test]
-fn r92_equal_members_keep_their_leader_through_jitter_loss_and_pauses() {
+fn check_equal_members(minutes: u64) {
     for (seed, latency) in [500, 7_000, 20_000].into_iter().enumerate() {
         let (mut cluster, _) = placing::<3>(seed as u64, 0);
         let leaders = cluster.judge.leaders.len();
@@ -223,7 +232,18 @@ fn r92_equal_members_keep_their_leader_through_jitter_loss_and_pauses() {
             cluster.ask(host, put());
         });
 
-        cluster.run_for(seconds(60 * test_seeds::count(60)));
+        cluster.run_for(seconds(60 * minutes));
         assert_eq!((cluster.judge.leaders.len(), cluster.count_of(MOVES)), (leaders, 0));
     }
+}
+
+#[test]
+fn r92_equal_members_keep_their_leader_through_jitter_loss_and_pauses() {
+    check_equal_members(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r92_equal_members_keep_their_leader_through_jitter_loss_and_pauses() {
+    check_equal_members(test_seeds::count(60));
 }

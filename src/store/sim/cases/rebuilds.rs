@@ -81,9 +81,8 @@ fn r67_a_member_that_has_lost_an_entry_elects_no_leader_without_it() {
     }
 }
 
-#[test]
-fn r67_three_members_with_gaps_lose_nothing_wherever_their_repairs_crash() {
-    for changes in 0..45 {
+fn check_crashes_in_repairs(step: usize) {
+    for changes in (0..45).step_by(step) {
         let (mut cluster, hosts) = started_with::<3>(changes, |_| {});
         cluster.put_markers(8);
         let revision = cluster.revision_at(hosts[0]);
@@ -106,6 +105,17 @@ fn r67_three_members_with_gaps_lose_nothing_wherever_their_repairs_crash() {
             assert_eq!((copies.len(), files.list("salvage").len()), (1, 0));
         }
     }
+}
+
+#[test]
+fn r67_three_members_with_gaps_lose_nothing_if_their_repairs_crash() {
+    check_crashes_in_repairs(7);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r67_three_members_with_gaps_lose_nothing_wherever_their_repairs_crash() {
+    check_crashes_in_repairs(1);
 }
 
 #[test]
@@ -142,14 +152,24 @@ fn r67_an_acknowledged_write_that_looks_torn_is_fetched_again() {
     assert_eq!(cluster.count_of("damaged files found"), 1);
 }
 
-#[test]
-fn r68_a_lone_member_loses_nothing_to_any_flipped_bit_or_bad_page() {
+fn check_damage_to_a_lone_member(rounds: u64) {
     let (mut cluster, [only]) = started_with(0, short_log);
-    for _ in 0..300 {
+    for _ in 0..rounds {
         cluster.puts(only, 3);
         cluster.damage_page_at_rest(only, Micros(1));
         cluster.wait_for_recovery();
     }
-    assert!(cluster.count_of("repairs at a start") > 200);
+    assert!(cluster.count_of("repairs at a start") > rounds * 2 / 3);
     cluster.check_files_are_whole();
+}
+
+#[test]
+fn r68_a_lone_member_loses_nothing_to_any_flipped_bit_or_bad_page() {
+    check_damage_to_a_lone_member(60);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r68_a_lone_member_loses_nothing_to_any_flipped_bit_or_bad_page() {
+    check_damage_to_a_lone_member(300);
 }

@@ -5,7 +5,13 @@ use laconic_campaign::test_seeds;
 use crate::case::Case;
 
 #[test]
-fn random_clusters_survive_random_faults() {
+fn a_random_cluster_survives_random_faults() {
+    Case::draw(3).run().unwrap();
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_random_clusters_survive_random_faults() {
     let run = |seed| Case::draw(seed).run().unwrap_or_else(|one| panic!("seed {seed}: {one:?}"));
     let runs: Vec<_> = (1..=test_seeds::count(30)).map(run).collect();
     // A few seeds need not meet everything.

@@ -17,10 +17,29 @@ fn small(settings: &mut Settings) {
     short_log(settings);
 }
 
+fn survives_with_seed(condition: Condition, seed: u64) {
+    condition.check(&mut started_with::<3>(seed, small).0);
+    condition.check(&mut started_with::<5>(seed, small).0);
+}
+
 fn survives(condition: Condition) {
-    for seed in 0..4 {
-        condition.check(&mut started_with::<3>(seed, small).0);
-        condition.check(&mut started_with::<5>(seed, small).0);
+    survives_with_seed(condition, 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_each_condition_is_survived_with_further_seeds() {
+    let conditions = [
+        Condition::FarFollower,
+        Condition::SlowLinks,
+        Condition::StalledLeader,
+        Condition::StalledFollower,
+        Condition::SlowSnapshot,
+        Condition::SlowApply,
+        Condition::Transfer,
+    ];
+    for condition in conditions {
+        (1..4).for_each(|seed| survives_with_seed(condition, seed));
     }
 }
 

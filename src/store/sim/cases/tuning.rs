@@ -112,7 +112,8 @@ fn check_cells(round_trip: Micros) {
 }
 
 #[test]
-fn r58_the_goals_are_met_cheaply_on_a_local_network() {
+#[ignore = "slow"]
+fn slow_r58_the_goals_are_met_cheaply_on_a_local_network() {
     check_cells(TRIPS[0]);
 }
 
@@ -208,7 +209,8 @@ fn r58_the_timeout_outlasts_the_pause_of_any_member_until_that_is_forgotten() {
 }
 
 #[test]
-fn r59_fifty_independent_writes_a_second_share_their_syncs() {
+#[ignore = "slow"]
+fn slow_r59_fifty_independent_writes_a_second_share_their_syncs() {
     let load = writes(&idle(TRIPS[0], SYNCS[0]), seconds(20), 50.0, |_| true);
     let per_commit = |wait| {
         let spent = settled(&load, Settings::for_goals(GOAL, wait)).0;

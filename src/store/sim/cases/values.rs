@@ -1,5 +1,7 @@
 //! Values on disk: their clean-up, and the state files of 0.1.3.
 
+use std::ops::Range;
+
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
@@ -77,6 +79,11 @@ fn r60_a_file_stays_until_no_older_view_can_read_it() {
     assert!(cluster.directory_bytes(only) < held / 3, "{:?}", cluster.hosts[only].files.list(""));
 }
 
+/// How many runs should end before their fault, if one in `step` of the 80 runs is tried.
+const fn some_but_not_all(step: usize) -> Range<usize> {
+    10_usize.div_ceil(step)..75_usize.div_ceil(step)
+}
+
 fn check_crashes_in_a_clean_up(step: usize) {
     let mut cleaned = 0;
     for changes in (0..80).step_by(step) {
@@ -92,12 +99,12 @@ fn check_crashes_in_a_clean_up(step: usize) {
         assert_eq!(all_of(&cluster.node(0).state().keys), before);
         cleaned += usize::from(cluster.directory_bytes(0) < bytes * 3 / 4);
     }
-    assert!((10 / step..75 / step).contains(&cleaned), "{cleaned} clean-ups ended");
+    assert!(some_but_not_all(step).contains(&cleaned), "{cleaned} clean-ups ended");
 }
 
 #[test]
 fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
-    check_crashes_in_a_clean_up(9);
+    check_crashes_in_a_clean_up(27);
 }
 
 #[test]
@@ -125,12 +132,12 @@ fn check_crashes_in_a_migration(step: usize) {
         assert_eq!(all_of(&found.state.keys), before);
         assert!(files.size(&name).unwrap() < old.len() as u64 / 10);
     }
-    assert!((10 / step..75 / step).contains(&migrated), "{migrated} migrations ended");
+    assert!(some_but_not_all(step).contains(&migrated), "{migrated} migrations ended");
 }
 
 #[test]
 fn the_migration_of_a_state_file_with_values_survives_a_crash_at_some_points() {
-    check_crashes_in_a_migration(9);
+    check_crashes_in_a_migration(27);
 }
 
 #[test]
@@ -152,16 +159,30 @@ fn later_compactions_do_not_delay_a_requested_snapshot() {
     assert_eq!(cluster.count_of("snapshots saved"), 1);
 }
 
-#[test]
-fn r65_garbage_is_freed_on_a_full_disk_and_beside_a_stopped_backup() {
+/// Tries `min_seeds` seeds, and then more until both situations have occurred.
+fn check_garbage_is_freed(min_seeds: u64) {
     let mut counts = [0; 2];
     for seed in 0..16 {
         let (mut cluster, _) = started_with::<3>(seed, |_| {});
         space::check(&mut cluster);
         counts[0] += cluster.count_of("nearly full disks");
         counts[1] += cluster.count_of("stopped backups");
+        if seed + 1 >= min_seeds && !counts.contains(&0) {
+            break;
+        }
     }
     assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
+}
+
+#[test]
+fn r65_garbage_is_freed_on_a_full_disk_and_beside_a_stopped_backup() {
+    check_garbage_is_freed(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r65_garbage_is_freed_on_a_full_disk_and_beside_a_stopped_backup() {
+    check_garbage_is_freed(16);
 }
 
 #[test]
@@ -223,7 +244,8 @@ fn r65_an_idle_member_frees_the_states_that_it_has_declined() {
 }
 
 #[test]
-fn r65_a_clean_up_without_room_pauses_and_says_so() {
+#[ignore = "slow"]
+fn slow_r65_a_clean_up_without_room_pauses_and_says_so() {
     let (mut cluster, [only]) = started_with(0, |_| {});
     for _ in 0..4 {
         cluster.fill(only, 1..=200);

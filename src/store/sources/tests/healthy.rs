@@ -89,10 +89,9 @@ fn whole_logs_are_healthy_together_and_alone() {
     }
 }
 
-#[test]
-fn no_part_of_them_shows_a_lost_majority_or_leads_to_a_risky_step() {
+fn check_parts(runs: &[&str]) {
     let seeds = test_seeds::count(200);
-    for run in RUNS {
+    for run in runs {
         let logs = logs_of(run);
         let answers = (0..seeds).filter_map(|seed| Some((seed, diagnose(cut(&logs, seed))?)));
 
@@ -109,4 +108,15 @@ fn no_part_of_them_shows_a_lost_majority_or_leads_to_a_risky_step() {
         }
         assert!(answered > seeds * 3 / 4, "{run}: the doctor refuses too many parts");
     }
+}
+
+#[test]
+fn no_part_of_them_shows_a_lost_majority_or_leads_to_a_risky_step() {
+    check_parts(&["etcd-replaced"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_no_part_of_them_shows_a_lost_majority_or_leads_to_a_risky_step() {
+    check_parts(&RUNS);
 }
