@@ -273,6 +273,8 @@ fn busy_scenario() -> Scenario {
 
 /// Waits until the puts are under way, and kills the leader without warning.
 fn kill_the_leader(out: &Path, pids: &Path) -> u8 {
+    // Reading five boxes is costly, and no put is sent before this time.
+    std::thread::sleep(Duration::from_micros(busy_scenario().start_wait.0));
     let start = Instant::now();
     let led_by = |path: PathBuf| {
         let read = read_box(&path).ok()?;
@@ -294,7 +296,8 @@ fn kill_the_leader(out: &Path, pids: &Path) -> u8 {
 }
 
 #[test]
-fn a_kept_real_run_has_boxes_that_agree_with_its_records_and_outlive_sigkill() {
+#[ignore = "slow"]
+fn slow_a_kept_real_run_has_boxes_that_agree_with_its_records_and_outlive_sigkill() {
     let bench = tempfile::tempdir().unwrap();
     let (out, pids) = (bench.path().join("out"), bench.path().to_owned());
     let program = bench.path().join("program");

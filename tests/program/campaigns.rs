@@ -10,12 +10,23 @@ fn results(done: &Done) -> Vec<&str> {
     done.out.lines().filter(|line| !line.ends_with("runs per second")).collect()
 }
 
-#[test]
-fn a_store_campaign_saves_its_results() {
+fn check_results_are_saved(subject: &str) -> Done {
     let workdir = Workdir::new();
-    let whole = workdir.run("campaign --store --seeds 1..2 -o found.jsonl");
-    assert_eq!(results(&whole).last(), Some(&"1 runs good, 0 wrong"));
+    let whole = workdir.run(&format!("campaign {subject} --seeds 1..2 -o found.jsonl"));
     assert_eq!(results(&workdir.run("campaign merge found.jsonl")), results(&whole));
+    whole
+}
+
+#[test]
+fn a_campaign_saves_its_results() {
+    assert!(check_results_are_saved("").out.contains("\n1 runs good, 0 wrong;"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_store_campaign_saves_its_results() {
+    let whole = check_results_are_saved("--store");
+    assert_eq!(results(&whole).last(), Some(&"1 runs good, 0 wrong"));
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn first_line(workdir: &Workdir, words: &str) -> (String, Done) {
 
 /// Does a run whose records are kept in `run`.
 fn keep_run(workdir: &Workdir) {
-    assert_eq!(workdir.run("sim simple-2 --seed 1 --out run").status, 0);
+    assert_eq!(workdir.run("sim simple-2 --seed 1 --set requests=150 --out run").status, 0);
 }
 
 /// The keys that `sim --help` documents, with the parts of `messages`.
@@ -60,7 +60,7 @@ const KEYS: [&str; 26] = [
 
 /// A scenario that every cluster fails: it demands more messages than there are.
 fn too_loud() -> &'static str {
-    r#"{"lifetime": 5, "replicas": 3, "requests": 19000, "mix": 0, "seed": 5, "tests": {
+    r#"{"lifetime": 5, "replicas": 3, "requests": 200, "mix": 0, "seed": 5, "tests": {
         "maximum_appends_batched_fraction": 0, "benchmarks": {"total_msgs": [1, 2, 3],
         "failures": [1, 2, 3], "duplicates": [1, 2, 3], "median_latency": [1, 2, 3]}}}"#
 }
@@ -272,9 +272,8 @@ fn a_record_file_that_is_missing_is_named_by_every_reader() {
 #[test]
 fn written_files_are_named_with_how_to_open_them() {
     let workdir = Workdir::new();
-    let done = workdir
-        .run("sim simple-1 --seed 1 --set requests=0 --out run --report r.html --trace t.json");
-    let wanted = "Written: run (next: laconic budget run)\nWritten: r.html (open it in a browser)\n\
+    let done = workdir.run("sim simple-1 --seed 1 --set requests=0 --out run --trace t.json");
+    let wanted = "Written: run (next: laconic budget run)\n\
                   Written: t.json (open it at https://ui.perfetto.dev)\n";
     assert!(done.out.ends_with(wanted), "{}", done.out);
     assert!(!workdir.run("sim simple-1 --seed 1").out.contains("Written"));
@@ -283,6 +282,17 @@ fn written_files_are_named_with_how_to_open_them() {
     let wanted = "Written: many, 2 directories (next: laconic budget DIR)";
     assert_eq!(several.lines().last(), Some(wanted));
     assert_eq!(workdir.run("budget run -o b.txt --seeds 0").out, "Written: b.txt\n");
+}
+
+/// `--report` searches for advice.
+#[test]
+#[ignore = "slow"]
+fn slow_a_written_page_is_named_with_how_to_open_it() {
+    let done = Workdir::new()
+        .run("sim simple-1 --seed 1 --set requests=0 --out run --report r.html --trace t.json");
+    let wanted = "Written: run (next: laconic budget run)\nWritten: r.html (open it in a browser)\n\
+                  Written: t.json (open it at https://ui.perfetto.dev)\n";
+    assert!(done.out.ends_with(wanted), "{}", done.out);
 }
 
 #[test]
@@ -489,16 +499,19 @@ fn a_report_fits_a_terminal_and_says_what_happened() {
     let is_plain = |line: &str| line.trim_end_matches('\u{2588}').replace("µs", "us").is_ascii();
     let long = done.out.lines().find(|line| line.chars().count() > WIDTH || !is_plain(line));
     assert_eq!(long, None);
-    let other = workdir.run("sim all --repeat 2 --seed 1");
-    let long = other.out.lines().find(|line| line.chars().count() > WIDTH);
-    assert_eq!(long, None);
 }
 
 #[test]
-fn a_reader_who_has_seen_enough_ends_the_program_quietly() {
+#[ignore = "slow"]
+fn slow_a_series_of_all_scenarios_fits_a_terminal() {
+    let done = Workdir::new().run("sim all --repeat 2 --seed 1");
+    assert_eq!(done.out.lines().find(|line| line.chars().count() > WIDTH), None);
+}
+
+fn check_early_reader(commands: &[&str]) {
     let workdir = Workdir::new();
     keep_run(&workdir);
-    for words in ["sim all --seed 1", "sim simple-2 --repeat 50 --seed 1", "records run"] {
+    for words in commands {
         let (line, done) = first_line(&workdir, words);
         assert!(!line.is_empty(), "{words}");
         assert_eq!((done.status, done.err.as_str()), (0, ""), "{words}");
@@ -506,15 +519,37 @@ fn a_reader_who_has_seen_enough_ends_the_program_quietly() {
 }
 
 #[test]
-fn repeat_prints_in_the_order_of_seeds_and_twice_the_same() {
+fn a_reader_who_has_seen_enough_ends_the_program_quietly() {
+    check_early_reader(&["sim simple-2 --repeat 3 --seed 1", "records run"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_reader_who_has_seen_enough_ends_a_long_series_quietly() {
+    check_early_reader(&["sim all --seed 1", "sim simple-2 --repeat 50 --seed 1"]);
+}
+
+fn check_repeat(count: usize) {
     let workdir = Workdir::new();
-    let first = workdir.run("sim crash-3 --repeat 12 --seed 90");
+    let words = format!("sim crash-3 --repeat {count} --seed 90");
+    let first = workdir.run(&words);
     let seeds: Vec<&str> =
         first.out.lines().filter(|line| line.starts_with("seed ")).map(|l| &l[..8]).collect();
-    let wanted: Vec<String> = (90..102).map(|seed| format!("seed {seed:<3}")).collect();
+    let wanted: Vec<String> = (90..90 + count).map(|seed| format!("seed {seed:<3}")).collect();
     assert_eq!(seeds, wanted);
-    assert_eq!(first.out, workdir.run("sim crash-3 --repeat 12 --seed 90").out);
-    assert_eq!(first.out.lines().last(), Some("Passed 12 out of 12 runs"));
+    assert_eq!(first.out, workdir.run(&words).out);
+    assert_eq!(first.out.lines().last(), Some(&*format!("Passed {count} out of {count} runs")));
+}
+
+#[test]
+fn repeat_prints_in_the_order_of_seeds_and_twice_the_same() {
+    check_repeat(3);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_twelve_runs_are_printed_in_the_order_of_seeds() {
+    check_repeat(12);
 }
 
 #[test]
@@ -560,6 +595,7 @@ fn all_prints_a_line_for_each_of_the_seventeen_and_how_many_passed() {
     let lines: Vec<&str> = done.out.lines().collect();
     assert_eq!(lines.len(), 18, "{}", done.out);
     assert!(lines[..17].iter().all(|line| line.contains(" PASS  tiers: ")), "{}", done.out);
+    assert!(lines.iter().all(|line| line.chars().count() <= WIDTH), "{}", done.out);
     assert_eq!(lines[17], "Passed 17 out of 17 tests");
 }
 

@@ -219,8 +219,8 @@ fn when_a_kill_falls_due_in_the_same_bunch_as_a_request_to_the_leader_that_reque
     assert!(lost >= 15, "two a run are normal in crash-4, {lost} in ten");
 }
 
-#[test]
-fn unread_messages_of_a_killed_replica_are_not_counted() {
+/// Returns how many messages of the killed replica were unread.
+fn check_unread_messages_are_not_counted(seed: u64) -> u64 {
     let mut scenario = Scenario::load("crash-3").unwrap();
     scenario.lifetime = Micros::from_seconds(12);
     scenario.requests = 6_000;
@@ -228,22 +228,31 @@ fn unread_messages_of_a_killed_replica_are_not_counted() {
     // The simulator is slow, so that datagrams wait for it.
     let mut delays = Delays::embedded();
     delays.simulator_handling_us = Quantiles::of(vec![300]);
-    let mut unread = 0;
-    for seed in 1..=10 {
-        let options = VirtualOptions { delays: delays.clone(), ..options(seed) };
-        let run = run_virtual(&scenario, &options);
-        let counted: u64 = run.balances.iter().map(|balance| balance.counted).sum();
-        assert_eq!(counted, run.conclusion.counts.messages, "seed {seed}");
-        assert!(run.balances.iter().all(|balance| balance.is_even()), "{:?}", run.balances);
-        let mut killed = run.records.iter().filter_map(|record| match record.fact {
-            Fact::Killed { member, by_itself: false } => Some((member, record.at)),
-            _ => None,
-        });
-        let (member, at) = killed.next().expect("a kill");
-        let read = read_in_order(&run.records);
-        assert!(read.iter().all(|(read_at, from, _)| *from != member || *read_at <= at));
-        unread += run.balances[member.rank()].unread;
-    }
+    let options = VirtualOptions { delays, ..options(seed) };
+    let run = run_virtual(&scenario, &options);
+    let counted: u64 = run.balances.iter().map(|balance| balance.counted).sum();
+    assert_eq!(counted, run.conclusion.counts.messages, "seed {seed}");
+    assert!(run.balances.iter().all(|balance| balance.is_even()), "{:?}", run.balances);
+    let mut killed = run.records.iter().filter_map(|record| match record.fact {
+        Fact::Killed { member, by_itself: false } => Some((member, record.at)),
+        _ => None,
+    });
+    let (member, at) = killed.next().expect("a kill");
+    let read = read_in_order(&run.records);
+    assert!(read.iter().all(|(read_at, from, _)| *from != member || *read_at <= at));
+    run.balances[member.rank()].unread
+}
+
+#[test]
+fn unread_messages_of_a_killed_replica_are_not_counted() {
+    let has_unread = |seed| check_unread_messages_are_not_counted(seed) > 0;
+    assert!((1..=10).any(has_unread), "no replica was killed with anything unread");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_unread_messages_of_a_killed_replica_are_not_counted_on_ten_seeds() {
+    let unread: u64 = (1..=10).map(check_unread_messages_are_not_counted).sum();
     assert!(unread > 0, "no replica was killed with anything unread");
 }
 

@@ -9,7 +9,7 @@ use laconic::recorder::read_box;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 
-use crate::workdir::{Done, PROGRAM, Workdir, wait_until};
+use crate::workdir::{Done, PROGRAM, Workdir, wait_idly_until, wait_until};
 
 #[test]
 fn a_directory_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
@@ -188,7 +188,7 @@ fn under_way(workdir: &Workdir, words: &str) -> Child {
     let mut command = workdir.command(&words);
     let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let told = workdir.path().join("run/boxes/0000.box");
-    wait_until("the run", || read_box(&told).is_ok_and(|found| found.records.len() > 100));
+    wait_idly_until("the run", || read_box(&told).is_ok_and(|found| found.records.len() > 100));
     run
 }
 
@@ -218,10 +218,10 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
     }
 }
 
-/// The simulator is gone, so it can neither end the replicas nor say how the run ended.
+/// The simulator is gone, so it can neither end the replicas nor say how the run ended. Returns
+/// the directory with what is left of the run.
 #[cfg(target_os = "linux")]
-#[test]
-fn after_sigkill_of_the_simulator_its_replicas_end_and_the_directory_is_read() {
+fn check_sigkill_of_the_simulator() -> Workdir {
     let workdir = Workdir::new();
     let mut run = under_way(&workdir, "");
     let replicas = children_of(run.id());
@@ -249,14 +249,28 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_directory_is_read() {
         let fine = read.status == 0 || read.status == 2 && read.err.contains(lacks);
         assert!(fine && read.out.len() > 50, "{words}: {read:?}");
     }
-    let verified = workdir.run("budget run --verify --seeds 1 --full");
-    assert!(verified.out.contains("Verified by rerun"), "{verified:?}");
     let read = workdir.run("budget run --seeds 0");
     assert_eq!(read.status, 2, "{read:?}");
     assert!(read.err.contains("run.json: the run was killed"), "{read:?}");
     assert!(read.out.contains("Messages by type and cause"), "{read:?}");
     // Messages sent after the simulator's last record are not an accounting error.
     assert!(!read.out.contains("do not match"), "{read:?}");
+    workdir
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn after_sigkill_of_the_simulator_its_replicas_end_and_the_directory_is_read() {
+    check_sigkill_of_the_simulator();
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "slow"]
+fn slow_after_sigkill_of_the_simulator_the_findings_can_be_verified() {
+    let workdir = check_sigkill_of_the_simulator();
+    let verified = workdir.run("budget run --verify --seeds 1 --full");
+    assert!(verified.out.contains("Verified by rerun"), "{verified:?}");
 }
 
 /// The number of campaigns that the run's replicas have begun, by their black boxes.
@@ -356,7 +370,8 @@ fn a_file_size_limit_is_an_error_and_not_a_crash() {
 
 /// Each run that exceeded its budget is named, with its value.
 #[test]
-fn a_campaign_says_which_seed_exceeded_what() {
+#[ignore = "slow"]
+fn slow_a_campaign_says_which_seed_exceeded_what() {
     let workdir = Workdir::new();
     workdir.write("tight.toml", "base = \"course\"\n[budget]\nmessages_per_commit = 2.8\n");
     let done = workdir.run("sim simple-2 --seed 1 --repeat 10 --profile tight.toml");

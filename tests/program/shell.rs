@@ -40,9 +40,9 @@ fn the_manual_has_a_page_a_command_with_its_flags() {
     workdir.run("man file").assert_refused(4, &["laconic: file: ", "exists"]);
 }
 
-/// A program takes the place of the user's browser: it notes which page it is given.
-#[test]
-fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
+/// A program takes the place of the user's browser: it notes which page it is given. The `command`
+/// ends with the flag that names the page.
+fn check_page_opens(command: &str) {
     let workdir = Workdir::new();
     let name = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
     let opener = format!("bin/{name}");
@@ -60,21 +60,30 @@ fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
         fs::remove_file(&file).unwrap();
         text
     };
-    let done =
-        run("sim simple-1 --seed 1 --set requests=0 --out run --report page.html --open", "bin");
+    assert_eq!(workdir.run("sim simple-1 --seed 1 --set requests=0 --out run").status, 0);
+    let done = run(&format!("{command} page.html --open"), "bin");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     assert_eq!(opened(), "page.html\n");
-    let done = run("budget run --format html --output other.html --open --seeds 0", "bin");
-    assert_eq!((done.status, done.err.as_str()), (0, ""));
-    assert_eq!(opened(), "other.html\n");
 
-    let done = run("sim simple-1 --seed 1 --set requests=0 --report none.html --open", "");
+    let done = run(&format!("{command} none.html --open"), "");
     assert_eq!((done.status, done.err.lines().count()), (0, 1), "{done:?}");
     let line = format!(
         "laconic: --open: {name}: No such file or directory (os error 2); the page is none.html\n"
     );
     assert_eq!(done.err, line);
     assert!(workdir.path().join("none.html").exists());
+}
+
+#[test]
+fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
+    check_page_opens("budget run --seeds 0 --format html --output");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_page_of_a_simulation_opens_too() {
+    // `--report` searches for advice.
+    check_page_opens("sim simple-1 --seed 1 --set requests=0 --report");
 }
 
 /// The progress bar is shown on a terminal, and nowhere else.
@@ -86,7 +95,7 @@ fn a_terminal_shows_how_many_of_the_runs_are_over() {
     unlockpt(&user).unwrap();
     let name = ptsname(&user, Vec::new()).unwrap().into_string().unwrap();
     let terminal = OpenOptions::new().read(true).write(true).open(name).unwrap();
-    let mut command = workdir.command("sim simple-1 --repeat 100 --seed 1");
+    let mut command = workdir.command("sim simple-1 --repeat 10 --set requests=50 --seed 1");
     command.stdout(Stdio::piped()).stderr(Stdio::from(OwnedFd::from(terminal)));
     let child = command.spawn().unwrap();
     // Dropping the command closes this process's last copy of the terminal.
@@ -100,9 +109,9 @@ fn a_terminal_shows_how_many_of_the_runs_are_over() {
     let output = child.wait_with_output().unwrap();
     let out = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{out}");
-    assert!(out.ends_with("out of 100 runs\n") && !out.contains("left"), "{out}");
+    assert!(out.ends_with("out of 10 runs\n") && !out.contains("left"), "{out}");
     let seen = reader.join().unwrap();
-    assert!(seen.contains("/100 runs, "), "{seen:?}");
+    assert!(seen.contains("/10 runs, "), "{seen:?}");
     assert_eq!(workdir.run("sim simple-1 --repeat 3 --seed 1").err, "");
 }
 
@@ -188,11 +197,21 @@ fn files_are_read_as_people_type_and_save_them() {
         .assert_refused(2, &["mine.toml:2: linger_us takes microseconds: 2000"]);
 }
 
-#[test]
-fn without_requests_an_idle_cluster_shows_what_it_says() {
+fn check_idle_cluster(flags: &str) {
     let workdir = Workdir::new();
     workdir.write("idle.json", scenario_with(r#""lifetime": 10, "replicas": 5, "requests": 0"#));
-    let done = workdir.run("sim idle.json --seed 1 --report idle.html");
+    let done = workdir.run(&format!("sim idle.json --seed 1 {flags}"));
     assert_eq!((done.status, done.err.as_str()), (0, ""), "{}", done.out);
     assert!(done.out.contains("Idle messages per second"), "{}", done.out);
+}
+
+#[test]
+fn without_requests_an_idle_cluster_shows_what_it_says() {
+    check_idle_cluster("");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_without_requests_an_idle_cluster_gets_a_page() {
+    check_idle_cluster("--report idle.html");
 }

@@ -189,7 +189,8 @@ fn with_all_in_the_sample_spans_and_records_tell_the_same() {
 }
 
 #[test]
-fn a_sampled_request_is_whole_and_others_leave_nothing() {
+#[ignore = "slow"]
+fn slow_a_sampled_request_is_whole_and_others_leave_nothing() {
     // Everyone hears heartbeats, and so of the last commits too.
     let run = Run::with("1/3", "fast");
     let is_sampled = |mid: &str| request_id(mid).is_multiple_of(3);
@@ -243,7 +244,8 @@ fn a_sampled_request_is_whole_and_others_leave_nothing() {
 }
 
 #[test]
-fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
+#[ignore = "slow"]
+fn slow_a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
     let run = Run::with("1", "course");
     let directory = run.directory.path();
     // The election decides which replicas form the quorum. The others may see few requests.

@@ -19,7 +19,7 @@ fn laconic(directory: &Path, words: &str) -> Output {
     let mut command = Command::new(PROGRAM);
     // Replicas of real runs also write spans.
     command.env("LACONIC_SPANS", "1");
-    command.args(words.split(' ')).current_dir(directory).output().unwrap()
+    command.args(words.split_whitespace()).current_dir(directory).output().unwrap()
 }
 
 /// The `name` of a row or a counter, without the replica's ID that it may begin with.
@@ -347,17 +347,17 @@ struct Followed {
     by_followers: u64,
 }
 
-#[test]
-fn a_quiet_run_is_all_arrows_that_arrive_and_every_put_can_be_followed() {
+fn check_quiet_run(requests: u64) {
+    let run = format!("simple-2 --seed 3 --set requests={requests}");
     // When this run ends, no message is under way. With `quiet` every batch goes along a chain.
-    let kept = Kept::of("simple-2 --seed 3 --profile quiet");
+    let kept = Kept::of(&format!("{run} --profile quiet"));
     kept.assert_accounts();
     let trace = &kept.trace;
     let whole = BTreeMap::from([("handling", kept.counts["messages"].as_u64().unwrap())]);
     assert_eq!(trace.ends_of("message"), whole);
-    let direct = Kept::of("simple-2 --seed 3 --profile fast");
+    let direct = Kept::of(&format!("{run} --profile fast"));
     for followed in [trace.follow_puts(2, 2), direct.trace.follow_puts(2, 1)] {
-        assert!(followed.puts >= 300, "{followed:?}");
+        assert!(followed.puts >= requests * 3 / 5, "{followed:?}");
         assert_eq!([followed.back, followed.to_followers], [followed.puts; 2], "{followed:?}");
         // Sometimes a later batch is acknowledged first.
         assert!(followed.by_followers * 20 > followed.puts * 19, "{followed:?}");
@@ -392,15 +392,25 @@ fn a_quiet_run_is_all_arrows_that_arrive_and_every_put_can_be_followed() {
 }
 
 #[test]
-fn a_controllers_decision_is_a_counter_of_its_replica_and_a_moment_with_the_reason() {
-    let kept = Kept::of("simple-2 --seed 1 --profile adaptive");
+fn a_quiet_run_is_all_arrows_that_arrive_and_every_put_can_be_followed() {
+    check_quiet_run(60);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_every_put_of_a_long_quiet_run_can_be_followed() {
+    check_quiet_run(500);
+}
+
+fn check_decisions(requests: usize) {
+    let kept = Kept::of(&format!("simple-2 --seed 1 --profile adaptive --set requests={requests}"));
     kept.assert_accounts();
     let lines = laconic(kept.directory.path(), "records run --text").stdout;
     let lines = String::from_utf8(lines).unwrap();
     // "turns linger_us from 0 to 187: arrivals, 500"
     let turned: Vec<&str> =
         lines.lines().filter_map(|line| line.split_once("turns ")).map(|it| it.1).collect();
-    assert!(turned.len() > 20, "{lines}");
+    assert!(turned.len() > requests / 25, "{lines}");
     for told in &turned {
         let told = told.rsplit_once(", ").unwrap().0.replacen(" from ", " ", 1);
         assert!(kept.trace.moments.contains(&told), "{told}: {:?}", kept.trace.moments);
@@ -418,8 +428,18 @@ fn a_controllers_decision_is_a_counter_of_its_replica_and_a_moment_with_the_reas
 }
 
 #[test]
-fn kills_leave_arrows_to_the_dead_and_moments() {
-    let kept = Kept::of("crash-4 --seed 1 --profile fast");
+fn a_controllers_decision_is_a_counter_of_its_replica_and_a_moment_with_the_reason() {
+    check_decisions(100);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_all_decisions_of_a_busy_controller_are_drawn() {
+    check_decisions(500);
+}
+
+fn check_kills(requests: u64) {
+    let kept = Kept::of(&format!("crash-4 --seed 1 --profile fast --set requests={requests}"));
     kept.assert_accounts();
     let trace = &kept.trace;
     let moments = |words: &str| trace.moments.iter().filter(|name| name.contains(words)).count();
@@ -432,17 +452,27 @@ fn kills_leave_arrows_to_the_dead_and_moments() {
     let open = trace.tracks.iter().filter(|(track, _)| trace.kind(track).starts_with("client "));
     let open = open.flat_map(|(_, slices)| slices).filter(|s| s.name.ends_with("unanswered"));
     assert_eq!(open.count() as u64, unanswered);
-    assert!(ends["handling"] >= 300, "{ends:?}");
+    assert!(ends["handling"] >= requests, "{ends:?}");
     let followed = trace.follow_puts(2, 1);
-    assert!(followed.puts >= 100 && followed.back == followed.puts, "{followed:?}");
+    assert!(followed.puts >= requests / 3 && followed.back == followed.puts, "{followed:?}");
     assert!(followed.by_followers * 2 > followed.puts, "{followed:?}");
 }
 
-/// Each sync is drawn with its duration. Only a leader's own appends leave during a sync.
 #[test]
-fn syncs_are_slices_and_what_waited_for_them_leaves_at_their_end() {
+fn kills_leave_arrows_to_the_dead_and_moments() {
+    check_kills(60);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_kills_in_a_busy_run_leave_arrows_to_the_dead_and_moments() {
+    check_kills(300);
+}
+
+/// Each sync is drawn with its duration. Only a leader's own appends leave during a sync.
+fn check_syncs(requests: usize) {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/restarts.json");
-    let kept = Kept::of(&format!("{} --seed 1", scenario.display()));
+    let kept = Kept::of(&format!("{} --seed 1 --set requests={requests}", scenario.display()));
     kept.assert_accounts();
     let trace = &kept.trace;
     let lines = laconic(kept.directory.path(), "records run").stdout;
@@ -455,7 +485,7 @@ fn syncs_are_slices_and_what_waited_for_them_leaves_at_their_end() {
     let mut drawn: Vec<u64> = syncs.map(|slice| slice.end - slice.begin).collect();
     took.sort_unstable();
     drawn.sort_unstable();
-    assert!(took == drawn && took.len() > 400, "{} {}", took.len(), drawn.len());
+    assert!(took == drawn && took.len() > requests, "{} {}", took.len(), drawn.len());
 
     let id = |track: &(u64, u64)| trace.names[track].split(' ').next().unwrap().to_owned();
     let by_id: BTreeMap<String, &Vec<Slice>> =
@@ -468,25 +498,49 @@ fn syncs_are_slices_and_what_waited_for_them_leaves_at_their_end() {
         assert_eq!(slices.iter().find(within).map(|sync| sync.begin), None, "{arrow:?}");
         late += usize::from(trace.tracks[&arrow.from.track][arrow.from.slice].name == "stored");
     }
-    assert!(late > 100, "{late}");
-    let without = Kept::of("simple-1 --seed 1").trace;
+    assert!(late > requests / 4, "{late}");
+    let without = Kept::of("simple-1 --seed 1 --set requests=20").trace;
     assert!(!without.names.values().any(|name| name.ends_with("disk")));
 }
 
 #[test]
-fn drops_partitions_copies_delays_and_clocks_that_drift_keep_the_rules_and_the_sum() {
-    let kept = Kept::of("unreliable-3 --seed 3");
-    kept.assert_accounts();
-    assert!(kept.trace.ends_of("message")["lost: dropped"] > 100);
+fn syncs_are_slices_and_what_waited_for_them_leaves_at_their_end() {
+    check_syncs(40);
+}
 
-    let kept = Kept::of("partition-4 --seed 2");
+#[test]
+#[ignore = "slow"]
+fn slow_the_syncs_of_a_busy_run_are_slices_too() {
+    check_syncs(400);
+}
+
+fn check_drops_and_partitions(flags: &str, min_dropped: u64) {
+    let kept = Kept::of(&format!("unreliable-3 --seed 3 {flags}"));
+    kept.assert_accounts();
+    assert!(kept.trace.ends_of("message")["lost: dropped"] > min_dropped);
+
+    let kept = Kept::of(&format!("partition-4 --seed 2 {flags}"));
     kept.assert_accounts();
     let trace = &kept.trace;
     assert!(trace.ends_of("message")["lost: cut off by a partition"] > 10);
     let (place, _) = trace.names.iter().find(|(_, name)| *name == "partitions").unwrap();
     assert_eq!(trace.tracks[place].len(), 2);
     assert_eq!(trace.moments.iter().filter(|name| name.contains("partition")).count(), 4);
+}
 
+#[test]
+fn drops_and_partitions_keep_the_rules_and_the_sum() {
+    check_drops_and_partitions("--set requests=50", 10);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_many_drops_and_partitions_keep_the_rules_and_the_sum() {
+    check_drops_and_partitions("", 100);
+}
+
+#[test]
+fn copies_delays_and_clocks_that_drift_keep_the_rules_and_the_sum() {
     let directory = tempfile::tempdir().unwrap();
     let scenario = json!({
         "lifetime": 5, "replicas": 3, "requests": 200, "mix": 0.3, "seed": 1,
@@ -522,7 +576,8 @@ fn capture_with_tick(tick: u32) -> Vec<u8> {
 }
 
 #[test]
-fn the_arrows_of_an_imported_run_reach_their_receivers() {
+#[ignore = "slow"]
+fn slow_the_arrows_of_an_imported_run_reach_their_receivers() {
     assert_imported_arrows_arrive(&capture_with_tick(1));
 }
 
@@ -551,7 +606,10 @@ fn assert_imported_arrows_arrive(capture: &[u8]) {
 #[test]
 fn a_real_run_keeps_the_rules_and_the_sum() {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
-    let kept = Kept::of(&format!("{} --real --seed 1 --profile fast", scenario.display()));
+    // With several batches under way, a busy machine would answer many puts on the reply to a later
+    // batch, and their own arrows would not lead to the answer.
+    let flags = "--real --seed 1 --profile fast --set pipeline_window=1";
+    let kept = Kept::of(&format!("{} {flags}", scenario.display()));
     kept.assert_accounts();
     let ends = kept.trace.ends_of("message");
     assert_eq!(ends.get("arrived before it was sent (clock skew)"), None, "{ends:?}");
@@ -617,10 +675,11 @@ fn slow_a_compressed_trace_says_the_same_in_a_fifth_of_the_room() {
 
 #[test]
 fn sim_draws_the_same_and_leaves_nothing_else() {
-    let kept = Kept::of("simple-1 --seed 1");
+    let kept = Kept::of("simple-1 --seed 1 --set requests=100");
     let directory = kept.directory.path().join("elsewhere");
     fs::create_dir(&directory).unwrap();
-    let output = laconic(&directory, "sim simple-1 --seed 1 --trace again.json --json");
+    let output =
+        laconic(&directory, "sim simple-1 --seed 1 --set requests=100 --trace again.json --json");
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     let outcome: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(outcome["counts"], kept.counts);

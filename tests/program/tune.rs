@@ -17,15 +17,14 @@ fn row<'a>(comparison: &'a Value, objective: &str, profile: &str) -> &'a Value {
 }
 
 /// The numbers are those of single runs with the same seeds.
-#[test]
-fn profiles_are_compared_on_the_same_seeds() {
+fn check_comparison_on_the_same_seeds(flags: &str) {
     let workdir = Workdir::new();
-    let done = workdir.run("compare profiles fast quiet --repeat 3 --seed 5 --json");
+    let flags = format!("--repeat 3 --seed 5 --json {flags}");
+    let done = workdir.run(&format!("compare profiles fast quiet {flags}"));
     assert_eq!((done.status, done.err.as_str(), done.out.lines().count()), (0, "", 1));
     let comparison: Value = serde_json::from_str(&done.out).unwrap();
     for profile in ["fast", "quiet"] {
-        let runs =
-            workdir.run(&format!("sim simple-2 --repeat 3 --seed 5 --profile {profile} --json"));
+        let runs = workdir.run(&format!("sim simple-2 --profile {profile} {flags}"));
         let mut ratios: Vec<f64> = runs
             .out
             .lines()
@@ -50,14 +49,26 @@ fn profiles_are_compared_on_the_same_seeds() {
 }
 
 #[test]
-fn a_comparison_is_a_table_a_picture_and_a_page() {
+fn profiles_are_compared_on_the_same_seeds() {
+    check_comparison_on_the_same_seeds("--set requests=40 --set lifetime=5 --set replicas=3");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_profiles_are_compared_on_the_same_seeds() {
+    check_comparison_on_the_same_seeds("");
+}
+
+fn check_forms_of_a_comparison(scenarios: &[&str], flags: &str) {
     let workdir = Workdir::new();
-    let words = "compare profiles course quiet --repeat 2 --scenario simple-1 --scenario crash-1";
-    let text = workdir.run(words);
+    let named = String::from_iter(scenarios.iter().map(|name| format!(" --scenario {name}")));
+    let words = format!("compare profiles course quiet --repeat 2{named} {flags}");
+    let text = workdir.run(&words);
     assert_eq!((text.status, text.err.as_str()), (0, ""));
     assert!(text.out.lines().all(|line| line.chars().count() <= 80), "{}", text.out);
-    for head in ["simple-1, 2 seeds from 1", "crash-1, 2 seeds from 1", "messages per commit"] {
-        assert!(text.out.contains(head), "{head}: {}", text.out);
+    let heads = scenarios.iter().map(|name| format!("{name}, 2 seeds from 1"));
+    for head in heads.chain(["messages per commit".to_owned()]) {
+        assert!(text.out.contains(&head), "{head}: {}", text.out);
     }
     let said = workdir.run(&format!("{words} -o spread.svg")).out;
     assert_eq!(said.lines().last(), Some("Written: spread.svg"));
@@ -65,9 +76,20 @@ fn a_comparison_is_a_table_a_picture_and_a_page() {
     let read = |name: &str| fs::read_to_string(workdir.path().join(name)).unwrap();
     let (picture, page) = (read("spread.svg"), read("spread.html"));
     let marks = picture.matches("class=\"median ").count();
-    assert!(picture.starts_with("<svg") && marks >= 2 * 2 * 4, "{marks} marks");
+    assert!(picture.starts_with("<svg") && marks >= scenarios.len() * 2 * 4, "{marks} marks");
     assert_eq!(page.matches("class=\"median ").count(), marks);
     assert!(page.contains("<th class=\"text\">profile</th>") && !page.contains("<script"));
+}
+
+#[test]
+fn a_comparison_is_a_table_a_picture_and_a_page() {
+    check_forms_of_a_comparison(&["crash-1"], "--set requests=10 --set replicas=3");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_comparison_is_a_table_a_picture_and_a_page() {
+    check_forms_of_a_comparison(&["simple-1", "crash-1"], "");
 }
 
 #[test]
@@ -85,6 +107,9 @@ fn desk_with_short() -> Workdir {
     workdir.write("short.json", include_str!("../../scenarios/short.json"));
     workdir
 }
+
+/// A search that does not end during a test.
+const ENDLESS: &str = "tune short.json --runs 20000 --out long";
 
 /// The files of a front in a directory, as one text.
 fn front_of(workdir: &Workdir, directory: &str) -> String {
@@ -132,26 +157,24 @@ fn slow_a_search_gives_the_same_whatever_the_threads_and_wherever_it_was_torn() 
 #[test]
 fn a_search_in_a_directory_where_another_one_works_is_refused_at_once() {
     let workdir = desk_with_short();
-    let words = "tune short.json --runs 100000 --out long";
-    let mut command = workdir.command(words);
+    let mut command = workdir.command(ENDLESS);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let journal = workdir.path().join("long/journal.jsonl");
-    wait_until("some runs", || fs::metadata(&journal).is_ok_and(|found| found.len() > 10_000));
-    let second = workdir.run(words);
+    // A search locks its journal before it writes the first line.
+    wait_until("the journal", || fs::metadata(&journal).is_ok_and(|found| found.len() > 0));
+    let second = workdir.run(ENDLESS);
     child.kill().unwrap();
     child.wait().unwrap();
     second.assert_refused(4, &["long/journal.jsonl: another process is using this file"]);
 }
 
-#[test]
-fn an_interrupt_ends_a_search_and_the_same_command_goes_on() {
+fn check_interrupts(signals: &[Signal]) {
     let workdir = desk_with_short();
-    let words = "tune short.json --runs 100000 --out long";
     let journal = workdir.path().join("long/journal.jsonl");
     let lines = || fs::read_to_string(&journal).unwrap_or_default().lines().count();
     let mut before = 1;
-    for signal in [Signal::INT, Signal::TERM, Signal::KILL] {
-        let mut command = workdir.command(words);
+    for &signal in signals {
+        let mut command = workdir.command(ENDLESS);
         let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         wait_until("some runs", || lines() > before + 20);
         kill_process(Pid::from_child(&child), signal).unwrap();
@@ -167,6 +190,17 @@ fn an_interrupt_ends_a_search_and_the_same_command_goes_on() {
         assert!(now > before + 20, "{before} and {now} lines");
         before = now;
     }
+}
+
+#[test]
+fn an_interrupt_ends_a_search() {
+    check_interrupts(&[Signal::INT]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_an_interrupt_ends_a_search_and_the_same_command_goes_on() {
+    check_interrupts(&[Signal::INT, Signal::TERM, Signal::KILL]);
 }
 
 #[test]
@@ -285,7 +319,8 @@ fn messages(difference: &Value) -> (f64, f64) {
 }
 
 #[test]
-fn a_longer_linger_from_a_moment_on_saves_messages_from_there() {
+#[ignore = "slow"]
+fn slow_a_longer_linger_from_a_moment_on_saves_messages_from_there() {
     let workdir = Workdir::new();
     keep(&workdir, "simple-2 --seed 1 --profile fast");
     let what_if = |at: &str| {
@@ -311,24 +346,29 @@ fn a_longer_linger_from_a_moment_on_saves_messages_from_there() {
     assert!(text.out.contains("What changed"), "{}", text.out);
 }
 
+fn check_run_is_repeated(words: &str) {
+    let workdir = Workdir::new();
+    keep(&workdir, words);
+    let done = workdir.run("whatif run --at 10 --set pipeline_window=8 --format json");
+    assert!(messages(&json_of(&done)).0 > 400.0, "{words}: {done:?}");
+}
+
 #[test]
-fn every_kind_of_virtual_run_is_repeated() {
-    for words in [
-        "crash-4 --seed 7 --profile quiet",
-        "advanced-3 --seed 2 --precise",
-        "partition-4 --seed 3 --profile textbook",
-    ] {
-        let workdir = Workdir::new();
-        keep(&workdir, words);
-        let done = workdir.run("whatif run --at 10 --set pipeline_window=8 --format json");
-        assert!(messages(&json_of(&done)).0 > 400.0, "{words}: {done:?}");
-    }
+fn a_precise_run_with_faults_is_repeated() {
+    check_run_is_repeated("advanced-3 --seed 2 --precise");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_runs_of_other_profiles_are_repeated() {
+    check_run_is_repeated("crash-4 --seed 7 --profile quiet");
+    check_run_is_repeated("partition-4 --seed 3 --profile textbook");
 }
 
 #[test]
 fn a_page_has_both_runs_and_the_moment() {
     let workdir = Workdir::new();
-    keep(&workdir, "crash-4 --seed 1");
+    keep(&workdir, "crash-4 --seed 1 --set requests=100");
     let words = "whatif run --at 12 --set heartbeat_interval_us=200000 --format html -o w.html";
     let done = workdir.run(words);
     assert_eq!((done.status, done.out.as_str()), (0, "Written: w.html\n"));

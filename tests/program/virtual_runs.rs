@@ -65,7 +65,8 @@ fn assert_unanswered_explained(outcome: &RunOutcome) {
 }
 
 #[test]
-fn the_seventeen_pass_on_one_seed() {
+#[ignore = "slow"]
+fn slow_the_seventeen_pass_on_one_seed() {
     for name in COURSE {
         let outcome = run_judged(&scenario(name), &options(1));
         assert_passed(&outcome, name);
@@ -122,10 +123,9 @@ fn no_put_that_took_effect_stays_unanswered() {
 }
 
 /// A request gets a second `ok` only from another leader, elected after the request was asked.
-#[test]
-fn second_oks_come_only_after_a_change_of_leader() {
+fn check_second_oks(names: &[&str]) {
     let mut seen = 0;
-    for name in COURSE {
+    for name in names {
         let scenario = scenario(name);
         for seed in 1..=5 {
             let options = VirtualOptions { records: Keep::Memory, ..options(seed) };
@@ -146,6 +146,17 @@ fn second_oks_come_only_after_a_change_of_leader() {
         }
     }
     assert!(seen > 0, "no run has a second answer");
+}
+
+#[test]
+fn second_oks_come_only_after_a_change_of_leader() {
+    check_second_oks(&["advanced-4"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_in_the_seventeen_second_oks_come_only_after_a_change_of_leader() {
+    check_second_oks(&COURSE);
 }
 
 /// 800 requests a second, and the leader is killed in the middle. The next leader owes more
@@ -206,14 +217,13 @@ fn slow_r27_no_answer_is_lost_to_a_full_socket() {
 
 /// On a loaded machine the simulator takes 5 ms for each datagram, fifty times as long as usual.
 /// Round trips are then longer than the resend timeout; they are measured, and not taken for loss.
-#[test]
-fn a_slow_simulator_is_not_taken_for_a_lossy_one() {
+fn check_slow_simulator(seeds: u64) {
     // Here the time for a datagram is set, so the course's pace must not add to it.
     let mut scenario = scenario("simple-2");
     scenario.pace = false;
     let messages_per_put = |resend_from: ResendFrom| {
         let (mut messages, mut puts) = (0, 0);
-        for seed in 1..=5 {
+        for seed in 1..=seeds {
             let mut options = options(seed);
             options.tuning.resend_from = resend_from;
             options.delays.simulator_handling_us = Quantiles::of(vec![5_000]);
@@ -229,6 +239,17 @@ fn a_slow_simulator_is_not_taken_for_a_lossy_one() {
     println!("messages per put: {fixed:.2} by a fixed timeout, {measured:.2} by a measured one");
     assert!(measured < 4.4, "{measured:.2} messages per put");
     assert!(fixed > measured * 1.3, "the fault is there to be seen: {fixed:.2}");
+}
+
+#[test]
+fn a_slow_simulator_is_not_taken_for_a_lossy_one() {
+    check_slow_simulator(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_busy_simulator_is_not_taken_for_a_lossy_one_on_five_seeds() {
+    check_slow_simulator(5);
 }
 
 fn records(scenario: &Scenario, options: VirtualOptions) -> Vec<Record> {
@@ -247,14 +268,24 @@ fn one_seed_is_one_run_to_the_bit_and_another_seed_is_another() {
 }
 
 /// Rule R27 is for bursts: at the pace of the course's scenarios, no answer ever waits for it.
-#[test]
-fn r27_without_bursts_pacing_changes_nothing() {
-    for name in COURSE {
+fn check_pacing_changes_nothing(names: &[&str]) {
+    for name in names {
         let scenario = scenario(name);
         let mut unpaced = options(11);
         unpaced.tuning.answer_window = 1_000_000;
         assert_eq!(records(&scenario, options(11)), records(&scenario, unpaced), "{name}");
     }
+}
+
+#[test]
+fn r27_without_bursts_pacing_changes_nothing() {
+    check_pacing_changes_nothing(&["advanced-4"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r27_pacing_changes_nothing_in_the_seventeen() {
+    check_pacing_changes_nothing(&COURSE);
 }
 
 #[test]
@@ -333,9 +364,8 @@ fn the_profiles_for_lossy_and_wide_networks_pass_their_scenarios() {
     }
 }
 
-#[test]
-fn three_to_twenty_one_replicas_work_even_numbers_too() {
-    for replicas in 3..=21 {
+fn check_cluster_sizes(sizes: impl IntoIterator<Item = usize>) {
+    for replicas in sizes {
         for (name, profile) in [("crash-3", "course"), ("unreliable-2", "quiet")] {
             let mut scenario = scenario(name);
             scenario.replicas = replicas;
@@ -349,9 +379,19 @@ fn three_to_twenty_one_replicas_work_even_numbers_too() {
 }
 
 #[test]
-fn every_profile_is_safe_everywhere() {
+fn four_and_seven_replicas_work() {
+    check_cluster_sizes([4, 7]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_three_to_twenty_one_replicas_work_even_numbers_too() {
+    check_cluster_sizes(3..=21);
+}
+
+fn check_profiles_are_safe(names: &[&str]) {
     for profile in ["textbook", "eager", "quiet"] {
-        for name in COURSE {
+        for name in names {
             let mut scenario = scenario(name);
             // `quiet` sends less than the course allows. This test judges safety only.
             scenario.tests.maximum_appends_batched_fraction = 1.0;
@@ -362,6 +402,17 @@ fn every_profile_is_safe_everywhere() {
             }
         }
     }
+}
+
+#[test]
+fn every_profile_is_safe_with_crashes_losses_and_partitions() {
+    check_profiles_are_safe(&["advanced-4"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_every_profile_is_safe_everywhere() {
+    check_profiles_are_safe(&COURSE);
 }
 
 #[test]

@@ -66,9 +66,19 @@ impl Done {
 }
 
 pub fn wait_until(what: &str, condition: impl Fn() -> bool) {
+    poll(Duration::from_millis(10), what, condition);
+}
+
+/// Like [`wait_until`], for a condition that takes long to check, such as one that reads a black
+/// box.
+pub fn wait_idly_until(what: &str, condition: impl Fn() -> bool) {
+    poll(Duration::from_millis(500), what, condition);
+}
+
+fn poll(pause: Duration, what: &str, condition: impl Fn() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < PATIENCE, "{what}");
-        std::thread::sleep(Duration::from_millis(10));
+        std::thread::sleep(pause);
     }
 }

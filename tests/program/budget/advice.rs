@@ -4,6 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
+use super::case::Case;
 use crate::workdir::Workdir;
 
 fn messages(workdir: &Workdir, run: &str) -> u64 {
@@ -43,8 +44,33 @@ fn slow_the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
     assert!(messages(&workdir, "next") <= messages(&workdir, "mine"));
 }
 
+// Every change must pass the next two tests. Slow tests in `measured.rs` and `conditions.rs` run
+// only for a release.
+
 #[test]
-fn without_advice_the_saved_profile_has_the_runs_settings_and_limits() {
+#[ignore = "slow"]
+fn slow_an_idle_cluster_saves_what_its_findings_say() {
+    Case::new("idle.json --set lifetime=10").assert_findings_hold("textbook");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_advice_widens_a_lease_margin_that_the_clocks_exceed() {
+    let case = Case::new("idle.json --set lifetime=5 --set clock_drift_ppm=[150000,-150000]");
+    case.simulate("course");
+    let report = case.text("budget run --seeds 1 --save-profile mine.toml");
+    assert!(report.contains("Reads can be stale"), "{report}");
+    assert!(report.contains("which every Raft has: no change"), "{report}");
+
+    let path = case.workdir.path().join("mine.toml");
+    let tuning = laconic::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
+    let margin = tuning.lease_margin_us as f64 / tuning.promise_us as f64;
+    assert!(margin > 1.0 - 0.85 / 1.15, "{}", case.read("mine.toml"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_without_advice_the_saved_profile_has_the_runs_settings_and_limits() {
     let workdir = Workdir::new();
     workdir
         .write("own.toml", "base = \"course\"\ninquiries = 3\n[budget]\nmessages_per_read = 1\n");
@@ -69,14 +95,14 @@ fn a_profile_overwrites_nothing_of_the_run_and_is_not_mistaken_for_the_report() 
     assert!(workdir.run("budget run -o mine.toml --seeds 0").err.contains("use --save-profile"));
 }
 
-fn check_reports(runs: &[(&str, &str)]) {
+fn check_reports(seeds: u64, runs: &[(&str, &str)]) {
     let workdir = Workdir::new();
     workdir.write("tight.toml", "base = \"eager\"\n[budget]\nmessages_per_commit = 1\n");
     for &(scenario, profile) in runs {
         let simulated =
             workdir.run(&format!("sim {scenario} --seed 1 --profile {profile} --out run --force"));
-        let short = workdir.run("budget run --seeds 1").out;
-        let full = workdir.run("budget run --full --seeds 1").out;
+        let short = workdir.run(&format!("budget run --seeds {seeds}")).out;
+        let full = workdir.run(&format!("budget run --full --seeds {seeds}")).out;
         assert!(short.lines().count() <= 50 && full.lines().count() > 100, "{short}");
         let total =
             format!("total {} 100.0 %", laconic_util::words::count(messages(&workdir, "run")));
@@ -96,16 +122,20 @@ fn check_reports(runs: &[(&str, &str)]) {
 
 #[test]
 fn a_report_fits_50_lines_and_uses_one_word_for_one_thing() {
-    check_reports(&[("simple-1", "course")]);
+    check_reports(0, &[("simple-1", "course")]);
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_every_report_fits_50_lines_and_uses_one_word_for_one_thing() {
-    check_reports(&[
-        ("simple-2", "course"),
-        ("advanced-4", "textbook"),
-        ("advanced-1", "tight.toml"),
-        ("crash-4", "adaptive"),
-    ]);
+    check_reports(
+        1,
+        &[
+            ("simple-1", "course"),
+            ("simple-2", "course"),
+            ("advanced-4", "textbook"),
+            ("advanced-1", "tight.toml"),
+            ("crash-4", "adaptive"),
+        ],
+    );
 }

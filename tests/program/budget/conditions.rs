@@ -52,7 +52,8 @@ fn only_a_short_pause_makes_an_election_needless() {
     let needless = |seconds: f64| {
         let pause =
             format!(r#"[{{"type":"pause","replica":"leader","time":1,"lasts":{seconds}}}]"#);
-        let flags = format!("--set requests=20 --set network.faults={pause} --repeat 1 --json");
+        let small = "--set requests=20 --set replicas=3 --set lifetime=10";
+        let flags = format!("{small} --set network.faults={pause} --repeat 1 --json");
         let compared = case.json(&format!("compare profiles textbook textbook {flags}"));
         compared["variants"][0]["figures"]["needless_elections"].as_f64().unwrap()
     };
@@ -67,18 +68,4 @@ fn slow_a_steady_load_gets_no_advice_that_only_suits_the_courses_clumps() {
     let advice = case.json("budget run --format json --seeds 3")[0]["advice"].take();
     assert!(advice["recommended"].is_null(), "{advice}");
     assert!(advice["second_choice"]["exact_saving"].as_f64().unwrap() > 0.05, "{advice}");
-}
-
-#[test]
-fn the_advice_widens_a_lease_margin_that_the_clocks_exceed() {
-    let case = Case::new("idle.json --set lifetime=5 --set clock_drift_ppm=[150000,-150000]");
-    case.simulate("course");
-    let report = case.text("budget run --seeds 1 --save-profile mine.toml");
-    assert!(report.contains("Reads can be stale"), "{report}");
-    assert!(report.contains("which every Raft has: no change"), "{report}");
-
-    let path = case.workdir.path().join("mine.toml");
-    let tuning = laconic::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
-    let margin = tuning.lease_margin_us as f64 / tuning.promise_us as f64;
-    assert!(margin > 1.0 - 0.85 / 1.15, "{}", case.read("mine.toml"));
 }

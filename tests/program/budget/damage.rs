@@ -21,7 +21,8 @@ fn stdout(output: &Output) -> String {
 /// Does a run and keeps it in `directory`.
 fn keep(directory: &Path) -> String {
     let run = directory.join("run").display().to_string();
-    let output = laconic(&["sim", "simple-1", "--seed", "1", "--out", &run]);
+    let output =
+        laconic(&["sim", "simple-1", "--seed", "1", "--set", "requests=100", "--out", &run]);
     assert!(output.status.success(), "{}", stderr(&output));
     run
 }

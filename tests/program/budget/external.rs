@@ -54,10 +54,9 @@ fn the_courses_run_has_the_messages_that_its_simulator_counted() {
     assert!((1.0..1.2).contains(&per_commit["ratio"].as_f64().unwrap()), "{per_commit}");
 }
 
-#[test]
-fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
+fn check_unknown_figures(seeds: u64) -> Workdir {
     let workdir = with_course_run();
-    let report = report(&workdir.run("budget course --format json --seeds 1"));
+    let report = report(&workdir.run(&format!("budget course --format json --seeds {seeds}")));
     for figure in ["run/seed", "run/drops", "run/verdict", "books/counted", "links/0/lost"] {
         assert_eq!(report.pointer(&format!("/{figure}")), Some(&Value::Null), "{figure}");
     }
@@ -68,9 +67,21 @@ fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
         assert!(done.out.contains("Only the simulator knows"), "{flags}");
         assert!(!done.out.contains("seed 0"), "{flags}");
     }
-    assert!(workdir.run("budget course --verify --seeds 1").out.contains("rebuilt"));
     let forked = workdir.run("whatif course --at 1 --set linger_us=1");
     forked.assert_refused(2, &["course: ", "cannot be repeated"]);
+    workdir
+}
+
+#[test]
+fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
+    check_unknown_figures(0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_reruns_use_a_rebuilt_scenario_and_leave_unknown_what_only_a_simulator_knows() {
+    let workdir = check_unknown_figures(1);
+    assert!(workdir.run("budget course --verify --seeds 1").out.contains("rebuilt"));
 }
 
 #[test]
@@ -80,10 +91,18 @@ fn the_other_commands_read_the_directory_too() {
     assert_eq!(log.status, 0, "{}", log.err);
     workdir.write("log.jsonl", log.out);
     assert_eq!(workdir.run("import log.jsonl -o imported").status, 0);
-    assert_eq!(report(&workdir.run("budget imported --format json"))["run"]["messages"], 1198);
-    assert_eq!(workdir.run("records course --as open-metrics").status, 0);
+    assert_eq!(
+        report(&workdir.run("budget imported --format json --seeds 0"))["run"]["messages"],
+        1198
+    );
     workdir.run("import course -o other").assert_refused(2, &["use laconic budget course"]);
     assert!(workdir.run("budget diff course course").out.contains("No difference."));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_directory_is_exported_as_metrics() {
+    assert_eq!(with_course_run().run("records course --as open-metrics").status, 0);
 }
 
 #[test]

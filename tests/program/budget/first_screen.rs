@@ -12,8 +12,29 @@ fn assert_in_order(page: &str, parts: &[&str]) {
     }
 }
 
+/// Any search for advice takes seconds, so one command checks all that needs a search.
 #[test]
-fn a_page_has_the_verdict_the_waterfall_the_price_and_then_the_curves_that_are_not_flat() {
+fn a_small_run_gets_a_page_with_curves_verified_findings_and_a_better_profile() {
+    let case = Case::new("idle.json --set lifetime=5 --set replicas=3 --set end_wait=0");
+    let profile = "course --set heartbeat_interval_us=150ms";
+    case.simulate(profile);
+    case.workdir.run("budget run --seeds 1 --verify --save-profile mine.toml -o page.html");
+
+    let page = case.read("page.html");
+    let parts = [
+        "<section id=\"overview\"",
+        "Idle messages per second",
+        "data-chart=\"waterfall\"",
+        "data-chart=\"heartbeat_interval_us\"",
+    ];
+    assert_in_order(&page, &parts);
+    assert!(page.contains("Verified by rerun"));
+    assert!(case.saving(profile, "mine.toml") > 0.0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_page_has_the_verdict_the_waterfall_the_price_and_then_the_curves_that_are_not_flat() {
     let case = Case::new(IDLE);
     case.simulate("textbook");
     case.workdir.run("budget run --seeds 1 -o page.html");

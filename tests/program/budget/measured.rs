@@ -8,7 +8,7 @@ use super::case::Case;
 use crate::workdir::Workdir;
 
 impl Case {
-    fn assert_findings_hold(&self, profile: &str) {
+    pub fn assert_findings_hold(&self, profile: &str) {
         self.simulate(profile);
         let report = self.json("budget run --format json --seeds 3");
         let (before, passed) = self.measure(profile);
@@ -26,11 +26,6 @@ impl Case {
         }
         assert!(checked > 0);
     }
-}
-
-#[test]
-fn an_idle_cluster_saves_what_its_findings_say() {
-    Case::new("idle.json --set lifetime=10").assert_findings_hold("textbook");
 }
 
 #[test]

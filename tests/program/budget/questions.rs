@@ -78,24 +78,35 @@ fn closed_loop_clients_go_on_after_a_crash_of_the_leader() {
     assert_eq!(counts["puts"], 200, "{counts}");
 }
 
-#[test]
-fn the_report_has_the_throughput_as_a_figure_as_a_price_and_in_its_curves() {
+/// Six closed-loop clients, whose run is saved as `run`.
+fn closed_loop_run() -> Case {
     let case = Case::new(
         "simple-2 --set replicas=3 --set requests=60 --set lifetime=5 --set clients=6 --set \
          network.one_way_ms=5",
     );
     case.simulate("course");
-    case.workdir.run("budget run --seeds 1 -o page.html");
-    let page = case.read("page.html");
-    assert!(page.contains("<h3>Answers a second</h3>"));
-    assert!(page.contains("<span>answers a second</span>"));
-    let (_, curve) = page.split_once("data-chart=\"linger_us\"").unwrap();
-    assert!(curve.split_once("</figure>").unwrap().0.contains("answers a second"));
+    case
+}
 
+#[test]
+fn a_run_with_closed_loop_clients_is_reported_and_forked_but_not_tuned() {
+    let case = closed_loop_run();
     assert!(case.text("budget run --seeds 0").contains("for 6 closed-loop clients"));
     assert_eq!(case.workdir.run("whatif run --at 5 --set linger_us=5ms").status, 0);
 
     case.workdir
         .write("own.json", r#"{"lifetime": 5, "replicas": 3, "requests": 9, "clients": 2}"#);
     case.workdir.run("tune own.json").assert_refused(2, &["clients: tune lacks this key"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_report_has_the_throughput_as_a_figure_as_a_price_and_in_its_curves() {
+    let case = closed_loop_run();
+    case.workdir.run("budget run --seeds 1 -o page.html");
+    let page = case.read("page.html");
+    assert!(page.contains("<h3>Answers a second</h3>"));
+    assert!(page.contains("<span>answers a second</span>"));
+    let (_, curve) = page.split_once("data-chart=\"linger_us\"").unwrap();
+    assert!(curve.split_once("</figure>").unwrap().0.contains("answers a second"));
 }

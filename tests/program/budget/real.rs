@@ -58,12 +58,14 @@ fn assert_balanced(name: &str, scenario: &Scenario) {
 }
 
 #[test]
-fn with_losses_and_a_killed_follower() {
+#[ignore = "slow"]
+fn slow_with_losses_and_a_killed_follower() {
     assert_balanced("lossy", &short(0.1, &[(EventKind::KillNonLeader, 2)]));
 }
 
 #[test]
-fn with_a_killed_leader() {
+#[ignore = "slow"]
+fn slow_with_a_killed_leader() {
     assert_balanced("killed", &short(0.0, &[(EventKind::KillLeader, 2)]));
 }
 

@@ -277,8 +277,7 @@ fn books_hold_every_message_and_tell_what_is_missing() {
 }
 
 /// Times that count from 1970, and a clock that was set in the middle, cost no memory and no time.
-#[test]
-fn times_from_1970_and_clocks_that_jump_cost_nothing() {
+fn check_large_numbers_cost_nothing(cases: &[&str]) {
     let directory = tempfile::tempdir().unwrap();
     let run = directory.path().join("run");
     let since_1970 = 1_772_625_605_000_000_u64;
@@ -298,12 +297,14 @@ fn times_from_1970_and_clocks_that_jump_cost_nothing() {
         log.lines().enumerate().map(shift).collect::<String>()
     };
     let times = ["at_us", "answered_at_us"];
-    for (name, text) in [
+    let all = [
         ("all", shifted(&times, 0)),
         ("the second half", shifted(&times, 101)),
         // A log can be old.
         ("high indexes", shifted(&["index"], 0)),
-    ] {
+    ];
+    for &name in cases {
+        let (_, text) = all.iter().find(|(case, _)| *case == name).unwrap();
         let output = import(text.as_bytes(), &run);
         assert!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
         let report = budget(&run);
@@ -335,4 +336,15 @@ fn times_from_1970_and_clocks_that_jump_cost_nothing() {
             assert!(output.stdout.len() < 2_000_000, "{name}: {words:?}");
         }
     }
+}
+
+#[test]
+fn times_from_1970_cost_nothing() {
+    check_large_numbers_cost_nothing(&["all"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_clocks_that_jump_and_high_indexes_cost_nothing() {
+    check_large_numbers_cost_nothing(&["the second half", "high indexes"]);
 }

@@ -113,10 +113,9 @@ fn a_lexicon_path_that_matches_nothing_is_refused_with_its_line() {
     assert!(told.contains(&format!("line {line}: no message of this run has \"prevLogIdx\"")));
 }
 
-#[test]
-fn no_floor_exceeds_what_was_spent() {
+fn check_floors(programs: &[&str]) {
     let directory = tempfile::tempdir().unwrap();
-    for program in ["p01-run", "p07-run", "p07-crash", "p12-run", "p16-crash"] {
+    for program in programs {
         let (run, out) = (directory.path().join(program), directory.path().join("out"));
         keep_run(&run, &unpacked(&format!("labelled/{program}.jsonl.gz")), json!({}));
         assert_eq!(laconic(&[&"import", &run, &"--force", &"-o", &out]).2, Some(0));
@@ -127,6 +126,17 @@ fn no_floor_exceeds_what_was_spent() {
             assert!(floor.is_none() || floor <= value, "{program}: {figure}");
         }
     }
+}
+
+#[test]
+fn no_floor_exceeds_what_was_spent() {
+    check_floors(&["p07-crash"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_no_floor_exceeds_what_four_more_runs_spent() {
+    check_floors(&["p01-run", "p07-run", "p12-run", "p16-crash"]);
 }
 
 /// The cause of each message that the replicas sent, by sender and receiver, in order.
@@ -151,7 +161,8 @@ fn causes_in(run: &Path) -> BTreeMap<(u8, u8), Vec<Why>> {
 
 /// Runs with chains and runs without them are explained by different code.
 #[test]
-fn our_own_replica_gets_the_causes_that_it_records() {
+#[ignore = "slow"]
+fn slow_our_own_replica_gets_the_causes_that_it_records() {
     let directory = tempfile::tempdir().unwrap();
     let program = directory.path().join("4730kvstore");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();

@@ -306,7 +306,7 @@ fn a_replica_whose_socket_the_simulator_has_closed_steps_no_more() {
     // The replica notices the closed socket when it first campaigns.
     while sent() == 0.0 {
         assert!(start.elapsed() < PATIENCE);
-        std::thread::sleep(Duration::from_millis(50));
+        std::thread::sleep(Duration::from_millis(500));
     }
     // It may notice later, while a child of another test still holds a copy of the socket. But a
     // replica that goes on campaigning is never silent for more than two election timeouts.
@@ -314,7 +314,7 @@ fn a_replica_whose_socket_the_simulator_has_closed_steps_no_more() {
     let mut silent_since = Instant::now();
     while silent_since.elapsed() < Duration::from_millis(4_500) {
         assert!(start.elapsed() < PATIENCE, "it has sent {last} messages, and goes on");
-        std::thread::sleep(Duration::from_millis(250));
+        std::thread::sleep(Duration::from_millis(900));
         let count = sent();
         if count != last {
             last = count;

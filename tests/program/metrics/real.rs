@@ -47,7 +47,8 @@ fn scrape(discovery: &Path, over: impl Fn() -> bool) -> BTreeMap<String, String>
                 last.insert(replica, body);
             }
         }
-        std::thread::sleep(Duration::from_millis(50));
+        // A round of scrapes is costly, and only the last one is compared.
+        std::thread::sleep(Duration::from_secs(1));
     }
     last
 }
@@ -68,14 +69,15 @@ fn assert_is_ledger(run: &RealRun, member: Member, text: &str) {
 }
 
 #[test]
-fn the_last_scrape_before_the_end_is_the_ledger_and_so_is_what_is_left_behind() {
+#[ignore = "slow"]
+fn slow_the_last_scrape_before_the_end_is_the_ledger_and_so_is_what_is_left_behind() {
     let directory = TempDir::new().unwrap();
     let discovery = directory.path().join("discovery.json");
     let options = RealOptions {
         discovery: Some(discovery.clone()),
         // A follower notices that its socket is closed within an election timeout. A whole round of
         // scrapes must follow, which takes seconds on a busy machine.
-        hold: Duration::from_secs(12),
+        hold: Duration::from_secs(13),
         ..options(directory.path())
     };
     let scenario = short_scenario();

@@ -220,8 +220,7 @@ fn slow_stored_data_is_counted() {
 
 /// Prometheus sees an increase only in a series that was there before. A counter that appears with
 /// its first messages hides them, and most of those that are rare.
-#[test]
-fn every_series_of_messages_is_there_from_the_start() {
+fn check_series_are_there_from_the_start(profiles: &[&str]) {
     let of_messages = |replicas: u16| {
         let text = exposition(&[], 0, replicas, &tuning("course"));
         let mut samples = by_series(&text);
@@ -237,7 +236,7 @@ fn every_series_of_messages_is_there_from_the_start() {
     }
     let there: BTreeSet<_> = of_messages(5).keys().filter_map(counted_place).collect();
     let mut occurred = BTreeSet::new();
-    for (seed, (profile, _)) in (1..).zip(tuning_file::EMBEDDED) {
+    for (seed, profile) in (1..).zip(profiles) {
         for name in ["advanced-4", "crash-4", "partition-4"] {
             let scenario = Scenario { drops: 0.1, ..Scenario::load(name).unwrap() };
             let run = run(&scenario, &options(seed, tuning(profile))).unwrap();
@@ -246,6 +245,17 @@ fn every_series_of_messages_is_there_from_the_start() {
     }
     assert!(occurred.is_subset(&there), "{:?}", occurred.difference(&there).collect::<Vec<_>>());
     println!("{} of {} occurred", occurred.len(), there.len());
+}
+
+#[test]
+fn every_series_of_messages_is_there_from_the_start() {
+    check_series_are_there_from_the_start(&["course"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_every_series_of_messages_of_every_profile_is_there_from_the_start() {
+    check_series_are_there_from_the_start(&tuning_file::EMBEDDED.map(|(profile, _)| profile));
 }
 
 /// The receiver counts a message under the cause that its sender recorded, for every fan-out.

@@ -234,6 +234,8 @@ impl Cluster {
     pub fn joined(&mut self, rank: usize) {
         let (directory, line) = (self.directory(rank), format!("{rank:04X} votes\n"));
         self.carry_until("it is taken in", |cluster| {
+            // Each question starts a process, and an admission takes seconds.
+            cluster.carry_for(250);
             let told = cluster.run_in(&directory, &["members"]).stdout;
             String::from_utf8_lossy(&told).contains(&line).then_some(())
         });

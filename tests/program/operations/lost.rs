@@ -122,7 +122,8 @@ fn with_join_a_damaged_directory_is_put_aside_and_the_replica_is_readmitted() {
 
 /// Each disk begins with lives that are later than those before, whatever any clock says.
 #[test]
-fn a_replica_is_readmitted_with_one_new_disk_after_the_other() {
+#[ignore = "slow"]
+fn slow_a_replica_is_readmitted_with_one_new_disk_after_the_other() {
     let mut cluster = Cluster::of(3);
     for _ in 0..4 {
         cluster.serves();

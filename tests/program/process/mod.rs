@@ -18,6 +18,8 @@ use laconic_util::udp::allow_long_datagrams;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use crate::workdir::wait_idly_until;
+
 const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 /// Longer than a replica needs for anything here, even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -376,14 +378,6 @@ fn r33_replicas_are_answered_before_clients_that_came_earlier() {
     assert_eq!(replica.stop(Signal::TERM).0.code(), Some(0));
 }
 
-fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < PATIENCE, "{what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
 #[test]
 fn it_outlives_the_simulators_socket() {
     let directory = tempfile::tempdir().unwrap();
@@ -391,7 +385,7 @@ fn it_outlives_the_simulators_socket() {
     // Without a leader it campaigns, and sends to a port that is closed.
     replica.socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let sent = |record: &Record| matches!(record.fact, Fact::Sent { .. });
-    wait_until("it campaigns", || {
+    wait_idly_until("it campaigns", || {
         read_box(&directory.path().join("0001.box")).unwrap().records.iter().any(sent)
     });
     assert!(replica.child.0.try_wait().unwrap().is_none(), "still alive");

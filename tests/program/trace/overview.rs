@@ -7,6 +7,9 @@ use serde_json::Value;
 
 use super::{Kept, Slice, Trace, laconic, nanoseconds, read_trace};
 
+/// A run in which two leaders are killed.
+const CRASHES: &str = "crash-4 --seed 1 --set requests=100";
+
 impl Trace {
     fn row(&self, name: &str) -> &[Slice] {
         let found = self.names.iter().find(|(_, of)| *of == name);
@@ -40,7 +43,7 @@ fn id_of(record: &Value) -> String {
 
 #[test]
 fn the_top_rows_say_who_leads_and_who_is_dead() {
-    let kept = Kept::of("crash-4 --seed 1");
+    let kept = Kept::of(CRASHES);
     let trace = &kept.trace;
     let top: Vec<&str> = trace.names.values().take(4).map(String::as_str).collect();
     assert_eq!(top, ["5 replicas", "leader", "elections", "0000 role"]);
@@ -71,7 +74,7 @@ fn the_top_rows_say_who_leads_and_who_is_dead() {
 /// The course's simulator leaves no records, so nothing says that a replica was killed.
 #[test]
 fn without_a_simulator_a_replica_has_a_role_only_until_its_last_record() {
-    let kept = Kept::of("crash-4 --seed 1");
+    let kept = Kept::of(CRASHES);
     let directory = kept.directory.path();
     fs::create_dir(directory.join("course")).unwrap();
     fs::rename(directory.join("run/records"), directory.join("course/records")).unwrap();
@@ -92,7 +95,7 @@ fn without_a_simulator_a_replica_has_a_role_only_until_its_last_record() {
 
 #[test]
 fn each_message_is_on_the_row_of_its_type_and_cause_for_as_long_as_it_flies() {
-    let kept = Kept::of("crash-4 --seed 1");
+    let kept = Kept::of(CRASHES);
     let trace = &kept.trace;
     let mut flights = BTreeMap::<String, Vec<_>>::new();
     for arrow in trace.arrows.iter().filter(|arrow| arrow.category == "message") {
@@ -123,9 +126,8 @@ fn each_message_is_on_the_row_of_its_type_and_cause_for_as_long_as_it_flies() {
     }
 }
 
-#[test]
-fn a_batch_fills_until_it_is_sent_and_then_waits_for_its_commit() {
-    let kept = Kept::of("simple-2 --seed 1");
+fn check_batches(requests: usize) {
+    let kept = Kept::of(&format!("simple-2 --seed 1 --set requests={requests}"));
     let batches = kept.records("batch_sent");
     let commits = kept.records("committed");
     let sending = |key: &str, slice: &Slice| {
@@ -133,7 +135,11 @@ fn a_batch_fills_until_it_is_sent_and_then_waits_for_its_commit() {
     };
     let committing = kept.trace.row("batches committing");
     let drawn: u64 = committing.iter().map(|slice| slice.args["batches"].as_u64().unwrap()).sum();
-    assert!(drawn == batches.len() as u64 && drawn > 100, "{drawn} of {}", batches.len());
+    assert!(
+        drawn == batches.len() as u64 && batches.len() > requests / 5,
+        "{drawn} of {}",
+        batches.len()
+    );
     for slice in committing {
         let [first, last] = ["first", "last"].map(|key| slice.args[key].as_u64().unwrap());
         let commit = commits.iter().find(|commit| commit["through"].as_u64() >= Some(last));
@@ -143,7 +149,7 @@ fn a_batch_fills_until_it_is_sent_and_then_waits_for_its_commit() {
     }
     let appends = kept.records("appended");
     let filling = kept.trace.row("batches filling");
-    assert!(filling.len() > 100);
+    assert!(filling.len() > requests / 5);
     for slice in filling {
         let first = slice.args["first"].as_u64();
         let append = appends.iter().find(|append| append["last"].as_u64() >= first);
@@ -151,4 +157,15 @@ fn a_batch_fills_until_it_is_sent_and_then_waits_for_its_commit() {
         // A batch that leaves at once is drawn for a microsecond.
         assert!(slice.end.abs_diff(time_of(sending("last", slice))) <= 1_000, "{slice:?}");
     }
+}
+
+#[test]
+fn a_batch_fills_until_it_is_sent_and_then_waits_for_its_commit() {
+    check_batches(60);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_every_batch_of_a_long_run_fills_and_then_waits_for_its_commit() {
+    check_batches(500);
 }
