@@ -15,7 +15,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::member::{Member, PATIENCE, free_address};
-use crate::{assert_agrees, of, read_json, told, unpack, unpacked};
+use crate::{assert_agrees, laconic, of, read_json, told, unpack, unpacked};
 
 /// The plain tests open the files of this release, and a slow test those of the earlier ones.
 const LATEST: &str = "d9ea5af";
@@ -170,6 +170,18 @@ fn slow_the_directories_and_backups_of_the_earlier_releases_open() {
 fn a_saved_live_budget_opens() {
     let run = of("9fc8b99", "budget/run").display().to_string();
     assert!(told(&["budget", "diff", &run, &run]).contains("syncs"));
+
+    let json = told(&["budget", &run, "--seeds=0", "--format=json"]);
+    let report: Value = serde_json::from_str(&json).unwrap();
+    assert_agrees(&read_json("9fc8b99", "budget/report.json"), &report, "live");
+    assert_eq!(report["replays"], Value::Null);
+
+    for flag in ["--verify", "--set=members=5", "--save-profile=unwritten.toml"] {
+        let refused = laconic(&["budget", &run, "--seeds=0", flag]);
+        let cause = String::from_utf8_lossy(&refused.stderr);
+        assert!(cause.contains("needs replays, which --seeds 0 skips"), "{flag}: {cause}");
+        assert_eq!(refused.status.code(), Some(2));
+    }
 }
 
 /// Each report replays the saved load for its advice, which takes seconds.

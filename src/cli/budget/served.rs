@@ -93,6 +93,17 @@ impl<'a> Request<'a> {
         };
         let changes = what_if.changes.iter().map(change).collect::<Result<_, _>>()?;
 
+        let users_of_replays = [
+            (arguments.save_profile.is_some(), "--save-profile"),
+            (arguments.verify, "--verify"),
+            (!what_if.changes.is_empty(), "--set"),
+        ];
+        if arguments.seeds == Some(0)
+            && let Some((_, flag)) = users_of_replays.iter().find(|(is_given, _)| *is_given)
+        {
+            return Err(Failure::input(format!("{flag} needs replays, which --seeds 0 skips")));
+        }
+
         let timers = [what_if.heartbeat_interval, what_if.election_timeout];
         if let [Some(heartbeat), Some(timeout)] = timers
             && 5 * heartbeat > timeout
@@ -134,6 +145,9 @@ impl<'a> Request<'a> {
         self.check(report.etcd.is_none().then_some(observations))?;
         if let Some(costs) = &mut report.etcd {
             costs.timers = timer_advice(evidence, self.etcd_timers);
+            return Ok(());
+        }
+        if self.arguments.seeds == Some(0) {
             return Ok(());
         }
 
