@@ -603,12 +603,21 @@ fn assert_imported_arrows_arrive(capture: &[u8]) {
     }
 }
 
+/// With several batches in flight, an unoptimised program on a busy machine would answer many puts
+/// on the reply to a later batch. The arrows of those puts would then not lead to their answers.
 #[test]
 fn a_real_run_keeps_the_rules_and_the_sum() {
+    check_real_run("--real --seed 1 --profile fast --set pipeline_window=1");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_real_run_with_pipelining_keeps_the_rules_and_the_sum() {
+    check_real_run("--real --seed 1 --profile fast");
+}
+
+fn check_real_run(flags: &str) {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
-    // With several batches under way, a busy machine would answer many puts on the reply to a later
-    // batch, and their own arrows would not lead to the answer.
-    let flags = "--real --seed 1 --profile fast --set pipeline_window=1";
     let kept = Kept::of(&format!("{} {flags}", scenario.display()));
     kept.assert_accounts();
     let ends = kept.trace.ends_of("message");
