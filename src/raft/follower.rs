@@ -170,7 +170,7 @@ fn repeated_ack(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
 fn relay_or_reply(context: &mut Context<'_>, append: Append) {
     let rest = append.route.rest();
     if !context.core.may_vote() && append.route.len() > 1 {
-        // A learner's copy does not count, so it takes no part in a chain (rule R39).
+        // A learner does not count towards a quorum, so it takes no part in a chain (rule R39).
         return;
     }
     let repeated = repeated_ack(context.core, &append, rest);

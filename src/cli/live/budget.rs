@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use humantime::format_duration;
 use laconic_admin::Remote;
 use laconic_history::counts::Observation;
-use laconic_history::{Evidence, ObservationDetail, Period, directory, unix_now};
+use laconic_history::{Evidence, Period, StatsDetailLevel, directory, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::has_store;
 use laconic_store_budget::Report;
@@ -135,7 +135,7 @@ fn observe(
     }
     // Counting the storage takes a core for a while, so spare the leader.
     let counter = before.iter().min_by_key(|one| one.is_leader).map(|one| one.rank);
-    let (after, mut problems) = remote.observe(ObservationDetail::Full, counter);
+    let (after, mut problems) = remote.observe(StatsDetailLevel::Full, counter);
     let mut all = Vec::new();
     for one in &after {
         let name = one.name();

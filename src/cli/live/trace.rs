@@ -12,7 +12,7 @@ mod timeline;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use laconic_history::ObservationDetail;
+use laconic_history::StatsDetailLevel;
 use laconic_history::counts::Span;
 use laconic_instruments::trace::ClosedSpan;
 use laconic_raft::{Member, Micros};
@@ -60,7 +60,7 @@ fn tree_of(span: &Span, start: Micros) -> Vec<ClosedSpan> {
 pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
     let remote = find(endpoints)?;
     // The records are fetched last, so that they cover all spans.
-    let (all, _) = remote.observe(ObservationDetail::Full, None);
+    let (all, _) = remote.observe(StatsDetailLevel::Full, None);
     let (mut rings, problems) = remote.records();
     let guesses =
         BTreeMap::from_iter(all.iter().map(|one| (Member(one.rank), one.started_us as i64)));

@@ -82,8 +82,8 @@ pub(crate) struct Core {
     /// Whether the log has lost entries to damage (rule R67).
     pub integrity: LogIntegrity,
     /// The state that limits whom this member votes for after a restart, in case its disk has lost
-    /// entries unnoticed (rule R79). `None` once the member has caught up with a leader. Only
-    /// members of the store use it; for all others it is always `None`.
+    /// entries unnoticed (rule R79). `None` once the member has caught up with a leader. Always
+    /// `None` unless the caller has begun such a restriction, as the key-value server does.
     pub vote_restriction: Option<VoteRestriction>,
     pub lost_early_commit: Option<LostEarlyCommit>,
     /// Whether the leader lacks entries that are committed here (rule R81).

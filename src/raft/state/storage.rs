@@ -64,7 +64,7 @@ pub struct Unstored {
     pub commit: Index,
     /// `entries` replace everything after this index.
     pub after: Index,
-    /// The entries that follow.
+    /// The entries from index `after + 1` on.
     pub entries: Arc<[Entry]>,
 }
 

@@ -11,7 +11,7 @@ use laconic_common::client::connection::{
 use laconic_common::client::{Credentials, connection};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, printable};
-use laconic_history::{AbsentMember, Evidence, MemberHistory, ObservationDetail, Quorum, unix_now};
+use laconic_history::{AbsentMember, Evidence, MemberHistory, Quorum, StatsDetailLevel, unix_now};
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
 use laconic_server::for_admin::{HISTORY_PATH, OBSERVATION_PATH, QUORUM_PATH, RECORDS_PATH};
@@ -288,12 +288,12 @@ impl Remote {
     /// member with the rank `counts_storage` also measures what fills the quota.
     pub fn observe(
         &self,
-        detail: ObservationDetail,
+        detail: StatsDetailLevel,
         counts_storage: Option<u8>,
     ) -> (Vec<Observation>, Vec<String>) {
         let path = |rank| {
             let mut words = Vec::new();
-            if detail == ObservationDetail::Full {
+            if detail == StatsDetailLevel::Full {
                 words.push("details");
             }
             if counts_storage == Some(rank) {
@@ -343,7 +343,7 @@ impl Remote {
             });
         let mut evidence = Evidence { members, is_live: true, ..Evidence::default() };
         if has_old_version {
-            evidence.add_observations(&self.observe(ObservationDetail::Summary, counts_storage).0);
+            evidence.add_observations(&self.observe(StatsDetailLevel::Summary, counts_storage).0);
             absent.retain(|absent| evidence.member(absent.rank).is_none());
         }
         evidence.foreign.clone_from(&self.foreign_endpoints);

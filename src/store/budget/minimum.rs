@@ -162,8 +162,8 @@ impl Coverage {
         spent.min_follower_messages = spent.min_follower_messages.div_ceil(2);
         // Followers count the minimum of commit notices, but the leader sends the notices.
         spent.min_notice_messages = 0;
-        // Up to half of the idle messages are replies of followers, which may be the missing
-        // members.
+        // Up to half of the idle messages are replies of followers, which may be the members that
+        // are missing from the report.
         spent.min_idle_messages = spent.min_idle_messages.div_ceil(2);
     }
 }

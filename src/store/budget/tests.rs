@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use laconic_history::counts::table::MAX_ROWS;
 use laconic_history::counts::{NotableEvent, Observation, Sent, Spent, Tally, prefixes, printable};
 use laconic_history::{
-    Evidence, MemberHistory, ObservationDetail, Operation, Period, ServedRequest, Slice, Stage,
-    StatedBudget, Usage,
+    Evidence, MemberHistory, Operation, Period, ServedRequest, Slice, Stage, StatedBudget,
+    StatsDetailLevel, Usage,
 };
 use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, Purpose, RequestTimeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
@@ -47,14 +47,14 @@ fn a_name_stays_text() {
 fn a_busy_name_is_counted_exactly_among_endless_others() {
     let mut usage = Usage::default();
     (0..50_000).for_each(|number| write(&mut usage, "old", format!("/old/{number}/x"), 0));
-    let before = usage.observe(ObservationDetail::Summary);
+    let before = usage.observe(StatsDetailLevel::Summary);
     for number in 0..50_000 {
         write(&mut usage, &format!("client {number}"), format!("/users/{number}/x"), 0);
         if number % 10 == 0 {
             write(&mut usage, "busy", format!("/users/busy/{number}"), 0);
         }
     }
-    let after = usage.observe(ObservationDetail::Summary);
+    let after = usage.observe(StatsDetailLevel::Summary);
     assert!(after.clients.len() <= MAX_ROWS && after.prefixes.len() <= MAX_ROWS);
     let report = Report::of(&[after.since(&before)], Vec::new());
     let first = |rows: &[crate::shares::Share], count| {
@@ -79,7 +79,7 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
     let sent = vec![sent(Purpose::Write, 8), sent(Purpose::Heartbeat, 3)];
     let spent = Spent { commits: 5, log_syncs: 4, syncs: 5, ..Spent::default() };
     let report = Report::of(
-        &[Observation { sent, spent, ..usage.observe(ObservationDetail::Summary) }],
+        &[Observation { sent, spent, ..usage.observe(StatsDetailLevel::Summary) }],
         Vec::new(),
     );
     for rows in [&report.clients, &report.prefixes] {
@@ -176,7 +176,7 @@ fn clocks_are_aligned_from_the_fastest_messages() {
 fn json_keeps_its_released_shape() {
     let mut usage = Usage::default();
     usage.record_notable_event(Micros(7), NotableEvent::Paused(Micros(9)));
-    let observation = usage.observe(ObservationDetail::Summary);
+    let observation = usage.observe(StatsDetailLevel::Summary);
     let saved = serde_json::to_value(&observation).unwrap();
     assert_eq!(saved["happenings"], serde_json::json!([[7, {"paused": 9}]]));
 

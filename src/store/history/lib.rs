@@ -58,5 +58,5 @@ pub use remarks::{LogLevel, LoggedMessage, MemberSetup, Step, StepTime};
 pub use saving::{Save, SaveSchedule};
 pub use served::{ReadHashes, ServedRequest, Stage, Timing};
 pub use slice::{Slice, SlowRequests, StatedBudget, Wait};
-pub use usage::{ObservationDetail, Usage};
+pub use usage::{StatsDetailLevel, Usage};
 pub use uses::{Sender, UsageRow, UsageTable};

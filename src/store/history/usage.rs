@@ -26,7 +26,7 @@ const MAX_REMEMBERED_READS: usize = 4_096;
 
 /// How much an observation contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ObservationDetail {
+pub enum StatsDetailLevel {
     /// Sums and notable events.
     Summary,
     /// Also the latest arrivals and spans, which are much larger.
@@ -330,7 +330,7 @@ impl Usage {
     }
 
     /// The part of an observation that is about the clients.
-    pub fn observe(&mut self, detail: ObservationDetail) -> Observation {
+    pub fn observe(&mut self, detail: StatsDetailLevel) -> Observation {
         self.flush_pending_row();
         let rings = [&self.leader_events, &self.member_events, &self.request_events];
         let mut events = Vec::from_iter(rings.into_iter().flatten().cloned());
@@ -350,7 +350,7 @@ impl Usage {
         for (limit, count) in &self.open_slice.slice.latencies {
             *observation.latencies.entry(*limit).or_default() += count;
         }
-        if detail == ObservationDetail::Full {
+        if detail == StatsDetailLevel::Full {
             observation.arrivals.extend(&self.arrivals);
             observation.spans.extend(self.spans.iter().cloned());
         }

@@ -13,7 +13,7 @@ use super::what_if::WhatIf;
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 /// The smallest relative change that is reported. A smaller one is within the error of a replay.
-const NOTABLE_SAVING: f64 = 0.1;
+const MIN_NOTABLE_CHANGE: f64 = 0.1;
 
 fn or_dash(length: Option<Micros>) -> String {
     match length {
@@ -114,15 +114,16 @@ impl Replays {
             (before.syncs_per_second, advised.syncs_per_second, "the syncs"),
             (medians.0.0 as f64, medians.1.0 as f64, "the median time"),
         ];
-        let savings =
-            costs.into_iter().filter(|(before, after, _)| *after < before * (1.0 - NOTABLE_SAVING));
+        let savings = costs
+            .into_iter()
+            .filter(|(before, after, _)| *after < before * (1.0 - MIN_NOTABLE_CHANGE));
         let savings = savings
             .map(|(before, after, name)| format!("{} of {name}", percent(1.0 - after / before)));
         match Vec::from_iter(savings).join(" and ") {
             savings if savings.is_empty() => {
                 "Other settings would serve the clients better.".to_owned()
             }
-            savings if medians.1.0 as f64 > medians.0.0 as f64 * (1.0 + NOTABLE_SAVING) => {
+            savings if medians.1.0 as f64 > medians.0.0 as f64 * (1.0 + MIN_NOTABLE_CHANGE) => {
                 let delay = rough(medians.1.since(medians.0).0 as f64);
                 format!("The advised changes would save {savings}, and add {delay} to the median.")
             }

@@ -31,7 +31,7 @@ const FULL_TABLE_ROWS: usize = 12;
 pub struct Change {
     /// The figure that has changed.
     pub figure: Figure,
-    /// The members that the change concerns. The values are those of the first member.
+    /// The members that the change concerns. `before` and `after` are those of the first member.
     pub members: Vec<String>,
     /// The client or controller; empty for all.
     pub client: String,

@@ -1,5 +1,5 @@
-//! Opens, reads and deletes the files that hold values: segments of the log, and files of copies.
-//! All threads of a member share them.
+//! Opens, reads and deletes the files that hold values: log segments, and the files into which
+//! garbage collection copies live values. All threads of a member share them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hyper::{Response, StatusCode, Uri};
 use laconic_history::counts::{Observation, Peer, Storage};
 use laconic_history::{
-    CompressedSlice, MemberHistory, ObservationDetail, Quorum, directory, unix_now,
+    CompressedSlice, MemberHistory, Quorum, StatsDetailLevel, directory, unix_now,
 };
 use laconic_mvcc::Error;
 use laconic_mvcc::api::MemberInfo;
@@ -39,7 +39,7 @@ const MAX_PROBING_TIME: Micros = Micros::from_seconds(60);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Collects all statistics that this member has counted since its start.
-async fn observe(api: &Api, detail: ObservationDetail) -> Result<Observation, Error> {
+async fn observe(api: &Api, detail: StatsDetailLevel) -> Result<Observation, Error> {
     let usage = api.profiler.with_usage(|usage| usage.observe(detail));
     let mut node = api.node.ask(DriverEvent::ReadNode).await?;
     count_disk_writes(&mut node.spent);
@@ -99,10 +99,10 @@ async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
         let encoded = tasks::blocking(move || serde_json::to_vec(&history).ok()).await;
         return encoded.flatten().ok_or(Error::Stopped);
     }
-    let detail = if has("details") { ObservationDetail::Full } else { ObservationDetail::Summary };
+    let detail = if has("details") { StatsDetailLevel::Full } else { StatsDetailLevel::Summary };
     if has("probe") {
         api.meters.profile_until(api.profiler.clock.now() + MAX_PROBING_TIME);
-    } else if detail == ObservationDetail::Full {
+    } else if detail == StatsDetailLevel::Full {
         api.meters.profile_until(Micros(0));
     }
     let mut observation = observe(api, detail).await?;
@@ -159,7 +159,7 @@ pub async fn save(api: &Api, storage: StorageCount) -> Result<(), Error> {
     if directories.is_empty() {
         return Ok(());
     }
-    let mut observation = observe(api, ObservationDetail::Full).await?;
+    let mut observation = observe(api, StatsDetailLevel::Full).await?;
     if storage == StorageCount::Include {
         observation = with_storage(api, observation).await?;
     }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use laconic_history::counts::Tally;
 use laconic_history::counts::table::Rows;
-use laconic_history::{ObservationDetail, PrefixLimit};
+use laconic_history::{PrefixLimit, StatsDetailLevel};
 use laconic_instruments::metrics::exposition::Format;
 use laconic_instruments::metrics::{MetricsHandle, Page};
 use laconic_mvcc::api::alarm;
@@ -99,7 +99,7 @@ fn add_busiest(api: &Api, page: &mut Page) {
     if count == 0 {
         return;
     }
-    let usage = api.profiler.with_usage(|usage| usage.observe(ObservationDetail::Summary));
+    let usage = api.profiler.with_usage(|usage| usage.observe(StatsDetailLevel::Summary));
 
     for (client, tally) in busiest_rows(&usage.clients, count) {
         page.add_passing(&CLIENT_REQUESTS, client, tally.requests);

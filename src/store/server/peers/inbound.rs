@@ -110,7 +110,7 @@ impl Peers {
     pub(super) async fn keep_calling_back(self: Arc<Peers>, rank: Member, traffic: TrafficKind) {
         loop {
             self.link(rank).callbacks.until_requested(traffic).await;
-            let Some(slot) = self.member_at_rank(rank) else { continue };
+            let Some(slot) = self.slot_of_rank(rank) else { continue };
             let Some(input) = self.call_back(slot.clone(), traffic).await else { continue };
 
             let peers = self.clone();
@@ -240,7 +240,7 @@ impl Peers {
         // Frames that are queued for this rank are not meant for an earlier member that had the
         // rank.
         let Some(to) = self
-            .member_at_rank(rank)
+            .slot_of_rank(rank)
             .filter(|known| known.first_incarnation == slot.first_incarnation)
         else {
             return HandshakeOutcome::Done;

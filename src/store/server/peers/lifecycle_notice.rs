@@ -109,7 +109,7 @@ impl Peers {
         let connected = self.handle.view().connected;
         let others = connected.iter().filter(|rank| *rank != self.handle.identity.me());
         let mut calls = JoinSet::new();
-        for slot in others.filter_map(|rank| self.member_at_rank(rank)) {
+        for slot in others.filter_map(|rank| self.slot_of_rank(rank)) {
             calls.spawn(self.clone().send_hello(slot));
         }
         // The notice is best effort, so do not wait for slow members.

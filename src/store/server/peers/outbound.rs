@@ -227,7 +227,7 @@ impl Peers {
     /// Tries the URLs in `slot` first, if it is the known member of `rank`. Until the state shows
     /// which URLs are current, the known ones stay too.
     fn add_urls(&self, rank: Member, slot: &MemberSlot) {
-        let Some(mut known) = self.member_at_rank(rank) else { return };
+        let Some(mut known) = self.slot_of_rank(rank) else { return };
         if known.member.id != slot.member.id {
             return;
         }
@@ -238,7 +238,7 @@ impl Peers {
         self.set_slot(rank, &known);
     }
 
-    pub(super) fn member_at_rank(&self, rank: Member) -> Option<MemberSlot> {
+    pub(super) fn slot_of_rank(&self, rank: Member) -> Option<MemberSlot> {
         self.links[rank.rank()].slot.borrow().clone()
     }
 
@@ -259,7 +259,7 @@ impl Peers {
         // A new member is not in its own state's member list yet, so fall back on the list in its
         // identity file.
         let own = self
-            .member_at_rank(identity.me())
+            .slot_of_rank(identity.me())
             .filter(|slot| slot.first_incarnation == identity.first_incarnation);
         let slot = own.or_else(|| identity.known_members.slots.get(identity.me().rank()).cloned());
         Hello {
@@ -356,7 +356,7 @@ impl Peers {
         frame: Vec<u8>,
         snapshot: Box<Snapshot>,
     ) {
-        let slot = self.member_at_rank(to).unwrap_or_default();
+        let slot = self.slot_of_rank(to).unwrap_or_default();
         let snapshot = snapshot.pin();
         let handle = self.handle.clone();
         let index = snapshot.state.index;

@@ -60,7 +60,7 @@ impl Dialler<'_> {
     async fn needed_slot(&self) -> MemberSlot {
         let mut slots = self.peers.link(self.rank).slot.subscribe();
         loop {
-            let slot = self.peers.member_at_rank(self.rank);
+            let slot = self.peers.slot_of_rank(self.rank);
             if let Some(slot) = slot.filter(|slot| self.peers.is_needed(self.rank, slot)) {
                 return slot;
             }

@@ -100,8 +100,8 @@ impl Keys {
         self.history.first().is_some_and(|change| change.revision() < self.history_from)
     }
 
-    /// Where `replaced` has the old version of `change`. `None` if the key was new, or if an
-    /// earlier change of the same transaction has named that version too.
+    /// Where `replaced_versions` has the old version of `change`. `None` if the key was new, or if
+    /// an earlier change of the same transaction has named that version too.
     fn position_replaced_by(&self, change: &Change) -> Option<usize> {
         let old = change.old.as_ref()?;
         let (position, found) = self.find_replaced(old.key(), change.revision());

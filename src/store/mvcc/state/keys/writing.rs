@@ -85,7 +85,7 @@ impl Keys {
         // to the history.
         if new.revision() > self.last_complete_revision {
             // A transaction can change a key twice. Both changes then name the version from before
-            // the transaction, which the first one has put into `replaced`.
+            // the transaction, which the first one has put into `replaced_versions`.
             if kept.is_none() && self.has_open_revision {
                 let (_, earlier) = self.find_replaced(new.key(), new.revision());
                 kept = earlier.cloned();

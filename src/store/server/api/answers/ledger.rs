@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::permit::{COMMON_POOL, MemoryPool, POOLS, PoolGates};
 use super::reader::ClientReader;
-use super::registry::Registry;
+use super::registry::ScopedRegistry;
 use super::response_buffer::{CallKind, ResponseBuffer};
 
 /// While responses wait for memory, the member looks for stalled streams at this interval.
@@ -26,9 +26,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub struct ResponseLedger {
     pub(super) gates: PoolGates,
     /// The response buffers that hold a memory permit.
-    pub(super) buffers_with_permit: Registry<Weak<ResponseBuffer>>,
+    pub(super) buffers_with_permit: ScopedRegistry<Weak<ResponseBuffer>>,
     /// The responses that wait for memory, each with its pool and the reader of its connection.
-    pub(super) waiters: Registry<(MemoryPool, Arc<ClientReader>)>,
+    pub(super) waiters: ScopedRegistry<(MemoryPool, Arc<ClientReader>)>,
     /// Only one of the waiting answers looks for stalled streams, and that answer holds this lock.
     stall_check_lock: tokio::sync::Mutex<StallChecks>,
 }
@@ -48,8 +48,8 @@ impl ResponseLedger {
     pub fn new() -> Arc<ResponseLedger> {
         Arc::new(ResponseLedger {
             gates: PoolGates::for_member(),
-            buffers_with_permit: Registry::new(),
-            waiters: Registry::new(),
+            buffers_with_permit: ScopedRegistry::new(),
+            waiters: ScopedRegistry::new(),
             stall_check_lock: StallChecks { checked_at: Instant::now(), warned_at: None }.into(),
         })
     }

@@ -7,17 +7,17 @@ use crate::tasks::locked;
 
 /// A shared list whose items remove themselves. Clones share the same list.
 #[derive(Clone)]
-pub struct Registry<T>(Arc<Mutex<BTreeMap<u64, T>>>);
+pub struct ScopedRegistry<T>(Arc<Mutex<BTreeMap<u64, T>>>);
 
 /// A guard that keeps an item in its list until the guard is dropped.
 pub struct Registration<T> {
-    registry: Registry<T>,
+    registry: ScopedRegistry<T>,
     number: u64,
 }
 
-impl<T: Clone> Registry<T> {
-    pub fn new() -> Registry<T> {
-        Registry(Arc::default())
+impl<T: Clone> ScopedRegistry<T> {
+    pub fn new() -> ScopedRegistry<T> {
+        ScopedRegistry(Arc::default())
     }
 
     pub fn add(&self, item: T) -> Registration<T> {

@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::permit::{MemoryPermit, MemoryPool};
 use super::reader::{ClientReader, Transport};
-use super::registry::{Registration, Registry};
+use super::registry::{Registration, ScopedRegistry};
 use crate::tasks::locked;
 use crate::telemetry::account::Account;
 
@@ -90,7 +90,7 @@ pub struct ResponseBuffer {
     pub(super) reader: Arc<ClientReader>,
     pub(super) kind: CallKind,
     /// The member's list of the response buffers that hold a memory permit.
-    buffers_with_permit: Registry<Weak<ResponseBuffer>>,
+    buffers_with_permit: ScopedRegistry<Weak<ResponseBuffer>>,
     state: Mutex<State>,
     drained: Notify,
     closed: CancellationToken,
@@ -161,7 +161,7 @@ impl ResponseBuffer {
     pub(super) fn new(
         reader: Arc<ClientReader>,
         kind: CallKind,
-        holders: Registry<Weak<ResponseBuffer>>,
+        holders: ScopedRegistry<Weak<ResponseBuffer>>,
     ) -> Arc<ResponseBuffer> {
         let state = State {
             queue: VecDeque::new(),
