@@ -28,6 +28,12 @@ const MAX_WAIT: Duration = Duration::from_secs(12);
 /// How often the ports are checked for a scraper.
 const POLL: Duration = Duration::from_millis(10);
 
+/// A scraper's connection to the port of `member`, made before that replica has started.
+pub(super) struct EarlyScrape {
+    member: Member,
+    call: TcpStream,
+}
+
 /// The address of `member` in the discovery file `path`, and the name of its cluster.
 fn listed(path: &Path, member: Member) -> Option<(SocketAddr, String)> {
     let text = std::fs::read_to_string(path).ok()?;
@@ -60,14 +66,14 @@ pub(super) fn announce(
     cluster: &str,
     replicas: usize,
     shows_progress: bool,
-) -> Result<Vec<TcpStream>, RealError> {
+) -> Result<Vec<EarlyScrape>, RealError> {
     let mut listeners = Vec::new();
     let mut targets = Vec::new();
     for member in (0..replicas as u8).map(Member) {
         let listener = reserve(path, cluster, member).map_err(failed(path))?;
         let address = listener.local_addr().map_err(failed(path))?;
         targets.push(target(&address.to_string(), cluster, member));
-        listeners.push(listener);
+        listeners.push((member, listener));
     }
     replace(path, targets)?;
 
@@ -84,18 +90,22 @@ pub(super) fn announce(
             return Err(RealError::Interrupted);
         }
         std::thread::sleep(POLL);
-        calls.extend(listeners.iter().flat_map(|it| it.incoming().map_while(Result::ok)));
+        for &(member, ref listener) in &listeners {
+            let arrived = listener.incoming().map_while(Result::ok);
+            calls.extend(arrived.map(|call| EarlyScrape { member, call }));
+        }
     }
     Ok(calls)
 }
 
-/// Connects each of the early `calls` with the replica that now has its port. A script may scrape
-/// as soon as the discovery file exists, and must get its page.
-pub(super) fn pass_on(calls: Vec<TcpStream>) {
-    for call in calls {
-        // An error closes the call, which its scraper sees.
+/// Connects each of the `scrapes` with its replica, at the address that the discovery file `path`
+/// now lists. A script may scrape as soon as that file exists, and must get its page.
+pub(super) fn pass_on(path: &Path, scrapes: Vec<EarlyScrape>) {
+    for EarlyScrape { member, call } in scrapes {
+        // A missing address or an error closes the call, which its scraper sees.
+        let Some((address, _)) = listed(path, member) else { continue };
         std::thread::spawn(move || -> io::Result<()> {
-            let replica = TcpStream::connect(call.local_addr()?)?;
+            let replica = TcpStream::connect(address)?;
             std::thread::scope(|scope| {
                 scope.spawn(|| copy_to_end(&call, &replica));
                 copy_to_end(&replica, &call)
@@ -178,6 +188,25 @@ pub(super) fn forget(directory: &Path, replicas: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_early_scrape_reaches_a_replica_that_had_to_take_another_port() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let path = directory.path().join("discovery.json");
+        let member = Member(0);
+        let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let (announced, replica) = (bind(), bind());
+        let scraper = TcpStream::connect(announced.local_addr().unwrap()).unwrap();
+        let (call, _) = announced.accept().unwrap();
+        drop(announced);
+
+        let address = replica.local_addr().unwrap().to_string();
+        replace(&path, vec![target(&address, "short", member)]).unwrap();
+        std::thread::spawn(move || replica.accept().unwrap().0.write_all(b"page"));
+        pass_on(&path, vec![EarlyScrape { member, call }]);
+
+        assert_eq!(io::read_to_string(scraper).unwrap(), "page");
+    }
 
     #[test]
     fn a_run_keeps_the_ports_that_the_file_names_and_that_are_free() {

@@ -97,8 +97,8 @@ pub fn run_extended(
     if let Some(path) = &options.discovery {
         // A replica has another port if some process has taken the announced one meanwhile.
         discovery::write(path, recordings.directory(), &scenario.name, scenario.replicas)?;
+        discovery::pass_on(path, early_scrapes);
     }
-    discovery::pass_on(early_scrapes);
 
     while !engine.is_over() && !laconic_util::interrupt::seen() {
         engine.turn()?;
