@@ -368,6 +368,25 @@ fn r78_a_header_is_restored_after_a_kill_between_a_batch_and_its_parity() {
     }
 }
 
+/// Two bad parity pages must not pass for a kill, because they may hide a lost batch.
+#[test]
+fn r78_only_the_earlier_parity_shows_a_kill_between_a_batch_and_its_parity() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(directory.path()).unwrap();
+    let mut stored = fill(&mut store, (1..=3).map(|index| entry(index, TERM)));
+    let earlier = last_segment(&mut store);
+    write_next(&mut store, directory.path(), &mut stored);
+    store.sync().unwrap();
+    let whole = last_segment(&mut store);
+    let killed = [&earlier[..FIRST], &whole[FIRST..]].concat();
+    let mut damaged = whole.clone();
+    damaged[parity::both_pages(PAGE_BYTES)].fill(0xFF);
+
+    let lacks_parity =
+        |content: Vec<u8>| BatchChain::of(&store.header, &content).lacks_last_parity(&content);
+    assert_eq!([whole, killed, damaged].map(lacks_parity), [false, true, false]);
+}
+
 #[test]
 fn r88_a_conversion_keeps_a_last_segment_that_has_lost_its_header() {
     let (_directory, mut store, _) = filled();

@@ -82,3 +82,13 @@ fn r89_no_value_moves_into_a_file_that_was_deleted_while_it_was_written() {
     fs::remove_file(directory.path().join("values-00000001")).unwrap();
     assert_eq!(restorer.finish().unwrap_err().kind(), std::io::ErrorKind::NotFound);
 }
+
+/// A smaller reserve might not suffice to delete keys from a full disk.
+#[test]
+fn r65_the_reserve_has_room_for_twelve_segments() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = ValueFiles::open(Directory::take(directory.path()).unwrap(), 4_096).unwrap();
+    files.space().restore_reserve();
+    let reserve = directory.path().join(laconic_wal::names::RESERVE);
+    assert_eq!(fs::metadata(reserve).unwrap().len(), 12 * 4_096);
+}

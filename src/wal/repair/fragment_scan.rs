@@ -377,3 +377,17 @@ impl ScannedSegment {
         }
     }
 }
+
+/// Without parity, only the zeros in the place of the next batch show that it was never written.
+#[test]
+fn r67_a_segment_without_parity_that_was_cut_off_has_no_known_end() {
+    let at = segment::first_batch(0);
+    let tail_with = |zeros| {
+        let mut scanned = ScannedSegment::unreadable(1);
+        scanned.find_rest(&vec![0; at + zeros], 7, 0);
+        scanned.tail
+    };
+    assert_eq!(tail_with(batch::MIN_BYTES), SegmentTail::Unused(at..at + batch::MIN_BYTES));
+    assert_eq!(tail_with(batch::MIN_BYTES - 1), SegmentTail::Unknown);
+    assert_eq!(tail_with(0), SegmentTail::Unknown);
+}

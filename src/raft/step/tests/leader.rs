@@ -1,6 +1,6 @@
 //! Questions that others ask of a leader's state (rules R16, R26, R29, R30).
 
-use super::driven::Driven;
+use super::driven::{Driven, appends};
 use super::*;
 
 /// Rule R30: check-quorum counts from when something began to wait.
@@ -147,4 +147,41 @@ fn r16_a_suspect_that_campaigns_gets_an_append_where_probes_are_rare() {
         let sent = leading.step(Input::Message { from: OTHER, message });
         assert_eq!(driven::appends(&sent).len(), usize::from(is_suspect));
     }
+}
+
+/// Only a core whose caller decides the members can work as the only voter.
+#[test]
+fn a_request_cannot_take_the_last_follower_out_of_the_voters() {
+    let count_after_removal = |count| {
+        let mut leading = Driven::leading(count, course());
+        leading.raft.take_out(leading.now, OTHER, &mut Vec::new());
+        leading.raft.core.voters().len()
+    };
+    let count_after_new_disk = |count| {
+        let mut leading = Driven::leading(count, course());
+        leading.raft.as_leader(leading.now, &mut Vec::new(), |leader, context| {
+            leader.add_learner(context, OTHER, 7);
+        });
+        leading.raft.core.voters().len()
+    };
+    assert_eq!([3, 2].map(count_after_removal), [2, 2]);
+    assert_eq!([3, 2].map(count_after_new_disk), [2, 2]);
+}
+
+/// If the leader went on with earlier entries, the follower could seem to need another snapshot.
+#[test]
+fn r45_a_leader_goes_on_behind_the_snapshot_that_it_has_sent() {
+    let mut leading = Driven::leading(3, Tuning { linger_us: 0, ..course() });
+    let append = leading.put().remove(0);
+    leading.answer(&append);
+    let (commit, now) = (leading.raft.core.commit, leading.now);
+    assert_eq!(commit, 2);
+    let progress = &mut leading.leader().progress[OTHER.rank()];
+    (progress.probing, progress.matched, progress.next) = (true, 0, 1);
+
+    let mut out = Vec::new();
+    leading.raft.resume_after_snapshot(now, OTHER, commit, &mut out);
+    let probe = appends(&out).remove(0);
+    assert_eq!(probe.previous.index, commit);
+    assert_eq!(leading.leader().progress[OTHER.rank()].ignore_rejections_before, probe.round);
 }

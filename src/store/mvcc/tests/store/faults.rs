@@ -168,6 +168,31 @@ fn a_progress_notification_does_not_overtake_an_event() {
 }
 
 #[test]
+fn a_progress_request_is_answered_unless_a_watcher_starts_after_the_next_revision() {
+    let state = state();
+    let notified = |start_revision| {
+        let mut watchers = watch(&state, start_revision).watchers;
+        watchers.request_progress(&state.keys);
+        let responses = watchers.poll(&state.keys).unwrap();
+        responses.into_iter().next().map(|progress| progress.header.unwrap().revision)
+    };
+    assert_eq!([0, 7, 8].map(notified), [Some(6), Some(6), None]);
+}
+
+#[test]
+fn an_idle_watcher_gets_the_periodic_notification_that_it_asked_for() {
+    let state = state();
+    let mut watch = watch(&state, 0);
+    let request = WatchCreateRequest { key: "x".into(), progress_notify: true, ..<_>::default() };
+    let id = watch.watchers.create(&state.keys, request).watch_id;
+    assert!(watch.watchers.poll(&state.keys).unwrap().is_empty());
+
+    watch.watchers.tick();
+    let progress = watch.poll(&state);
+    assert_eq!((progress.watch_id, progress.header.unwrap().revision), (id, 6));
+}
+
+#[test]
 fn a_client_that_never_reads_keeps_no_version_alive() {
     let mut state = state();
     let _unread = watch(&state, 2);

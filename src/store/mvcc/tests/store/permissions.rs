@@ -4,7 +4,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Caller, Command, Write};
 use laconic_mvcc::node::replay;
 use laconic_mvcc::permissions::RequiredPermission;
-use laconic_mvcc::state::{Members, ROOT, State, in_range};
+use laconic_mvcc::state::{Auth, Members, ROOT, State, in_range};
 use laconic_raft::Entry;
 use prost::Message;
 
@@ -110,4 +110,12 @@ fn r69_a_check_takes_few_steps_however_many_keys_and_permissions_there_are() {
     assert_eq!(state.authorize(app.as_ref(), RequiredPermission::WriteLease(1)), Ok(()));
     put(&mut state, "tenant999x".into());
     assert!(state.authorize(app.as_ref(), RequiredPermission::WriteLease(1)).is_err());
+}
+
+/// A member that lost the key would refuse the tokens that the other members accept.
+#[test]
+fn the_key_that_signs_tokens_is_stored_with_the_users() {
+    let key = Bytes::from("secret");
+    let state = apply(allowing(&[]), caller(ROOT), AuthChange::TokenKey(key.clone()));
+    assert_eq!(Auth::decode(&*state.auth.encode_to_vec()).unwrap().token_key, key);
 }

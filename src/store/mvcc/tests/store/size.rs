@@ -149,6 +149,17 @@ fn r87_the_index_gives_the_size_of_a_range() {
     }
 }
 
+/// The server reserves this much memory for a read whose size the index cannot give.
+#[test]
+fn r87_the_largest_sizes_cover_a_sorted_range_of_the_whole_store() {
+    let state = uneven();
+    let Request::Range(all) = everything() else { unreachable!() };
+    let sorted = Request::Range(RangeRequest { sort_target: sort_target::VALUE, ..all });
+    let (sizes, largest) = (state.check_cost(&sorted).unwrap(), RangeSizes::largest(&state.keys));
+    assert!(sizes.returned_bytes <= largest.returned_bytes);
+    assert!(sizes.sorted_bytes <= largest.sorted_bytes);
+}
+
 #[test]
 fn r87_the_index_gives_the_size_of_the_deleted_values() {
     let two_smallest =

@@ -87,6 +87,25 @@ fn a_transaction_compares_leases() {
 }
 
 #[test]
+fn each_operator_of_a_comparison_holds_only_for_its_order() {
+    for (result, expected) in [
+        (compare_result::EQUAL, [false, true, false]),
+        (compare_result::NOT_EQUAL, [true, false, true]),
+        (compare_result::GREATER, [true, false, false]),
+        (compare_result::LESS, [false, false, true]),
+    ] {
+        let holds = |version| {
+            let (key, target) = ("a".into(), compare_target::VERSION);
+            let compare = vec![Compare { key, target, result, version, ..Default::default() }];
+            let request = Request::Txn(TxnRequest { compare, ..Default::default() });
+            let Ok(Response::Txn(response)) = with_leased_key().read(&request) else { panic!() };
+            response.succeeded
+        };
+        assert_eq!([0, 1, 2].map(holds), expected, "operator {result}");
+    }
+}
+
+#[test]
 fn r64_a_transaction_leaves_only_its_ranges_of_several_keys_to_the_clients_thread() {
     let state = with_leased_key();
     assert!(state.read_lazily(&txn([range("a", "")])).unwrap().is_complete());
