@@ -59,7 +59,8 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     waits: list[tuple[Member, str, float]] = []
     # One window holds all requests, and begins and ends while the cluster is idle.
     time.sleep(2)
-    with observed(lab, leader) as report:
+    # Replays would delay the reading of the records, which would then have later heartbeats too.
+    with observed(lab, leader, "--seeds=0") as report:
         skipped, began = {member: len(records_of(member)) for member in members}, time.time()
         time.sleep(3)
         for number in range(300):
