@@ -17,7 +17,7 @@ spec:
   terminationGracePeriodSeconds: 3660
   containers:
     - name: etcd
-      image: localhost/laconic:0.5.0
+      image: localhost/laconic:0.6.0
       command:
         - laconic
         - serve
