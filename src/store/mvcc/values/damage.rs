@@ -274,17 +274,23 @@ pub struct DamageSummary {
     pub repaired_bytes: usize,
 }
 
-/// Otherwise the file's other values stay unchecked, while the peers may lose their copies too.
-#[test]
-fn r61_the_first_failed_read_of_a_value_marks_its_file_as_bad() {
-    let file = FileId::copies(1);
-    let location = super::ValueLocation::new(file, 0);
-    let version = Version::new(b"a", 2, <_>::default(), 7, Some(location));
-    let damage = DamageTracker::default();
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::values::ValueLocation;
 
-    let read = damage.report(&version, Some((file, "unreadable".into())), Urgency::Awaited);
-    assert_eq!(read, Err(UnavailableReason::Repairing));
-    let summary = damage.summary();
-    assert!(summary.has_bad_files && summary.has_unchecked_files);
-    assert_eq!(damage.take_findings(), ["unreadable"]);
+    /// Otherwise the file's other values stay unchecked, while the peers may lose their copies too.
+    #[test]
+    fn r61_the_first_failed_read_of_a_value_marks_its_file_as_bad() {
+        let file = FileId::copies(1);
+        let location = ValueLocation::new(file, 0);
+        let version = Version::new(b"a", 2, <_>::default(), 7, Some(location));
+        let damage = DamageTracker::default();
+
+        let read = damage.report(&version, Some((file, "unreadable".into())), Urgency::Awaited);
+        assert_eq!(read, Err(UnavailableReason::Repairing));
+        let summary = damage.summary();
+        assert!(summary.has_bad_files && summary.has_unchecked_files);
+        assert_eq!(damage.take_findings(), ["unreadable"]);
+    }
 }

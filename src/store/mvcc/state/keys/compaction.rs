@@ -109,25 +109,29 @@ impl Keys {
     }
 }
 
-/// A size that is too low would underflow when more versions are dropped.
-#[test]
-fn a_swept_deletion_leaves_the_sizes_as_they_were_before_its_key_existed() {
+#[cfg(test)]
+mod tests {
     use crate::api::{DeleteRangeRequest, PutRequest, Request};
     use crate::command::Write;
     use crate::state::{Members, State};
 
-    let put = |key: &'static str| Request::Put(PutRequest { key: key.into(), ..<_>::default() });
-    let delete = Request::DeleteRange(DeleteRangeRequest { key: "a".into(), ..<_>::default() });
-    let sizes_after = |requests: &[Request]| {
-        let mut state = State::new(Members::default());
-        for request in requests {
-            state.apply(Write::Keys(request.clone().into())).unwrap();
-        }
-        let revision = state.keys.revision();
-        state.apply(Write::Compact(revision)).unwrap();
-        state.keys.release_history(revision);
-        state.keys.sweep(usize::MAX);
-        (state.size(), state.keys.state_file_bytes())
-    };
-    assert_eq!(sizes_after(&[put("a"), delete, put("b")]), sizes_after(&[put("b")]));
+    /// A size that is too low would underflow when more versions are dropped.
+    #[test]
+    fn a_swept_deletion_leaves_the_sizes_as_they_were_before_its_key_existed() {
+        let put =
+            |key: &'static str| Request::Put(PutRequest { key: key.into(), ..<_>::default() });
+        let delete = Request::DeleteRange(DeleteRangeRequest { key: "a".into(), ..<_>::default() });
+        let sizes_after = |requests: &[Request]| {
+            let mut state = State::new(Members::default());
+            for request in requests {
+                state.apply(Write::Keys(request.clone().into())).unwrap();
+            }
+            let revision = state.keys.revision();
+            state.apply(Write::Compact(revision)).unwrap();
+            state.keys.release_history(revision);
+            state.keys.sweep(usize::MAX);
+            (state.size(), state.keys.state_file_bytes())
+        };
+        assert_eq!(sizes_after(&[put("a"), delete, put("b")]), sizes_after(&[put("b")]));
+    }
 }
