@@ -62,6 +62,9 @@ pub enum Reply {
 pub struct PendingCall {
     pub call: Call,
     pub sender: Sender,
+    /// When the client sent the call. That is before `at` if the member's process was paused.
+    pub sent_at: Micros,
+    /// When the member took the call.
     pub at: Micros,
     /// The highest committed index when the call was made.
     pub commit: Index,

@@ -177,13 +177,24 @@ impl Cluster {
 
     /// Sends a request of `sender` to `host`.
     pub fn ask_as(&mut self, host: usize, call: Call, sender: Sender) {
-        self.at_host(host, self.now, move |cluster| {
-            cluster.ask_now(host, call, sender);
+        let sent_at = self.now;
+        self.at_host(host, sent_at, move |cluster| {
+            cluster.deliver_call(host, call, sender, sent_at);
         });
     }
 
     /// Gives a request to the node of `host`, which must not be paused.
     pub fn ask_now(&mut self, host: usize, call: Call, sender: Sender) -> RequestId {
+        self.deliver_call(host, call, sender, self.now)
+    }
+
+    fn deliver_call(
+        &mut self,
+        host: usize,
+        call: Call,
+        sender: Sender,
+        sent_at: Micros,
+    ) -> RequestId {
         let id = self.input(host, |node, now| match &call {
             Call::Write(write) => match &sender {
                 Sender::Member => node.write(now, write.clone()),
@@ -194,7 +205,8 @@ impl Cluster {
             Call::CheckedRenewal(_) => node.read_users(now),
         });
         self.log_event(host, format_args!("request {id} of {sender:?}: {call:?}"));
-        let asked = PendingCall { call, sender, at: self.now, commit: self.judge.commit() };
+        let asked =
+            PendingCall { call, sender, sent_at, at: self.now, commit: self.judge.commit() };
         self.process(host).pending_calls.insert(id, asked);
         id
     }
@@ -466,8 +478,8 @@ impl Cluster {
             served.push(FinishedRequest {
                 host,
                 kind,
-                sent_at: asked.at,
-                latency: took,
+                sent_at: asked.sent_at,
+                latency: self.now.since(asked.sent_at),
                 has_failed: is_late,
             });
         }

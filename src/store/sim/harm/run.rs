@@ -29,6 +29,9 @@ const HICCUP: Micros = Micros::from_millis(100);
 const HICCUP_GAP: Micros = Micros::from_seconds(2);
 const PROXY_RESTART: Micros = Micros::from_millis(200);
 const DOWNTIME: Micros = Micros::from_seconds(4);
+/// From the start of the incident, each client sends this many further requests at regular times.
+const REGULAR_REQUESTS: u64 = 6;
+const REGULAR_GAP: Micros = Micros::from_millis(500);
 
 /// What the clients have noticed in one run.
 #[derive(Clone, Debug)]
@@ -116,9 +119,12 @@ impl Cluster {
         let mut random = RandomStream::new(environment.seed, "arrivals", 0);
         for &Client { host, kind, per_second, bytes } in &environment.clients {
             let call = if kind == RequestKind::Write { put_of(bytes) } else { get() };
-            // Send one request just as the incident begins. Otherwise a short incident might affect
-            // no request at all.
-            self.send_at(start + INCIDENT_AT + Micros(1), host, call.clone());
+            // With random arrivals alone, a short incident might affect no request at all, and the
+            // longest wait would depend on when the next request happens to come.
+            for turn in 0..REGULAR_REQUESTS {
+                let at = start + INCIDENT_AT + Micros(1 + turn * REGULAR_GAP.0);
+                self.send_at(at, host, call.clone());
+            }
             for _ in 0..per_second * END.0 / 1_000_000 {
                 self.send_at(start + Micros(random.below(END.0)), host, call.clone());
             }
