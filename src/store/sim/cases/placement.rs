@@ -96,7 +96,8 @@ fn r92_the_lead_stays_with_clients_that_a_move_would_harm() {
 
 #[test]
 fn r92_a_bandwidth_test_keeps_the_lead_from_a_narrow_uplink() {
-    for (bytes_per_second, moves) in [(6_000, 0), (1_000_000, 1)] {
+    // The second uplink would be less than half full, but a large write would spend 150 ms on it.
+    for (bytes_per_second, moves) in [(6_000, 0), (27_000, 0), (1_000_000, 1)] {
         let (mut cluster, [leader, follower, _]) = office(bytes_per_second);
         cluster.offer(leader, || put_of(4_000), 2, seconds(45));
         cluster.longest_wait(follower, put, 4, 45);

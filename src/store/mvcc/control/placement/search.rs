@@ -3,7 +3,8 @@
 //!
 //! Small pings show nothing of a link's bandwidth. So in the *bandwidth test*, the chosen member
 //! sends each other voter as many bytes as the clients write in some time, and must need at most
-//! half of that time.
+//! half of that time. The test also shows how long one write takes on each link, and the member must
+//! still be better with that time added.
 
 use std::collections::BTreeMap;
 
@@ -51,9 +52,10 @@ pub enum SearchStep {
 #[derive(Debug)]
 struct BandwidthTest {
     member: Member,
-    gain: LatencyGain,
-    /// The member's last report without padding.
-    unpadded_report: SurveyReport,
+    /// The reports of the last survey, whose pings had no padding.
+    unpadded_reports: BTreeMap<Member, SurveyReport>,
+    /// The size of the average write, divided by the size of the padding.
+    write_to_padding_ratio: f64,
     /// How much longer the member's padded pings may take.
     max_extra_delay: Micros,
 }
@@ -64,7 +66,21 @@ impl BandwidthTest {
             let limit = unloaded_us.saturating_add(self.max_extra_delay.0);
             loaded.round_trips_us.get(rank).is_some_and(|time_us| *time_us <= limit)
         };
-        self.unpadded_report.round_trips_us.iter().all(is_in_time)
+        self.unpadded_reports[&self.member].round_trips_us.iter().all(is_in_time)
+    }
+
+    /// The reports of the last survey, with the member's round trips as they would be for an append
+    /// that carries one write. A link can have room for all writes, and still delay each of them.
+    fn reports_for_writes(&self, loaded: &SurveyReport) -> BTreeMap<Member, SurveyReport> {
+        let mut reports = self.unpadded_reports.clone();
+        let report = reports.get_mut(&self.member).expect("a candidate has reported");
+        for (rank, time_us) in &mut report.round_trips_us {
+            let loaded_us = loaded.round_trips_us.get(rank).copied().unwrap_or(u64::MAX);
+            let padding_us = loaded_us.saturating_sub(*time_us);
+            let write_us = (padding_us as f64 * self.write_to_padding_ratio) as u64;
+            *time_us = time_us.saturating_add(write_us);
+        }
+        reports
     }
 }
 
@@ -79,6 +95,7 @@ struct SurveySeries {
     candidates: MemberSet,
     best_leader_latencies: Option<LatencyEstimates>,
     requests: BTreeMap<ClientGroup, u32>,
+    writes: u64,
     written_bytes: u64,
     bandwidth_test: Option<BandwidthTest>,
 }
@@ -100,7 +117,7 @@ impl SurveySeries {
         leader: Member,
         reports: &BTreeMap<Member, SurveyReport>,
         protocol: ProtocolOptions,
-    ) -> Option<(Member, LatencyGain)> {
+    ) -> Option<Member> {
         // A voter without a report may have clients that a leadership transfer would harm.
         let has_reported =
             |member| reports.get(&member).is_some_and(|it| it.round_trip(leader).is_some());
@@ -122,17 +139,16 @@ impl SurveySeries {
             gains.extend(gain.map(|gain| (member, gain)));
         }
         self.candidates = gains.iter().map(|(member, _)| *member).collect();
-        gains.into_iter().min_by_key(|(_, gain)| gain.predicted_us)
+        gains.into_iter().min_by_key(|(_, gain)| gain.predicted_us).map(|(member, _)| member)
     }
 
     fn begin_bandwidth_test(
         &mut self,
         now: Micros,
         member: Member,
-        gain: LatencyGain,
-        report: SurveyReport,
+        reports: BTreeMap<Member, SurveyReport>,
     ) -> SearchStep {
-        let longest_trip = report.round_trips_us.values().max().copied().unwrap_or(0);
+        let longest_trip = reports[&member].round_trips_us.values().max().copied().unwrap_or(0);
         let time = BANDWIDTH_TEST_TIME
             + Micros(BANDWIDTH_TEST_ROUND_TRIPS * longest_trip.min(SURVEY_INTERVAL.0));
         let bytes_per_us = self.written_bytes as f64 / now.since(self.began_at).0 as f64;
@@ -141,9 +157,31 @@ impl SurveySeries {
         // The test data must arrive in half the time that the clients need to write it, because
         // requests start to queue on a link that is more than half full.
         let allowed = Micros((time_us / 2.0) as u64);
-        self.bandwidth_test =
-            Some(BandwidthTest { member, gain, unpadded_report: report, max_extra_delay: allowed });
-        SearchStep::TestBandwidth { member, padding: (bytes_per_us * time_us) as u64 }
+        let padding = (bytes_per_us * time_us) as u64;
+        let write_bytes = self.written_bytes / self.writes.max(1);
+        self.bandwidth_test = Some(BandwidthTest {
+            member,
+            unpadded_reports: reports,
+            write_to_padding_ratio: write_bytes as f64 / padding.max(1) as f64,
+            max_extra_delay: allowed,
+        });
+        SearchStep::TestBandwidth { member, padding }
+    }
+
+    /// What the clients would gain under the member of `test`, whose padded pings took the times in
+    /// `loaded`. `None` if its links are too narrow for a gain.
+    fn gain_after(
+        &self,
+        test: &BandwidthTest,
+        loaded: &SurveyReport,
+        protocol: ProtocolOptions,
+    ) -> Option<LatencyGain> {
+        if !test.is_passed(loaded) {
+            return None;
+        }
+        let reports = test.reports_for_writes(loaded);
+        let times = LatencyEstimates::with_leader(test.member, &reports, protocol)?;
+        times.gain_over(self.best_leader_latencies.as_ref()?, &self.requests)
     }
 }
 
@@ -174,6 +212,7 @@ impl LeaderSearch {
     /// The leader has appended a write of this size.
     pub const fn on_appended(&mut self, bytes: usize) {
         if let Some(series) = &mut self.series {
+            series.writes += 1;
             series.written_bytes += bytes as u64;
         }
     }
@@ -217,6 +256,7 @@ impl LeaderSearch {
             candidates: followers,
             best_leader_latencies: None,
             requests: BTreeMap::new(),
+            writes: 0,
             written_bytes: 0,
             bandwidth_test: None,
         });
@@ -246,15 +286,15 @@ impl LeaderSearch {
         protocol: ProtocolOptions,
         unfit: MemberSet,
     ) -> SearchStep {
-        let (Some(mut reports), Some(series)) = (self.reports.take(), &mut self.series) else {
+        let (Some(reports), Some(series)) = (self.reports.take(), &mut self.series) else {
             return SearchStep::Survey;
         };
 
-        if let Some(bandwidth_test) = &series.bandwidth_test {
-            let BandwidthTest { member, gain, .. } = *bandwidth_test;
-            return match reports.get(&member).filter(|report| bandwidth_test.is_passed(report)) {
-                Some(report) if report.offers_to_lead => {
-                    SearchStep::TransferLeadership { to: member, gain }
+        if let Some(test) = &series.bandwidth_test {
+            let Some(loaded) = reports.get(&test.member) else { return SearchStep::LowBandwidth };
+            return match series.gain_after(test, loaded, protocol) {
+                Some(gain) if loaded.offers_to_lead => {
+                    SearchStep::TransferLeadership { to: test.member, gain }
                 }
                 Some(_) => SearchStep::KeepLeadership,
                 None => SearchStep::LowBandwidth,
@@ -262,13 +302,12 @@ impl LeaderSearch {
         }
 
         series.candidates = series.candidates.without(unfit);
-        let Some((member, gain)) = series.compare(leader, &reports, protocol) else {
+        let Some(member) = series.compare(leader, &reports, protocol) else {
             return SearchStep::KeepLeadership;
         };
         if series.surveys < SURVEYS_BEFORE_TRANSFER {
             return SearchStep::Survey;
         }
-        let report = reports.remove(&member).expect("a candidate has reported");
-        series.begin_bandwidth_test(now, member, gain, report)
+        series.begin_bandwidth_test(now, member, reports)
     }
 }
