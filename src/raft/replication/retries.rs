@@ -335,14 +335,33 @@ impl Leader {
         }
     }
 
-    /// Sends the batch to one more follower, chosen from those that have no reply outstanding.
+    /// Whether `member` has answered what the leader waits for: the oldest uncommitted batch, or
+    /// without one the latest request to a quorum.
+    fn has_given_awaited_reply(&self, core: &Core, member: Member) -> bool {
+        let progress = &self.progress[member.rank()];
+        if self.batches.is_empty() {
+            !self.lease.has_quorum_request_after(progress.acked_round)
+        } else {
+            progress.matched > core.commit
+        }
+    }
+
+    /// Sends the batch to one more follower, chosen from those that have no reply outstanding. A
+    /// follower that has answered already is the last choice, because it cannot add to the quorum.
     fn maybe_send_to_another_follower(&mut self, context: &mut Context<'_>) {
-        let responsive = self.responsive_followers(context.core);
+        let core = &*context.core;
+        let responsive = self.responsive_followers(core);
+        let order = |member: &Member| {
+            (
+                self.has_given_awaited_reply(core, *member),
+                self.receiver_sort_key(responsive, *member),
+            )
+        };
         let spare = self
-            .healthy_followers(context.core)
+            .healthy_followers(core)
             .iter()
             .filter(|member| self.progress[member.rank()].pending_reply.is_none())
-            .min_by_key(|member| self.receiver_sort_key(responsive, *member));
+            .min_by_key(order);
         if let Some(member) = spare {
             context.mark(Mark::SubstituteSent);
             let lacks = self.progress[member.rank()].next <= self.batched_through;

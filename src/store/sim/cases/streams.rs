@@ -6,7 +6,7 @@ use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::Reads;
 use laconic_raft::{MemberSet, Micros};
 
-use super::script::{MOMENT, seconds, short_log, started, started_with};
+use super::script::{MOMENT, apart, seconds, short_log, started, started_with};
 use crate::case::scaled;
 use crate::conditions::Condition;
 use crate::judge::Reply;
@@ -170,5 +170,25 @@ fn r54_an_election_does_not_wait_for_the_vote_of_a_stalled_member() {
         cluster.input(hosts[0], |node, now| node.hand_over(now, rank));
         cluster.run_for(Micros::from_millis(20));
         assert_eq!(cluster.leader(), Some(hosts[successor]));
+    }
+}
+
+/// The leader asks its two near followers, and one of them is paused. The other has answered
+/// already, so only a distant follower can complete the quorum.
+#[test]
+fn r16_a_silent_follower_of_five_members_costs_one_timeout() {
+    for call in [put, get] {
+        let (mut cluster, [leader, paused, _, distant @ ..]) = apart::<5>(0, 1);
+        for host in distant {
+            cluster.hosts[host].extra_network_delay = Micros::from_millis(5);
+        }
+        cluster.longest_wait(leader, put, 10, 10);
+
+        cluster.pause(paused, cluster.now + seconds(1));
+        let asked_at = cluster.now;
+        cluster.call(leader, call()).unwrap();
+        let took = cluster.now.since(asked_at);
+        let one_timeout = Micros::from_millis(60)..Micros::from_millis(90);
+        assert!(one_timeout.contains(&took), "{:?} takes {took} s", call().kind());
     }
 }
