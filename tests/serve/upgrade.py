@@ -38,6 +38,7 @@ RELEASES_WITH_USERS = RELEASES[1:]
 LAST_FLAT = "55edc3c"
 """0.3.0, the last release that keeps its files directly in the data directory."""
 FLAT_RELEASES = RELEASES[: EARLIER.index(LAST_FLAT) + 1]
+RELEASES_WITH_PRESENT_FORMATS = RELEASES[len(FLAT_RELEASES) :]
 LAST_WITHOUT_CALLBACKS = "d9ea5af"
 """0.5.0."""
 
@@ -147,8 +148,8 @@ def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, relea
     assert all("received a snapshot" in member.process.log() for member in members)
 
 
-@pytest.mark.extended
-def test_a_cluster_goes_back_to_0_4_on_its_present_directories(lab: Lab) -> None:
+@pytest.mark.parametrize("release", RELEASES_WITH_PRESENT_FORMATS)
+def test_a_cluster_goes_back_on_its_present_directories(lab: Lab, release: str) -> None:
     members = lab.cluster("--snapshot-count=20")
     load = Load(lab, members)
     load.progress()
@@ -158,7 +159,7 @@ def test_a_cluster_goes_back_to_0_4_on_its_present_directories(lab: Lab) -> None
         member.client.call("Defragment")
 
     for member in members:
-        restart(member, load, program_of("9f5f770"))
+        restart(member, load, program_of(release))
     load.finish(members)
     assert_same_keys(members)
 
