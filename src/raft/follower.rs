@@ -56,6 +56,9 @@ pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     if transfer == Transfer::StartElection {
         core.election_at = *now;
     }
+    if core.policies.has_streams() {
+        core.term_state.transferred_by = core.term_state.leader;
+    }
     let term = core.term;
     if let Some(leader) = core.term_state.leader.take() {
         context.emit(Event::LeaderGivenUp { leader, term });

@@ -40,6 +40,8 @@ pub(super) struct Candidacy {
     /// The previous leader, unless it has replied since it failed the liveness check. If this
     /// replica wins, it leaves that member out of quorums until it replies (rules R16, R28).
     pub suspected_leader: Option<Member>,
+    /// The previous leader, if it has transferred leadership (`TermState::transferred_by`).
+    pub transferred_by: Option<Member>,
 }
 
 /// A replica's role, with the state that only this role has.

@@ -171,8 +171,12 @@ fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet
         Role::PreCandidate(asking) => (asking.silent_leader, asking.suspected_leader),
         _ => (None, None),
     };
-    let new = new_candidacy(context.core, context.now, asked);
-    *role = Role::Candidate(Candidacy { silent_leader, suspected_leader: suspect, ..new });
+    *role = Role::Candidate(Candidacy {
+        silent_leader,
+        suspected_leader: suspect,
+        transferred_by: context.core.term_state.transferred_by,
+        ..new_candidacy(context.core, context.now, asked)
+    });
     context.core.reset_election_timer(context.now);
     context.start_term(term);
     context.core.term_state.voted_for = Some(context.core.me);
@@ -519,8 +523,7 @@ pub(crate) fn on_vote_reply(
         && candidacy.suspected_leader.is_some_and(|leader| core.other_voters().contains(leader));
     let refused = candidacy.replied.without(candidacy.granted).len() + usize::from(is_one_gone);
     if candidacy.granted.len() > core.followers_for_quorum() {
-        let suspect = candidacy.suspected_leader;
-        become_leader(role, context, suspect);
+        become_leader(role, context);
     } else if core.other_voters().len() - refused < core.followers_for_quorum()
         && core.tuning.pre_vote
     {
@@ -583,17 +586,20 @@ pub(crate) fn lead_if_only_voter(role: &mut Role, context: &mut Context<'_>) {
     let is_stored =
         persistence.as_ref().is_none_or(|it| it.is_hard_state_synced(*term, term_state.voted_for));
     if matches!(role, Role::Candidate(_)) && context.core.is_only_voter() && is_stored {
-        become_leader(role, context, None);
+        become_leader(role, context);
     }
 }
 
-/// Becomes the leader. `suspect` is the previous leader, if it fell silent.
-fn become_leader(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
+/// Makes the candidate the leader.
+fn become_leader(role: &mut Role, context: &mut Context<'_>) {
+    let Role::Candidate(Candidacy { suspected_leader, transferred_by, .. }) = *role else {
+        unreachable!("only a candidate becomes the leader");
+    };
     let term = context.core.term;
     let heard_commit = context.core.highest_known_commit;
     assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");
     let opened = context.core.log.last_index() + 1;
     context.emit(Event::BecameLeader { term, heard_commit, opened });
     context.core.term_state.leader = Some(context.core.me);
-    *role = Role::Leader(Box::new(Leader::begin_term(context, suspect)));
+    *role = Role::Leader(Box::new(Leader::begin_term(context, suspected_leader, transferred_by)));
 }

@@ -140,10 +140,19 @@ impl Leader {
 
     /// Starts a term by appending the no-op entry. Every follower gets that entry directly and not
     /// along a chain, because none has replied yet (rule R15). `suspect` is the previous leader if
-    /// it stopped replying. It is treated as down from the start (rule R16).
-    pub fn begin_term(context: &mut Context<'_>, suspect: Option<Member>) -> Leader {
+    /// it stopped replying. It is treated as down from the start (rule R16). `transferred_by` is
+    /// the previous leader if it transferred leadership.
+    pub fn begin_term(
+        context: &mut Context<'_>,
+        suspect: Option<Member>,
+        transferred_by: Option<Member>,
+    ) -> Leader {
         append(context, Arc::default());
         let mut leader = Leader::new(context.core, context.now);
+        if let Some(member) = transferred_by {
+            // That member lacks only the no-op entry, and its clients wait for this append.
+            leader.progress[member.rank()] = Progress::new(leader.noop_index, context.now);
+        }
         if let Some(member) = suspect {
             leader.mark_suspected(context, member);
             leader.suspected_at = Unhashed::default();

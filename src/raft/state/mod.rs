@@ -143,6 +143,9 @@ pub(crate) struct TermState {
     /// The latest pre-vote that this member refused because it has a leader. Kept only with a
     /// stream transport, to be handled again after a leadership transfer (rule R38).
     pub refused_pre_vote: Option<(Member, PreVote)>,
+    /// This term's leader, once it has transferred leadership. It has all of this member's entries,
+    /// so a successor need not send them back (rule R15). Kept only with a stream transport.
+    pub transferred_by: Option<Member>,
 }
 
 impl Core {

@@ -8,6 +8,7 @@ use laconic_raft::{MemberSet, Micros};
 
 use super::script::{MOMENT, apart, seconds, short_log, started, started_with};
 use crate::case::scaled;
+use crate::cluster::Path;
 use crate::conditions::Condition;
 use crate::judge::Reply;
 use crate::workload::{get, put, put_of};
@@ -191,4 +192,20 @@ fn r16_a_silent_follower_of_five_members_costs_one_timeout() {
         let one_timeout = Micros::from_millis(60)..Micros::from_millis(90);
         assert!(one_timeout.contains(&took), "{:?} takes {took} s", call().kind());
     }
+}
+
+/// The link back to the former leader needs 150 ms for each of the recent entries.
+#[test]
+fn r15_a_transfer_sends_no_entries_back_to_the_former_leader() {
+    let (mut cluster, [leader, successor, _]) = apart::<3>(0, 2);
+    cluster.paths.insert((successor, leader), Path { bytes_per_second: 20_000, ..Path::IDEAL });
+    cluster.longest_wait(leader, || put_of(3_000), 10, 7);
+    let revision = cluster.revision_at(leader);
+
+    let rank = cluster.hosts[successor].rank;
+    cluster.input(leader, |node, now| node.hand_over(now, MemberSet::only(rank)));
+    let longest_wait = cluster.longest_wait(leader, put, 10, 2);
+    assert_eq!(cluster.leader(), Some(successor));
+    assert!(longest_wait < 50, "a put takes {longest_wait} ms");
+    assert_eq!(cluster.revision_at(leader), revision + 20);
 }
