@@ -3,8 +3,8 @@
 //!
 //! Small pings show nothing of a link's bandwidth. So in the *bandwidth test*, the chosen member
 //! sends each other voter as many bytes as the clients write in some time, and must need at most
-//! half of that time. The test also shows how long one write takes on each link, and the member must
-//! still be better with that time added.
+//! half of that time. The test also shows how long one write takes on each link, and the member
+//! must still be better with that time added.
 
 use std::collections::BTreeMap;
 
