@@ -106,6 +106,24 @@ fn r92_a_bandwidth_test_keeps_the_lead_from_a_narrow_uplink() {
 }
 
 #[test]
+fn r92_jitter_fails_no_bandwidth_test_when_writes_are_rare() {
+    for seed in 0..20 {
+        let (mut cluster, [leader, follower, _]) = placing(seed, 2);
+        cluster.hosts[leader].extra_network_delay = FAR;
+        // Each message takes up to twice this time, at random.
+        cluster.setup.latency = Micros::from_millis(2);
+        // The leader learns its new round trips before its first survey.
+        cluster.puts(follower, 20);
+
+        for _ in 0..10 {
+            cluster.puts(follower, 1);
+            cluster.run_for(seconds(20));
+        }
+        assert_eq!(cluster.count_of(MOVES), 1, "seed {seed}");
+    }
+}
+
+#[test]
 fn r92_a_move_is_undone_if_a_later_load_overfills_the_uplink() {
     let (mut cluster, [leader, follower, _]) = office(10_000);
     assert_ne!(leader_after(&mut cluster, follower, 45), leader);

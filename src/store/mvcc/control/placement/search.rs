@@ -30,6 +30,9 @@ const WRITES_PER_MESSAGE: u64 = 20;
 /// trips. TCP's slow start may need two of those round trips, even on a link with high bandwidth.
 const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
 const BANDWIDTH_TEST_ROUND_TRIPS: u64 = 4;
+/// Even if writes are rare, the test sends an average write, up to this size. A write's time is
+/// extrapolated from the padding's time, so a smaller padding would multiply the link's jitter.
+const PACKET_BYTES: u64 = 1_400;
 /// The most bytes in the padding of a ping.
 pub const MAX_PADDING: u64 = 1 << 20;
 
@@ -152,17 +155,17 @@ impl SurveySeries {
         let time = BANDWIDTH_TEST_TIME
             + Micros(BANDWIDTH_TEST_ROUND_TRIPS * longest_trip.min(SURVEY_INTERVAL.0));
         let bytes_per_us = self.written_bytes as f64 / now.since(self.began_at).0 as f64;
-        let time_us = (time.0 as f64).min(MAX_PADDING as f64 / bytes_per_us);
+        let write_bytes = self.written_bytes / self.writes.max(1);
+        let least_padding = write_bytes.clamp(1, PACKET_BYTES);
+        let padding = ((bytes_per_us * time.0 as f64) as u64).clamp(least_padding, MAX_PADDING);
 
         // The test data must arrive in half the time that the clients need to write it, because
         // requests start to queue on a link that is more than half full.
-        let allowed = Micros((time_us / 2.0) as u64);
-        let padding = (bytes_per_us * time_us) as u64;
-        let write_bytes = self.written_bytes / self.writes.max(1);
+        let allowed = Micros((padding as f64 / bytes_per_us / 2.0) as u64);
         self.bandwidth_test = Some(BandwidthTest {
             member,
             unpadded_reports: reports,
-            write_to_padding_ratio: write_bytes as f64 / padding.max(1) as f64,
+            write_to_padding_ratio: write_bytes as f64 / padding as f64,
             max_extra_delay: allowed,
         });
         SearchStep::TestBandwidth { member, padding }
