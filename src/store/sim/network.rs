@@ -24,7 +24,7 @@ const TCP_TIMEOUT: Micros = Micros::from_seconds(5);
 const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
 /// TCP retransmits a lost packet after one round trip plus this time, as Linux does when the last
 /// packet of a burst is lost.
-const RETRANSMISSION: Micros = Micros::from_millis(200);
+pub const RETRANSMISSION: Micros = Micros::from_millis(200);
 const PACKET_BYTES: usize = 1_400;
 /// The length that precedes each frame on a connection.
 const FRAMING_BYTES: u64 = 4;

@@ -17,7 +17,7 @@ fn assert_margins_cover_chance(seeds: RangeInclusive<u64>) {
         let environment = Environment::draw(seed);
         let pair =
             |delays| [delays, delays + RUN_PAIRS].map(|it| observe_clients(&environment, None, it));
-        let harm = find_harm(Optimisation::BareQuorum, pair, |_, _| 0);
+        let harm = find_harm(Optimisation::BareQuorum, pair, |_, _, _| 0);
         assert!(harm.is_none(), "seed {seed}: {harm:?}");
     }
 }

@@ -197,11 +197,15 @@ impl Environment {
         }
     }
 
-    /// The longest round trip between two hosts, without losses and queues.
-    pub fn longest_round_trip(&self) -> Micros {
+    /// The longest round trip between two hosts, without losses and queues, plus the longest sync.
+    pub fn slowest_answer(&self) -> Micros {
         let round_trip =
             |(&(from, to), path): (_, &Path)| path.delay + self.paths[&(to, from)].delay;
-        self.paths.iter().map(round_trip).max().unwrap_or_default()
+        self.paths.iter().map(round_trip).max().unwrap_or_default() + self.longest_sync()
+    }
+
+    pub fn loses_packets(&self) -> bool {
+        self.paths.values().any(|path| path.loss_per_mille > 0)
     }
 
     /// How long the narrowest link needs for what the clients send in this `span`.

@@ -31,11 +31,12 @@ pub struct Harm {
 
 /// Looks for a measure that `optimisation` makes clearly worse. For each seed of random delays,
 /// `pair` returns one run with the optimisation and one without. `price` gives the documented
-/// amount by which the first may be worse, from the measure and its value in the second.
+/// amount by which the first may be worse, from the measure, its value in the second, and the
+/// leaders that the incident has left in both.
 pub fn find_harm(
     optimisation: Optimisation,
     mut pair: impl FnMut(u64) -> [ClientObservations; 2],
-    price: impl Fn(Measure, u64) -> u64,
+    price: impl Fn(Measure, u64, [Option<usize>; 2]) -> u64,
 ) -> Option<Harm> {
     let mut harms: Option<Vec<Harm>> = None;
     for delays in 0..RUN_PAIRS {
@@ -50,7 +51,8 @@ pub fn find_harm(
             harm.value_without = harm.value_without.max(without.values[&measure]);
 
             let noise = harm.value_without + measure.margin(harm.value_without);
-            let limit = noise.saturating_add(price(measure, harm.value_without));
+            let successors = [with.successor, without.successor];
+            let limit = noise.saturating_add(price(measure, harm.value_without, successors));
             let is_comparable =
                 with.leader == without.leader || optimisation.explains_across_leaders(measure);
             is_comparable && harm.value_with > limit
@@ -93,8 +95,9 @@ fn harm_of(optimisation: Optimisation, environment: &Environment, first: &Run) -
         };
         [with, observe_clients(environment, Some(optimisation), delays)]
     };
-    find_harm(optimisation, pair, |measure, value| {
-        optimisation.allowed_cost(measure, value, environment)
+    find_harm(optimisation, pair, |measure, value, successors| {
+        let failover = optimisation.failover_cost(measure, successors, environment);
+        optimisation.allowed_cost(measure, value, environment).saturating_add(failover)
     })
 }
 

@@ -6,6 +6,7 @@ use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 
 use super::environment::Environment;
+use crate::network::RETRANSMISSION;
 
 /// With the default goals, `RESEND_TIMEOUT` is the shortest time after which a leader turns to
 /// another follower. `FOLLOWER_CHOICE_SLACK` is the difference in delay that the leader ignores
@@ -19,6 +20,11 @@ const TRIAL_SLACK: Micros = Micros::from_millis(5);
 /// The leader tests a link's bandwidth with as many bytes as clients write in this time plus four
 /// round trips.
 const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
+/// The round trips of a failover: the pre-vote, the vote, the new leader's first commit, and the
+/// request itself.
+const FAILOVER_ROUND_TRIPS: u64 = 4;
+/// With the default goals, a follower's promise not to vote lasts this long.
+const PROMISE: Micros = Micros::from_millis(800);
 
 /// Something that Laconic does, and plain Raft does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,12 +115,34 @@ impl Optimisation {
         self.inherent_cost(measure, value, environment).saturating_add(allowed_wait)
     }
 
+    /// How much this optimisation may add to `measure` because the incident has caused an election.
+    /// `successors` are the winners in the runs with and without the optimisation.
+    pub fn failover_cost(
+        self,
+        measure: Measure,
+        successors: [Option<usize>; 2],
+        environment: &Environment,
+    ) -> u64 {
+        let (Measure::Outage(_), [Some(with), Some(without)]) = (measure, successors) else {
+            return 0;
+        };
+
+        let mut cost = 0;
+        if with != without && matches!(self, Self::BareQuorum | Self::QuickFailover) {
+            cost += FAILOVER_ROUND_TRIPS * environment.slowest_answer().0;
+        }
+        if environment.has_lease_reads && self == Self::BareQuorum {
+            cost += PROMISE.0;
+        }
+        cost
+    }
+
     fn inherent_cost(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
         use Measure::{FailedInIncident, Median, Outage, P99};
         use RequestKind::{Read, Write};
 
         let sync = environment.longest_sync().0;
-        let slowest_answer = environment.longest_round_trip().0 + sync;
+        let slowest_answer = environment.slowest_answer().0;
         let second_attempt = RESEND_TIMEOUT.0 + 2 * slowest_answer;
         match (self, measure) {
             (Optimisation::BareQuorum, Median(..)) => value / 4 + FOLLOWER_CHOICE_SLACK.0 + sync,
@@ -127,7 +155,8 @@ impl Optimisation {
             (Optimisation::Placement, Median(..)) => value / 4 + TRIAL_SLACK.0,
             (Optimisation::Placement, P99(_)) => {
                 let tested = Micros(BANDWIDTH_TEST_TIME.0 + 4 * slowest_answer);
-                4 * slowest_answer + environment.time_on_narrowest_link(tested).0
+                let loss = if environment.loses_packets() { RETRANSMISSION.0 } else { 0 };
+                4 * slowest_answer + environment.time_on_narrowest_link(tested).0 + loss
             }
 
             (Optimisation::EarlyAnswer, Outage(Read) | FailedInIncident(Read))

@@ -40,6 +40,8 @@ pub struct ClientObservations {
     pub values: BTreeMap<Measure, u64>,
     /// The host that led when the incident came.
     pub leader: Option<usize>,
+    /// The host that leads at the end, if the incident has caused an election.
+    pub successor: Option<usize>,
 }
 
 /// A finished run.
@@ -222,12 +224,14 @@ impl Run {
         cluster.run_for(END.since(INCIDENT_AT) + cluster.setup.settings.request_timeout);
 
         let served = cluster.finished_requests.take().unwrap_or_default();
+        let later_elections = cluster.elected_leaders().saturating_sub(calm_leaders);
+        let successor = cluster.leader().filter(|_| later_elections > 0);
         let mut values = measure_requests(&served, start, &environment.clients);
         values.extend([
             (Measure::Elections, calm_leaders.saturating_sub(first_leaders)),
-            (Measure::ElectionsInIncident, cluster.elected_leaders().saturating_sub(calm_leaders)),
+            (Measure::ElectionsInIncident, later_elections),
             (Measure::ExpiredLeases, cluster.judge.lease_expired_at.len() as u64),
         ]);
-        Run { cluster, observations: ClientObservations { values, leader } }
+        Run { cluster, observations: ClientObservations { values, leader, successor } }
     }
 }
