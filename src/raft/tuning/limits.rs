@@ -90,7 +90,8 @@ pub fn choices_of(key: &str) -> Option<&'static [&'static str]> {
 impl Tuning {
     /// Checks every limit.
     ///
-    /// # Errors The first setting that breaks its rule.
+    /// # Errors
+    /// The first setting that breaks its rule.
     pub fn check(&self) -> Result<(), Violation> {
         let within = |key, value: u64, low: u64, high: u64| {
             if (low..=high).contains(&value) {

@@ -251,7 +251,7 @@ fn reported_limits(
 }
 
 /// Describes the latest events for which `words` returns a text, each with its member.
-fn latest(
+fn describe_latest_events(
     all: &[Observation],
     words: fn(&Observation, &NotableEvent) -> Option<String>,
 ) -> Vec<String> {
@@ -379,11 +379,11 @@ impl Report {
             findings: found,
             replays: None,
             storage,
-            slow_requests: latest(all, |_, event| match event {
+            slow_requests: describe_latest_events(all, |_, event| match event {
                 NotableEvent::Slow(words) => Some(words.clone()),
                 _ => None,
             }),
-            decisions: latest(all, |one, event| match event {
+            decisions: describe_latest_events(all, |one, event| match event {
                 NotableEvent::Adjusted(adjustment) => {
                     Some(adjustment_words(adjustment, &one.goals))
                 }

@@ -19,6 +19,7 @@ const MAX_PREFIX_BYTES: usize = 128;
 const FNV_BASIS: u32 = 0x811c_9dc5;
 const FNV_PRIME: u32 = 0x0100_0193;
 
+/// The hash of a key prefix, as a position among the bits of a summary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Topic(u16);
 

@@ -69,7 +69,8 @@ fn limit((place, limit): (usize, &PrefixLimit)) -> Element {
         .with(tag("span").class("figure").with(figure))
 }
 
-/// The levels at the end of the period; `None` if the members measure none.
+/// A table of the resources in use, such as watchers and disk space, at the end of the period.
+/// `None` if the members measure no such resource.
 pub fn levels(diagnosis: &Diagnosis) -> Option<Element> {
     let mut rows = Vec::from_iter(diagnosis.levels.iter().filter(|row| row.value > 0));
     rows.sort_by_key(|row| row.limit == 0);

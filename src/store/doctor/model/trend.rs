@@ -104,7 +104,8 @@ pub fn stopped_compaction(slices: &[Slice]) -> Option<(Micros, Micros)> {
     (pause.0 > OVERDUE_INTERVALS * interval.0).then_some((interval, pause))
 }
 
-/// The last time in `slices` throughout which `resource_kind` had this `share` of its limit.
+/// The period at the end of `slices` in which the peak usage of `resource_kind` was always at least
+/// this `share` of its limit.
 pub fn time_above(slices: &[Slice], resource_kind: ResourceKind, share: Percent) -> Option<Period> {
     let is_high = |slice: &&Slice| {
         slice.levels.get(&resource_kind).is_some_and(|it| share.is_reached(it.peak, it.limit))

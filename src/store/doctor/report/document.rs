@@ -145,7 +145,7 @@ fn describe_holders(row: &LevelRow) -> Option<String> {
     (!names.is_empty()).then(|| format!("{}: {}", resource_label(row.name), names.join(", ")))
 }
 
-/// The limits by prefix with their use.
+/// A table of each key prefix's limits and current usage.
 pub fn limits_table(limits: &[PrefixLimit]) -> Block {
     let or_dash =
         |limit: u64, show: fn(u64) -> String| if limit > 0 { show(limit) } else { "-".into() };

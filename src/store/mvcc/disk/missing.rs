@@ -73,8 +73,8 @@ impl NeededFiles {
 
     /// Copies back each faulty file, or marks it as bad. Call this every second or so.
     ///
-    /// # Errors A copy has failed. Its file is marked as bad, and the next call tries the copy
-    /// again.
+    /// # Errors
+    /// A copy has failed. Its file is marked as bad, and the next call tries the copy again.
     pub fn repair(&self, keys: &Keys, log: LogState) -> io::Result<()> {
         let storage = storage_of(keys);
         // `are_intact` treats a held lock as a repair in progress, so a mere check must not take

@@ -83,7 +83,7 @@ async fn with_storage(api: &Api, observation: Observation) -> Result<Observation
     Ok(Observation { storage: Some(Storage { compacts_itself, ..storage }), ..observation })
 }
 
-async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
+async fn response_body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
     if uri.path() == RECORDS_PATH {
         let records = api.node.ask(DriverEvent::RecentRecords).await?;
         return Ok(records.iter().flat_map(frame::encode).collect());
@@ -114,7 +114,7 @@ async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
 
 /// Answers a request for one of [`PATHS`]. The caller must be allowed to read keys.
 pub async fn answer(api: &Api, uri: &Uri) -> Response<Body> {
-    let body = body(api, uri).await;
+    let body = response_body(api, uri).await;
     let status = if body.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let body = http_body_util::Full::from(body.unwrap_or_else(|error| error.to_string().into()));
     let mut response = Response::new(Body::new(body));

@@ -64,7 +64,8 @@ pub fn set(flags: &Flags) {
 
 fn write(marker: &Path, content: &str) -> io::Result<()> {
     let found = fs::read(marker).unwrap_or_default();
-    // Any file serves as a marker, so one that the flag names by mistake is left alone.
+    // The flag may name somebody else's file by mistake. Never overwrite such a file: it serves as
+    // a marker just by existing.
     let is_foreign = !found.is_empty() && !found.starts_with(TEXT.as_bytes());
     if is_foreign || found == content.as_bytes() {
         return Ok(());

@@ -35,6 +35,7 @@ pub struct DriverChannels {
 pub struct NodeHandle {
     pub identity: Identity,
     pub inbox: Inbox<DriverEvent>,
+    /// The node's state, as the driver thread has last published it.
     views: watch::Receiver<Arc<View>>,
     request_timeout: Duration,
 }

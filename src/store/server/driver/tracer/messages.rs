@@ -58,7 +58,8 @@ impl MessageSampler {
         true
     }
 
-    /// The span of a message that carries these `traced` writes. It is disabled for most.
+    /// Opens the span of a message that carries these `traced` writes. Most messages are not
+    /// sampled, and get a disabled span.
     pub fn open(
         &mut self,
         node: &Node,
