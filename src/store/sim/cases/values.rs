@@ -50,6 +50,19 @@ fn all_of(keys: &Keys) -> Vec<KeyValue> {
 }
 
 #[test]
+fn r65_a_value_of_the_compacted_revision_counts_once_for_its_file() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    // Both versions go into one segment, of which the second fills three eighths.
+    cluster.ask(only, put_of(500_000));
+    cluster.ask(only, put_of(300_000));
+    cluster.run_for(seconds(1));
+    cluster.compact_all(only);
+
+    cluster.wait_for_clean_up(only);
+    cluster.check_directory(only, 200, 0);
+}
+
+#[test]
 fn a_value_is_written_once_however_often_the_state_is_saved() {
     let (mut cluster, [only]) = started_with(0, short_log);
     cluster.fill(only, 1..=200);

@@ -1,7 +1,7 @@
 //! Finds keys, as they are now or as they were at an earlier revision.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::{Range, RangeInclusive};
 
@@ -290,9 +290,13 @@ impl Keys {
 
     /// How many bytes of each file the readable versions need.
     pub(crate) fn bytes_by_file(&self) -> BTreeMap<FileId, u64> {
+        let oldest = self.history.first().map(Change::revision);
+        let mut counted = BTreeSet::new();
         let mut used = BTreeMap::new();
         for version in self.readable_versions() {
-            if let Some(place) = version.location() {
+            let Some(place) = version.location() else { continue };
+            // Only the versions of the history's oldest revision can appear twice.
+            if Some(version.revision()) != oldest || counted.insert((version.key(), place)) {
                 *used.entry(place.file()).or_default() += version.metadata().value_bytes;
             }
         }
