@@ -6,7 +6,7 @@ use laconic_mvcc::api::PutRequest;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use laconic_wal::Files;
-use laconic_wal::names::TERM;
+use laconic_wal::names::{SNAPSHOT, TERM};
 
 use crate::cluster::Cluster;
 
@@ -49,6 +49,8 @@ impl Cluster {
     pub fn files_read_at_startup(&mut self, host: usize) -> Vec<String> {
         let (first, last) = self.process(host).disk.segments();
         let files = &self.hosts[host].files;
+        // Another thread may just have written a snapshot that replaces the first segments.
+        let first = SNAPSHOT.numbers(&files.list("")).pop().map_or(first, |it| it.max(first));
         let mut names = Vec::from_iter((first..=last).map(|number| format!("log-{number:08}")));
         names.extend(["snapshot-", "state-", TERM].iter().flat_map(|kind| files.list(kind)));
         names
