@@ -95,6 +95,19 @@ fn r92_the_lead_stays_with_clients_that_a_move_would_harm() {
 }
 
 #[test]
+fn r92_the_lead_stays_if_a_slow_disk_would_send_the_reads_over_a_long_link() {
+    let (mut cluster, [leader, near, far]) = placing(0, 0);
+    cluster.hosts[leader].sync_delay = Micros::from_millis(25);
+    cluster.hosts[near].sync_delay = Micros::from_millis(8);
+    cluster.hosts[far].extra_network_delay = Micros::from_millis(5);
+
+    // As a leader, `near` would choose `far` for its quorums, and so for its confirmations too.
+    cluster.offer(near, get, 4, seconds(45));
+    cluster.longest_wait(far, put, 10, 45);
+    assert_eq!(cluster.count_of(MOVES), 0);
+}
+
+#[test]
 fn r92_a_bandwidth_test_keeps_the_lead_from_a_narrow_uplink() {
     // The second uplink would be less than half full, but a large write would spend 150 ms on it.
     for (bytes_per_second, moves) in [(6_000, 0), (27_000, 0), (1_000_000, 1)] {

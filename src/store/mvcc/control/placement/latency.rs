@@ -77,7 +77,11 @@ impl LatencyEstimates {
 
         let trips_with_syncs = followers.iter().map(|(_, link, sync)| *link + *sync);
         let commit = commit_time(own.sync(), trips_with_syncs.collect())?;
-        let round = quorum_time(followers.iter().map(|(_, link, _)| *link).collect())?;
+        // A confirmation needs no sync, but goes to the followers that the leader has chosen for
+        // their quick commits (rule R26).
+        followers.sort_by_key(|(_, link, sync)| *link + *sync);
+        let quorum = &followers[..followers.len().div_ceil(2)];
+        let round = quorum.iter().map(|(_, link, _)| *link).max()?;
         let confirmation = if protocol.has_read_lease { Micros(0) } else { round };
         let mut times = BTreeMap::from([
             ((leader, RequestKind::Read), confirmation),
