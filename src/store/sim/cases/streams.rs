@@ -209,3 +209,22 @@ fn r15_a_transfer_sends_no_entries_back_to_the_former_leader() {
     assert!(longest_wait < 50, "a put takes {longest_wait} ms");
     assert_eq!(cluster.revision_at(leader), revision + 20);
 }
+
+/// The followers take turns. If the one with the batch is paused, the other is just confirming a
+/// read when the reply becomes overdue.
+#[test]
+fn r16_a_follower_that_confirms_a_read_still_replaces_a_silent_one() {
+    for paused in [1, 2] {
+        let (mut cluster, hosts @ [leader, ..]) = apart::<3>(0, 2);
+        cluster.longest_wait(leader, put, 10, 10);
+
+        cluster.pause(hosts[paused], cluster.now + seconds(1));
+        cluster.latency_stats = Default::default();
+        cluster.ask(leader, put());
+        cluster.run_for(Micros::from_millis(59));
+        cluster.ask(leader, get());
+        cluster.run_for(seconds(1));
+        let longest = cluster.latency_stats.longest;
+        assert!(longest < Micros::from_millis(90), "a request takes {longest} s");
+    }
+}
