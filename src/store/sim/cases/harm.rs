@@ -16,7 +16,7 @@ fn assert_margins_cover_chance(seeds: RangeInclusive<u64>) {
     for seed in seeds {
         let environment = Environment::draw(seed);
         let pair =
-            |delays| [delays, delays + RUN_PAIRS].map(|it| observe_clients(&environment, None, it));
+            |delays| [delays, delays + RUN_PAIRS].map(|it| observe_clients(&environment, &[], it));
         let harm = find_harm(Optimisation::BareQuorum, pair, |_, _, _| 0);
         assert!(harm.is_none(), "seed {seed}: {harm:?}");
     }

@@ -64,11 +64,10 @@ pub fn find_harm(
     harms?.first().copied()
 }
 
-/// What the clients observe in a run that lacks the optimisation `without`, or that has all
-/// optimisations if it is `None`.
+/// What the clients observe in a run that lacks the optimisations `without`.
 pub fn observe_clients(
     environment: &Environment,
-    without: Option<Optimisation>,
+    without: &[Optimisation],
     delays: u64,
 ) -> ClientObservations {
     Run::of(environment, Variant { without, delays, has_story: false }).observations
@@ -87,18 +86,31 @@ fn has_acted(optimisation: Optimisation, cluster: &Cluster) -> bool {
 
 /// Compares `first`, which has all optimisations, with runs that lack `optimisation`.
 fn harm_of(optimisation: Optimisation, environment: &Environment, first: &Run) -> Option<Harm> {
-    let pair = |delays| {
-        let with = if delays == 0 {
+    let run = |without: &[Optimisation], delays| {
+        if without.is_empty() && delays == 0 {
             first.observations.clone()
         } else {
-            observe_clients(environment, None, delays)
-        };
-        [with, observe_clients(environment, Some(optimisation), delays)]
+            observe_clients(environment, without, delays)
+        }
     };
-    find_harm(optimisation, pair, |measure, value, successors| {
-        let failover = optimisation.failover_cost(measure, successors, environment);
-        optimisation.allowed_cost(measure, value, environment).saturating_add(failover)
-    })
+    let pair = |delays| [run(&[], delays), run(&[optimisation], delays)];
+    let price_of = |priced: Optimisation| {
+        move |measure, value, successors| {
+            let failover = priced.failover_cost(measure, successors, environment);
+            priced.allowed_cost(measure, value, environment).saturating_add(failover)
+        }
+    };
+    let harm = find_harm(optimisation, pair, price_of(optimisation))?;
+
+    // A change in the timing can decide whether another optimisation charges its price. That is the
+    // explanation only if the harm is within that price, and ends when both runs lack the other.
+    let is_explained_by = |other: Optimisation| {
+        let plain_pair = |delays| [run(&[other], delays), run(&[other, optimisation], delays)];
+        find_harm(optimisation, pair, price_of(other)).is_none()
+            && find_harm(optimisation, plain_pair, price_of(optimisation)).is_none()
+    };
+    let mut others = Optimisation::ALL.into_iter().filter(|other| *other != optimisation);
+    (!others.any(is_explained_by)).then_some(harm)
 }
 
 /// Replaces `cluster` with one in the environment of `seed`, and checks that no optimisation harms
@@ -106,7 +118,7 @@ fn harm_of(optimisation: Optimisation, environment: &Environment, first: &Run) -
 pub fn check(cluster: &mut Cluster, seed: u64) {
     let environment = Environment::draw(seed);
     let has_story = cluster.event_log.is_some();
-    let first = Run::of(&environment, Variant { without: None, delays: 0, has_story });
+    let first = Run::of(&environment, Variant { without: &[], delays: 0, has_story });
     let compared =
         Vec::from_iter(Optimisation::ALL.into_iter().filter(|it| has_acted(*it, &first.cluster)));
     let found = compared.iter().find_map(|it| Some((*it, harm_of(*it, &environment, &first)?)));

@@ -127,13 +127,11 @@ impl Optimisation {
             return 0;
         };
 
-        // A budget can bring back the bare quorum on long links (rule R93).
-        let brings_bare_quorum = matches!(self, Self::BareQuorum | Self::Budget);
         let mut cost = 0;
-        if with != without && (brings_bare_quorum || self == Self::QuickFailover) {
+        if with != without && matches!(self, Self::BareQuorum | Self::QuickFailover) {
             cost += FAILOVER_ROUND_TRIPS * environment.slowest_answer().0;
         }
-        if environment.has_lease_reads && brings_bare_quorum {
+        if environment.has_lease_reads && matches!(self, Self::BareQuorum | Self::Budget) {
             cost += PROMISE.0;
         }
         cost

@@ -52,29 +52,29 @@ pub struct Run {
 
 /// How a run differs from the others in its environment.
 #[derive(Clone, Copy, Debug)]
-pub struct Variant {
-    pub without: Option<Optimisation>,
+pub struct Variant<'a> {
+    pub without: &'a [Optimisation],
     /// The seed for the random delays. The requests are the same in all variants.
     pub delays: u64,
     pub has_story: bool,
 }
 
-fn settings(environment: &Environment, without: Option<Optimisation>) -> Settings {
+fn settings(environment: &Environment, without: &[Optimisation]) -> Settings {
     let mut settings = Settings::for_goals(Goals::FAILOVER, environment.batch_wait);
     settings.tuning.reads = if environment.has_lease_reads { Reads::Lease } else { Reads::Confirm };
-    settings.has_leader_placement = without != Some(Optimisation::Placement);
-    settings.has_early_commits = without != Some(Optimisation::EarlyAnswer);
-    if without != Some(Optimisation::Budget) {
+    settings.has_leader_placement = !without.contains(&Optimisation::Placement);
+    settings.has_early_commits = !without.contains(&Optimisation::EarlyAnswer);
+    if !without.contains(&Optimisation::Budget) {
         settings.goals.budget = environment.budget;
     }
-    if without == Some(Optimisation::BareQuorum) {
+    if without.contains(&Optimisation::BareQuorum) {
         settings.tuning.fan_out = FanOut::Star;
     }
     settings
 }
 
 /// A cluster in `environment` whose leader is host 0.
-fn start(environment: &Environment, variant: Variant) -> Cluster {
+fn start(environment: &Environment, variant: Variant<'_>) -> Cluster {
     let members = environment.syncs.len() as u64;
     let setup = Setup {
         sync: Micros(200),
@@ -83,7 +83,7 @@ fn start(environment: &Environment, variant: Variant) -> Cluster {
     };
     let mut cluster = Cluster::new(environment.seed ^ variant.delays << 48, setup);
     cluster.event_log = variant.has_story.then(|| format!("{environment:?}\n{variant:?}\n"));
-    cluster.reports_refusals = variant.without != Some(Optimisation::QuickFailover);
+    cluster.reports_refusals = !variant.without.contains(&Optimisation::QuickFailover);
     cluster.has_users = environment.has_users;
 
     cluster.run_for(Micros::from_seconds(3));
@@ -210,7 +210,7 @@ fn measure_requests(
 
 impl Run {
     /// Runs a new cluster. The judge checks each answer, as in any other run.
-    pub fn of(environment: &Environment, variant: Variant) -> Run {
+    pub fn of(environment: &Environment, variant: Variant<'_>) -> Run {
         let mut cluster = start(environment, variant);
         let start = cluster.now;
         let first_leaders = cluster.elected_leaders();
