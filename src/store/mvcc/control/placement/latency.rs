@@ -33,17 +33,18 @@ pub fn is_early_commit_worthwhile(link: Micros, sync: Micros) -> bool {
     link >= sync + MIN_SAVING
 }
 
-/// The time until a quorum has answered, if the followers have these round `trips`.
-fn quorum_time(mut trips: Vec<Micros>) -> Option<Micros> {
-    trips.sort();
-    let needed = trips.len().div_ceil(2);
-    Some(trips[needed.checked_sub(1)?])
+/// The `followers` that form a quorum with their leader, if the leader takes those with the
+/// shortest `time`.
+fn quickest_quorum<T>(followers: &mut [T], time: impl FnMut(&T) -> Micros) -> &[T] {
+    followers.sort_by_key(time);
+    &followers[..followers.len().div_ceil(2)]
 }
 
 /// The time of a commit at a leader that needs `own_sync`, and whose followers need `trips` to
 /// store an entry and to answer.
-pub fn commit_time(own_sync: Micros, trips: Vec<Micros>) -> Option<Micros> {
-    Some(own_sync.max(quorum_time(trips)?))
+pub fn commit_time(own_sync: Micros, mut trips: Vec<Micros>) -> Option<Micros> {
+    let slowest = quickest_quorum(&mut trips, |trip| *trip).last()?;
+    Some(own_sync.max(*slowest))
 }
 
 impl SurveyReport {
@@ -79,8 +80,7 @@ impl LatencyEstimates {
         let commit = commit_time(own.sync(), trips_with_syncs.collect())?;
         // A confirmation needs no sync, but goes to the followers that the leader has chosen for
         // their quick commits (rule R26).
-        followers.sort_by_key(|(_, link, sync)| *link + *sync);
-        let quorum = &followers[..followers.len().div_ceil(2)];
+        let quorum = quickest_quorum(&mut followers, |(_, link, sync)| *link + *sync);
         let round = quorum.iter().map(|(_, link, _)| *link).max()?;
         let confirmation = if protocol.has_read_lease { Micros(0) } else { round };
         let mut times = BTreeMap::from([

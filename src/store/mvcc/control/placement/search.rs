@@ -155,9 +155,11 @@ impl SurveySeries {
         let time = BANDWIDTH_TEST_TIME
             + Micros(BANDWIDTH_TEST_ROUND_TRIPS * longest_trip.min(SURVEY_INTERVAL.0));
         let bytes_per_us = self.written_bytes as f64 / now.since(self.began_at).0 as f64;
+        let written_in_time = (bytes_per_us * time.0 as f64) as u64;
+
         let write_bytes = self.written_bytes / self.writes.max(1);
         let least_padding = write_bytes.clamp(1, PACKET_BYTES);
-        let padding = ((bytes_per_us * time.0 as f64) as u64).clamp(least_padding, MAX_PADDING);
+        let padding = written_in_time.clamp(least_padding, MAX_PADDING);
 
         // The test data must arrive in half the time that the clients need to write it, because
         // requests start to queue on a link that is more than half full.
