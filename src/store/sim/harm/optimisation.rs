@@ -23,8 +23,6 @@ const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
 /// The round trips of a failover: the pre-vote, the vote, the new leader's first commit, and the
 /// request itself.
 const FAILOVER_ROUND_TRIPS: u64 = 4;
-/// With the default goals, a follower's promise not to vote lasts this long.
-const PROMISE: Micros = Micros::from_millis(800);
 
 /// Something that Laconic does, and plain Raft does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,14 +125,11 @@ impl Optimisation {
             return 0;
         };
 
-        let mut cost = 0;
         if with != without && matches!(self, Self::BareQuorum | Self::QuickFailover) {
-            cost += FAILOVER_ROUND_TRIPS * environment.slowest_answer().0;
+            FAILOVER_ROUND_TRIPS * environment.slowest_answer().0
+        } else {
+            0
         }
-        if environment.has_lease_reads && matches!(self, Self::BareQuorum | Self::Budget) {
-            cost += PROMISE.0;
-        }
-        cost
     }
 
     fn inherent_cost(self, measure: Measure, value: u64, environment: &Environment) -> u64 {

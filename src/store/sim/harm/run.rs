@@ -10,6 +10,7 @@ use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::{FanOut, Reads};
 use laconic_raft::{MemberSet, Micros};
 
+use super::RUN_PAIRS;
 use super::environment::{Client, Environment, Incident};
 use super::optimisation::{Measure, Optimisation};
 use crate::cluster::{Cluster, FinishedRequest, Setup};
@@ -17,10 +18,13 @@ use crate::judge::Call;
 use crate::workload::{get, put_of, renewal};
 
 /// Times from the start of the load: leadership has settled on a member by `SETTLED_AT`, the
-/// incident happens at `INCIDENT_AT`, and the load stops at `END`.
+/// incident happens at `INCIDENT_AT` or a little later, and the load stops at `END`.
 const SETTLED_AT: Micros = Micros::from_seconds(30);
 const INCIDENT_AT: Micros = Micros::from_seconds(42);
 const END: Micros = Micros::from_seconds(52);
+/// An outage depends on the time since the last heartbeat, which random delays hardly change. So
+/// the incident of each further pair of runs happens this much later than that of the pair before.
+const INCIDENT_SHIFT: Micros = Micros::from_millis(130);
 /// The first leader's controller measures the links for this long before the load begins.
 const WARM_UP: Micros = Micros::from_seconds(8);
 const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 5 };
@@ -57,6 +61,13 @@ pub struct Variant<'a> {
     /// The seed for the random delays. The requests are the same in all variants.
     pub delays: u64,
     pub has_story: bool,
+}
+
+impl Variant<'_> {
+    /// The time from the start of the load to the incident.
+    fn incident_at(self) -> Micros {
+        INCIDENT_AT + Micros(self.delays % RUN_PAIRS * INCIDENT_SHIFT.0)
+    }
 }
 
 fn settings(environment: &Environment, without: &[Optimisation]) -> Settings {
@@ -116,7 +127,7 @@ impl Cluster {
         });
     }
 
-    fn schedule_load(&mut self, environment: &Environment) {
+    fn schedule_load(&mut self, environment: &Environment, incident_at: Micros) {
         let start = self.now;
         let mut random = RandomStream::new(environment.seed, "arrivals", 0);
         for &Client { host, kind, per_second, bytes } in &environment.clients {
@@ -124,7 +135,7 @@ impl Cluster {
             // With random arrivals alone, a short incident might affect no request at all, and the
             // longest wait would depend on when the next request happens to come.
             for turn in 0..REGULAR_REQUESTS {
-                let at = start + INCIDENT_AT + Micros(1 + turn * REGULAR_GAP.0);
+                let at = start + incident_at + Micros(1 + turn * REGULAR_GAP.0);
                 self.send_at(at, host, call.clone());
             }
             for _ in 0..per_second * END.0 / 1_000_000 {
@@ -182,13 +193,14 @@ fn percentile<'a>(requests: impl Iterator<Item = &'a FinishedRequest>, percent: 
 fn measure_requests(
     served: &[FinishedRequest],
     start: Micros,
+    incident_at: Micros,
     clients: &[Client],
 ) -> BTreeMap<Measure, u64> {
     let mut values = BTreeMap::new();
     for kind in [RequestKind::Read, RequestKind::Write] {
         let of_kind = served.iter().filter(|request| request.kind == Some(kind));
         let (calm, disturbed): (Vec<&FinishedRequest>, _) =
-            of_kind.partition(|request| request.sent_at + request.latency < start + INCIDENT_AT);
+            of_kind.partition(|request| request.sent_at + request.latency < start + incident_at);
         let failed = disturbed.iter().filter(|request| request.has_failed).count();
 
         let failed_in_calm = calm.iter().filter(|request| request.has_failed).count();
@@ -200,7 +212,7 @@ fn measure_requests(
 
     for &Client { host, kind, .. } in clients {
         let is_settled = |request: &&FinishedRequest| {
-            (start + SETTLED_AT..start + INCIDENT_AT).contains(&request.sent_at)
+            (start + SETTLED_AT..start + incident_at).contains(&request.sent_at)
         };
         let own = served.iter().filter(|it| it.host == host && it.kind == Some(kind));
         values.insert(Measure::Median(host, kind), percentile(own.filter(is_settled), 50));
@@ -213,20 +225,21 @@ impl Run {
     pub fn of(environment: &Environment, variant: Variant<'_>) -> Run {
         let mut cluster = start(environment, variant);
         let start = cluster.now;
+        let incident_at = variant.incident_at();
         let first_leaders = cluster.elected_leaders();
         cluster.finished_requests = Some(Vec::new());
-        cluster.schedule_load(environment);
+        cluster.schedule_load(environment, incident_at);
 
-        cluster.run_for(INCIDENT_AT);
+        cluster.run_for(incident_at);
         let calm_leaders = cluster.elected_leaders();
         let leader = cluster.leader();
         cluster.inject_incident(&environment.incident);
-        cluster.run_for(END.since(INCIDENT_AT) + cluster.setup.settings.request_timeout);
+        cluster.run_for(END.since(incident_at) + cluster.setup.settings.request_timeout);
 
         let served = cluster.finished_requests.take().unwrap_or_default();
         let later_elections = cluster.elected_leaders().saturating_sub(calm_leaders);
         let successor = cluster.leader().filter(|_| later_elections > 0);
-        let mut values = measure_requests(&served, start, &environment.clients);
+        let mut values = measure_requests(&served, start, incident_at, &environment.clients);
         values.extend([
             (Measure::Elections, calm_leaders.saturating_sub(first_leaders)),
             (Measure::ElectionsInIncident, later_elections),
