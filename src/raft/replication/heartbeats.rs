@@ -244,8 +244,9 @@ impl Leader {
     pub fn are_heartbeat_receivers_ready(&self) -> bool {
         self.heartbeat_receivers.iter().all(|watcher| {
             let progress = &self.progress[watcher.rank()];
-            let is_late = progress.pending_reply.is_some_and(|pending| pending.attempts > 0);
-            progress.is_healthy() && progress.has_acked_heartbeat_assignment() && !is_late
+            progress.is_healthy()
+                && progress.has_acked_heartbeat_assignment()
+                && !progress.is_overdue()
         })
     }
 

@@ -137,6 +137,11 @@ impl Progress {
         self.has_replied && !self.is_suspected && !self.probing
     }
 
+    /// Whether a reply has timed out, and the follower has not answered the resend yet.
+    pub fn is_overdue(&self) -> bool {
+        self.pending_reply.is_some_and(|pending| pending.attempts > 0)
+    }
+
     /// Whether the follower is healthy, holds the entry at `index`, and was sent a commit index
     /// that covers it.
     pub fn knows_commit_of(&self, index: Index) -> bool {

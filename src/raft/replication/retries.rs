@@ -346,29 +346,21 @@ impl Leader {
         }
     }
 
-    /// Sends the batch to one more follower. A follower that has answered already is the last
-    /// choice, because it cannot add to the quorum.
+    /// Sends the batch to one more follower, chosen from those that have no reply outstanding. A
+    /// follower that has answered already is the last choice, because it cannot add to the quorum.
     fn maybe_send_to_another_follower(&mut self, context: &mut Context<'_>) {
         let core = &*context.core;
         let responsive = self.responsive_followers(core);
-        let is_idle = |member: &Member| self.progress[member.rank()].pending_reply.is_none();
-        // On a stream, a batch need not wait for the reply to an earlier append.
-        let can_take_batch = |member: &Member| {
-            core.policies.has_streams()
-                && !self.batches.is_empty()
-                && self.could_help_commit(core, *member, core.commit + 1)
-        };
         let order = |member: &Member| {
             (
                 self.has_given_awaited_reply(core, *member),
-                !is_idle(member),
                 self.receiver_sort_key(responsive, *member),
             )
         };
         let spare = self
             .healthy_followers(core)
             .iter()
-            .filter(|member| is_idle(member) || can_take_batch(member))
+            .filter(|member| self.progress[member.rank()].pending_reply.is_none())
             .min_by_key(order);
         if let Some(member) = spare {
             context.mark(Mark::SubstituteSent);

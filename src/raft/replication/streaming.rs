@@ -95,7 +95,13 @@ impl Leader {
         core.followers_for_quorum() + usize::from(self.is_own_sync_late)
     }
 
-    /// Whether `member` will acknowledge the entry at `index` without being asked again.
+    /// Whether the reply of `member` is overdue on a stream. Its later replies cannot overtake that
+    /// one, so no request may wait for this member alone (rule R16).
+    pub fn is_stream_held_up(&self, core: &Core, member: Member) -> bool {
+        core.policies.has_streams() && self.progress[member.rank()].is_overdue()
+    }
+
+    /// Whether `member` will soon acknowledge the entry at `index` without being asked again.
     pub fn will_acknowledge(&self, core: &Core, member: Member, index: Index) -> bool {
         let progress = &self.progress[member.rank()];
         let is_asked = progress.pending_reply.is_some() && !progress.stream.is_stalled;
@@ -103,7 +109,7 @@ impl Leader {
         // On a stream, the entry may have been sent with a commit index in an append that asks for
         // no reply. So having sent the entry is not enough there.
         let is_reply_due = is_asked || !core.policies.has_streams();
-        progress.is_healthy() && was_sent && is_reply_due
+        progress.is_healthy() && was_sent && is_reply_due && !self.is_stream_held_up(core, member)
     }
 
     /// Whether another append to `member` could help to commit the entry at `index`.

@@ -228,3 +228,23 @@ fn r16_a_follower_that_confirms_a_read_still_replaces_a_silent_one() {
         assert!(longest < Micros::from_millis(90), "a request takes {longest} s");
     }
 }
+
+/// The paused follower has the faster disk, so it stays the leader's first choice until its second
+/// timeout. The later request comes between the two timeouts.
+#[test]
+fn r16_no_new_request_waits_for_an_overdue_follower_alone() {
+    for later_request in [get, put] {
+        let (mut cluster, [leader, fast, slow]) = apart::<3>(0, 2);
+        cluster.hosts[slow].sync_delay = Micros::from_millis(20);
+        cluster.longest_wait(leader, put, 100, 30);
+
+        cluster.pause(fast, cluster.now + seconds(1));
+        cluster.ask(leader, put());
+        cluster.run_for(Micros::from_millis(100));
+        cluster.latency_stats = Default::default();
+        cluster.ask(leader, later_request());
+        cluster.run_for(seconds(1));
+        let longest = cluster.latency_stats.longest;
+        assert!(longest < Micros::from_millis(30), "a request takes {longest} s");
+    }
+}
