@@ -12,14 +12,10 @@ use laconic_raft::Micros;
 
 pub use environment::Environment;
 pub use optimisation::{Measure, Optimisation};
+pub use run::RUN_PAIRS;
 use run::{ClientObservations, Run, Variant};
 
 use crate::cluster::Cluster;
-
-/// The number of pairs of runs, with and without an optimisation, that a comparison needs. Chance
-/// can favour either side of one pair. So a difference counts only if the best run with the
-/// optimisation is still worse than the worst run without it.
-pub const RUN_PAIRS: u64 = 6;
 
 /// A measure in which one configuration is clearly worse than another.
 #[derive(Clone, Copy, Debug)]

@@ -10,12 +10,16 @@ use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::{FanOut, Reads};
 use laconic_raft::{MemberSet, Micros};
 
-use super::RUN_PAIRS;
 use super::environment::{Client, Environment, Incident};
 use super::optimisation::{Measure, Optimisation};
 use crate::cluster::{Cluster, FinishedRequest, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put_of, renewal};
+
+/// The number of pairs of runs, with and without an optimisation, that a comparison needs. Chance
+/// can favour either side of one pair. So a difference counts only if the best run with the
+/// optimisation is still worse than the worst run without it.
+pub const RUN_PAIRS: u64 = 6;
 
 /// Times from the start of the load: leadership has settled on a member by `SETTLED_AT`, the
 /// incident happens at `INCIDENT_AT` or a little later, and the load stops at `END`.
