@@ -157,8 +157,15 @@ impl Progress {
             self.acked_round_sent_at = round.sent_at;
         }
         self.lease_until = self.lease_until.max(round.sent_at + round.lease);
-        self.probing = false;
-        self.needs_snapshot = false;
+
+        // A late or repeated acknowledgement must not undo the newer rejection that has shown the
+        // need for a snapshot. The leader would send the same append again, in vain.
+        let is_outdated = self.needs_snapshot && round.number < self.last_replied_round;
+        if !is_outdated {
+            self.probing = false;
+            self.needs_snapshot = false;
+        }
+
         let rose = through > self.matched;
         self.matched = self.matched.max(through);
         let awaited = self.pending_reply.is_some();
@@ -368,6 +375,19 @@ mod tests {
         assert_eq!((pending.first, pending.waiting_since), (5, Micros(20)));
         progress.record_rejection(7, Some(4), 4, Micros(30));
         assert!(progress.pending_reply.is_none());
+    }
+
+    #[test]
+    fn r45_only_an_acknowledgement_after_the_rejection_ends_the_need_for_a_snapshot() {
+        let round = |number| SentRound { number, ..SentRound::default() };
+        let mut progress = awaited(1);
+        progress.record_rejection(6, None, 3, Micros(20));
+        progress.needs_snapshot = true;
+
+        progress.record_ack(&round(2), 1, Micros(30));
+        assert!(progress.needs_snapshot && !progress.is_healthy());
+        progress.record_ack(&round(7), 4, Micros(40));
+        assert!(!progress.needs_snapshot && progress.is_healthy());
     }
 
     #[test]
