@@ -136,7 +136,8 @@ impl Leader {
         if core.tuning.fan_out.is_to_a_quorum() {
             let is_direct = self.chain_length(core) == 1;
             let spares = if is_direct { core.tuning.quorum_spares as usize } else { 0 };
-            // An overdue follower keeps its place, because it may be about to answer.
+            // Each overdue follower gets a stand-in, unless the spares provide one (rule R16). The
+            // overdue follower stays a receiver too, because its reply may be about to arrive.
             let chosen = quorum.iter().take(wanted);
             let overdue = chosen.filter(|member| self.is_stream_held_up(core, **member)).count();
             quorum.truncate(wanted + spares.max(overdue));

@@ -95,8 +95,9 @@ impl Leader {
         core.followers_for_quorum() + usize::from(self.is_own_sync_late)
     }
 
-    /// Whether the reply of `member` is overdue on a stream. Its later replies cannot overtake that
-    /// one, so no request may wait for this member alone (rule R16).
+    /// Whether the reply of `member` is overdue on a stream. A stream keeps the order of replies,
+    /// so the member's later replies are delayed too. No request may then wait for this member
+    /// alone (rule R16).
     pub fn is_stream_held_up(&self, core: &Core, member: Member) -> bool {
         core.policies.has_streams() && self.progress[member.rank()].is_overdue()
     }

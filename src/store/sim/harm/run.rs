@@ -62,7 +62,8 @@ pub struct Run {
 #[derive(Clone, Copy, Debug)]
 pub struct Variant<'a> {
     pub without: &'a [Optimisation],
-    /// The seed for the random delays. The requests are the same in all variants.
+    /// The seed for the random delays, which also shifts the incident. Both runs of a pair get the
+    /// same requests.
     pub delays: u64,
     pub has_story: bool,
 }
