@@ -381,10 +381,15 @@ fn closing_stdout_or_stderr_is_taken_for_the_replicas_death() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_simulator_closes_the_replicas_socket_first_and_then_waits_for_the_process_to_exit() {
-    // Each line of /proc/net/udp names the port of one socket, in hex digits.
+    // The port alone would not show whether the simulator has closed the socket: a child of another
+    // test holds a copy until its `exec`, and another test can bind the free port. So the replica
+    // looks for the socket's inode among the simulator's descriptors. A read of /proc/net/udp can
+    // skip lines while other sockets close, so the replica repeats the read.
     let lines = format!(
-        "open() {{ grep -c \":$(printf %04X $port) 00000000:0000\" /proc/net/udp; }}\n\
-         port=$1\n\
+        "address=0100007F:$(printf %04X $1)\n\
+         until inode=$(awk -v own=$address '$2 == own {{ print $10; exit }}' /proc/net/udp)\n\
+         [ -n \"$inode\" ]; do sleep 0.01; done\n\
+         open() {{ ls -l /proc/$PPID/fd 2>/dev/null | grep -cF \"socket:[$inode]\"; }}\n\
          note start $(open)\n\
          trap 'note stop $(open); sleep 0.3; exit' TERM\n\
          {STAY}"
