@@ -136,11 +136,16 @@ impl Leader {
         if core.tuning.fan_out.is_to_a_quorum() {
             let is_direct = self.chain_length(core) == 1;
             let spares = if is_direct { core.tuning.quorum_spares as usize } else { 0 };
-            // Each overdue follower gets a stand-in, unless the spares provide one (rule R16). The
-            // overdue follower stays a receiver too, because its reply may be about to arrive.
-            let chosen = quorum.iter().take(wanted);
-            let overdue = chosen.filter(|member| self.is_stream_held_up(core, **member)).count();
-            quorum.truncate(wanted + spares.max(overdue));
+            // An overdue follower does not count as one of the `wanted` followers (rule R16). It
+            // stays a receiver, because its reply may be about to arrive.
+            let count_on_time = |chosen: &[Member]| {
+                chosen.iter().filter(|member| !self.is_stream_held_up(core, **member)).count()
+            };
+            let mut count = wanted + spares;
+            while count < quorum.len() && count_on_time(&quorum[..count]) < wanted {
+                count += 1;
+            }
+            quorum.truncate(count);
         }
         quorum
     }

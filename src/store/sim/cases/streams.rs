@@ -248,3 +248,24 @@ fn r16_no_new_request_waits_for_an_overdue_follower_alone() {
         assert!(longest < Micros::from_millis(30), "a request takes {longest} s");
     }
 }
+
+/// Two of the three near followers are paused, so the stand-in for one of them can be the other.
+/// Both have timed out when the first read ends.
+#[test]
+fn r16_an_overdue_follower_is_no_stand_in_for_another() {
+    for paused in [[1, 2], [1, 3], [2, 3]] {
+        let (mut cluster, hosts @ [leader, .., distant]) = apart::<5>(0, 1);
+        cluster.hosts[distant].extra_network_delay = Micros::from_millis(5);
+        cluster.longest_wait(leader, put, 10, 10);
+
+        for place in paused {
+            cluster.pause(hosts[place], cluster.now + seconds(1));
+        }
+        cluster.call(leader, get()).unwrap();
+
+        let asked_at = cluster.now;
+        cluster.call(leader, get()).unwrap();
+        let took = cluster.now.since(asked_at);
+        assert!(took < Micros::from_millis(30), "{paused:?}: the second read takes {took} s");
+    }
+}
