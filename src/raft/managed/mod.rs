@@ -49,7 +49,7 @@ impl Raft {
         core.vote_restriction = Some(VoteRestriction {
             has_dropped_torn_write: is_in_doubt,
             longest_log_end: Position::default(),
-            progress_at: now,
+            wait_started_at: now,
             confirmed_at: now,
         });
         core.choose_incarnations_to_announce();

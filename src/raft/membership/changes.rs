@@ -16,9 +16,9 @@ use crate::types::{Index, Member, MemberSet, Micros};
 const MAX_LEARNER_TIMEOUTS: u8 = 5;
 
 impl Leader {
-    /// Makes `member` the learner. It has a new disk since its start number `joined_in`. The
-    /// request may be ignored, because there is only one learner at a time, so a member repeats it
-    /// until it knows that it is a voter.
+    /// Makes `member` the learner. `joined_in` is the incarnation in which that member first
+    /// started with its new disk. There is only one learner at a time, so the leader may ignore the
+    /// request. A member therefore repeats the request until it knows that it is a voter.
     pub fn add_learner(&mut self, context: &mut Context<'_>, member: Member, joined_in: u32) {
         let Some((_, members)) = self.committed_configuration(context.core) else {
             return;

@@ -68,7 +68,7 @@ impl Core {
             // announced before, so all peers get that one.
             let known = &mut self.incarnations.known;
             *known = known.iter().take(self.member_count).copied().collect();
-            return self.store_first_announced_incarnation();
+            return self.store_incarnation_for_new_peers();
         }
         self.incarnations.own = first;
         for member in (0..self.member_count as u8).map(Member) {
@@ -88,7 +88,7 @@ impl Core {
 
     /// Persists the incarnation that this member announces to peers that have not received one
     /// before.
-    pub fn store_first_announced_incarnation(&mut self) {
+    pub fn store_incarnation_for_new_peers(&mut self) {
         self.store_announced_incarnation(self.me, self.incarnations.own);
     }
 
@@ -160,7 +160,7 @@ pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: 
     if core.incarnations.unasked.contains(from) {
         core.incarnations.unasked.remove(from);
         core.incarnations.peers_yet_to_confirm.insert(from);
-        core.store_first_announced_incarnation();
+        core.store_incarnation_for_new_peers();
         core.incarnations.asked_at = *now;
         let question = start_announcement(core, from);
         return context.send(from, question);
@@ -178,7 +178,7 @@ pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: 
     if answers {
         core.incarnations.peers_yet_to_confirm.remove(from);
         if let Some(call) = &mut core.vote_restriction {
-            call.progress_at = *now;
+            call.wait_started_at = *now;
             call.confirmed_at = *now;
         }
         if core.on_start_confirmed(from) {

@@ -82,7 +82,7 @@ impl Core {
         let Some(VoteRestriction {
             has_dropped_torn_write: is_in_doubt,
             longest_log_end: longest,
-            progress_at,
+            wait_started_at,
             confirmed_at: answered_at,
         }) = self.vote_restriction
         else {
@@ -96,7 +96,7 @@ impl Core {
         if is_in_doubt {
             max_wait = max_wait.max(MAX_WAIT_AFTER_TORN_WRITE);
         }
-        let waits_for_longer_log = last < longest && now < progress_at + max_wait;
+        let waits_for_longer_log = last < longest && now < wait_started_at + max_wait;
         // After discarding a torn write, wait for the voters that have not confirmed this start.
         // The wait counts from the last confirmation, so news of a longer log does not restart it.
         let lacks_answer = self.other_voters().iter().any(|voter| silent.contains(voter));
@@ -153,6 +153,6 @@ fn record_log_end(context: &mut Context<'_>, from: Member, last: Position) {
         && last > call.longest_log_end
     {
         call.longest_log_end = last;
-        call.progress_at = context.now;
+        call.wait_started_at = context.now;
     }
 }

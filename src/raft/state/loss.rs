@@ -85,7 +85,7 @@ pub(crate) struct VoteRestriction {
     pub longest_log_end: Position,
     /// When a peer last confirmed this member's start or reported a longer log. The wait for the
     /// member with the longest log counts from this time.
-    pub progress_at: Micros,
+    pub wait_started_at: Micros,
     /// When a peer last confirmed that this member's disk is up to date.
     pub confirmed_at: Micros,
 }

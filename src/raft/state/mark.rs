@@ -184,7 +184,7 @@ pub enum Mark {
     OldRefusalIgnored,
     /// A reply was overdue, so the leader resent.
     AnswerOverdue,
-    /// An append that went along a chain was not answered in time (rule R16).
+    /// An append that was relayed from follower to follower has timed out (rule R16).
     RelayOverdue,
     /// A follower was silent to a direct message (rule R16).
     FollowerSuspected,

@@ -162,8 +162,8 @@ impl Coverage {
         spent.min_follower_messages = spent.min_follower_messages.div_ceil(2);
         // Followers count the minimum of commit notices, but the leader sends the notices.
         spent.min_notice_messages = 0;
-        // Up to half of the idle messages are replies of followers, which may be the members that
-        // are missing from the report.
+        // The minimum is halved, because up to half of the idle messages are replies of followers,
+        // and the report may lack those followers.
         spent.min_idle_messages = spent.min_idle_messages.div_ceil(2);
     }
 }

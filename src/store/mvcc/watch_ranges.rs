@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use crate::api::Bytes;
 use crate::key_range::{KeyRange, RangeEnd};
-use crate::list::{List, Marked};
+use crate::list::{List, Summarised};
 
 /// A smaller hash table is not worth shrinking.
 const MIN_CAPACITY: usize = 1_024;
 
-/// A range's mark is its end, so that a search for a key can skip the ranges that end before the
+/// A range's summary is its end, so that a search for a key can skip the ranges that end before the
 /// key.
-impl Marked for Arc<KeyRange> {
-    type Mark = RangeEnd;
+impl Summarised for Arc<KeyRange> {
+    type Summary = RangeEnd;
 
-    fn mark(&self) -> RangeEnd {
+    fn summary(&self) -> RangeEnd {
         self.end.clone()
     }
 }
@@ -75,7 +75,7 @@ impl<T: Default> RangeMap<T> {
     ) -> impl Iterator<Item = (&'a Arc<KeyRange>, &'a T)> {
         let single = self.single_keys.get(key).map(|(range, value)| (range, value));
         let (begun, _) = self.wide_range_index.search(|range| *range.start <= *key);
-        let candidates = self.wide_range_index.marked(0..begun, |end| end.is_after(key));
+        let candidates = self.wide_range_index.pruned_by_summary(0..begun, |end| end.is_after(key));
         let wide = candidates.filter(|range| range.end.is_after(key));
         wide.map(|range| (range, &self.wide_ranges[range])).chain(single)
     }

@@ -7,14 +7,14 @@
 use std::cell::Cell;
 use std::ops::Range;
 
-use super::tree::{Content, List, Marked, child_at};
+use super::tree::{Content, List, Summarised, child_at};
 
 /// The order by key is cached only for nodes up to this size, so that a position fits into two
 /// bytes and sorting takes a few milliseconds.
 const MAX_ORDERED_ITEMS: usize = 1 << 15;
 
 /// An item with a key.
-pub trait Keyed: Marked {
+pub trait Keyed: Summarised {
     fn key(&self) -> &[u8];
 }
 
@@ -106,10 +106,10 @@ impl<T: Keyed> List<T> {
 mod tests {
     use super::*;
 
-    impl Marked for [u8; 2] {
-        type Mark = ();
+    impl Summarised for [u8; 2] {
+        type Summary = ();
 
-        fn mark(&self) {}
+        fn summary(&self) {}
     }
 
     impl Keyed for [u8; 2] {

@@ -8,4 +8,4 @@ mod tests;
 mod tree;
 
 pub use by_key::{KeyFilter, Keyed};
-pub use tree::{List, Marked};
+pub use tree::{List, Summarised};

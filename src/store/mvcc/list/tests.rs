@@ -1,19 +1,19 @@
 //! Compares lists with vectors, and counts what a search looks at.
 
-use super::tree::{List, Marked};
+use super::tree::{List, Summarised};
 
-impl Marked for u64 {
-    type Mark = u64;
+impl Summarised for u64 {
+    type Summary = u64;
 
-    fn mark(&self) -> u64 {
+    fn summary(&self) -> u64 {
         self % 1_000
     }
 }
 
-impl Marked for Vec<u8> {
-    type Mark = ();
+impl Summarised for Vec<u8> {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 
     fn sort_key(&self) -> Option<&[u8]> {
         Some(self)
@@ -93,10 +93,11 @@ fn a_list_and_its_clones_behave_like_vectors() {
     }
     for (list, model) in clones {
         let middle = model.len() / 3..model.len() / 2;
-        let is_high = |item: &&u64| item.mark() > 995;
+        let is_high = |item: &&u64| item.summary() > 995;
         assert!(list.iter().eq(&model));
-        let marked = Vec::from_iter(list.marked(middle.clone(), |mark| *mark > 995));
-        assert!(marked.len() <= 100 + middle.len() / 2, "low marks are not skipped");
-        assert!(marked.into_iter().filter(is_high).eq(model[middle].iter().filter(is_high)));
+        let found =
+            Vec::from_iter(list.pruned_by_summary(middle.clone(), |summary| *summary > 995));
+        assert!(found.len() <= 100 + middle.len() / 2, "low summaries are not skipped");
+        assert!(found.into_iter().filter(is_high).eq(model[middle].iter().filter(is_high)));
     }
 }

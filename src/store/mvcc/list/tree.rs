@@ -1,8 +1,8 @@
 //! A list in a B-tree whose clones share their nodes. A clone takes constant time.
 //!
-//! Each node knows its length and the highest *mark* of its items. So a range is counted without
-//! visiting it, and a search skips the parts whose marks are too low. The crates with shared trees
-//! offer neither.
+//! Each node knows its length and the highest *summary* of its items. So a range is counted without
+//! visiting it, and a search skips the parts whose summaries are too low. The crates with shared
+//! trees offer neither.
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -15,12 +15,12 @@ const MAX_NODE_WIDTH: usize = 32;
 const CAPACITY_STEP: usize = 8;
 
 /// An item of a [`List`].
-pub trait Marked: Clone {
-    /// The value whose maximum each node stores, so that [`List::marked`] can skip subtrees. A list
-    /// that is never searched like that uses `()`.
-    type Mark: Clone + Ord + Default + std::fmt::Debug;
+pub trait Summarised: Clone {
+    /// The value whose maximum each node stores, so that [`List::pruned_by_summary`] can skip
+    /// subtrees. A list that is never searched like that uses `()`.
+    type Summary: Clone + Ord + Default + std::fmt::Debug;
 
-    fn mark(&self) -> Self::Mark;
+    fn summary(&self) -> Self::Summary;
 
     /// The item's primary sort key, if the list is sorted by key. [`List::search_key`] needs this
     /// key.
@@ -30,12 +30,12 @@ pub trait Marked: Clone {
 }
 
 #[derive(Debug)]
-pub(super) enum Content<T: Marked> {
+pub(super) enum Content<T: Summarised> {
     Leaf(Vec<T>),
     Branch(Vec<List<T>>),
 }
 
-impl<T: Marked> Clone for Content<T> {
+impl<T: Summarised> Clone for Content<T> {
     fn clone(&self) -> Content<T> {
         match self {
             // Most leaves are copied in order to insert an item, so the copy has room for that.
@@ -50,7 +50,7 @@ impl<T: Marked> Clone for Content<T> {
 }
 
 #[derive(Clone, Debug)]
-struct Node<T: Marked> {
+struct Node<T: Summarised> {
     content: Content<T>,
     /// In a branch with sort keys, the key of the last item of each child except the last child.
     /// These keys seldom change, so the copies of a node share them.
@@ -62,21 +62,21 @@ struct Node<T: Marked> {
 
 /// A list, or one node of its tree. A change copies only the shared nodes on its path.
 #[derive(Clone, Debug)]
-pub struct List<T: Marked> {
+pub struct List<T: Summarised> {
     len: usize,
-    /// An upper bound on the marks of all items in this subtree.
-    mark: T::Mark,
+    /// An upper bound on the summaries of all items in this subtree.
+    summary: T::Summary,
     node: Arc<Node<T>>,
 }
 
-impl<T: Marked> Default for List<T> {
+impl<T: Summarised> Default for List<T> {
     fn default() -> List<T> {
         List::of(Content::Leaf(Vec::new()))
     }
 }
 
 /// The child that has position `at`, and the position in it. The end belongs to the last child.
-pub(super) fn child_at<T: Marked>(children: &[List<T>], mut at: usize) -> (usize, usize) {
+pub(super) fn child_at<T: Summarised>(children: &[List<T>], mut at: usize) -> (usize, usize) {
     for (place, child) in children[..children.len() - 1].iter().enumerate() {
         if at < child.len {
             return (place, at);
@@ -108,7 +108,7 @@ fn insert_into<I>(items: &mut Vec<I>, at: usize, item: I) -> Option<Vec<I>> {
     Some(upper)
 }
 
-impl<T: Marked> Content<T> {
+impl<T: Summarised> Content<T> {
     /// Computes the separator keys of a branch. This reads from each child.
     fn separators(&self) -> Option<Arc<Separators>> {
         let Content::Branch(children) = self else { return None };
@@ -118,7 +118,7 @@ impl<T: Marked> Content<T> {
     }
 }
 
-impl<T: Marked> Node<T> {
+impl<T: Summarised> Node<T> {
     fn renew_separators(&mut self) {
         self.separators = self.content.separators();
     }
@@ -144,11 +144,11 @@ impl<T: Marked> Node<T> {
     }
 }
 
-impl<T: Marked> List<T> {
+impl<T: Summarised> List<T> {
     fn of(content: Content<T>) -> List<T> {
         let separators = content.separators();
         let node = Arc::new(Node { content, separators, order_by_key: OnceLock::new() });
-        let mut list = List { len: 0, mark: T::Mark::default(), node };
+        let mut list = List { len: 0, summary: T::Summary::default(), node };
         list.update_summary();
         list
     }
@@ -169,17 +169,17 @@ impl<T: Marked> List<T> {
         node
     }
 
-    /// Computes the length and the mark from the items or the children.
+    /// Computes the length and the summary from the items or the children.
     fn update_summary(&mut self) {
         match &self.node.content {
             Content::Leaf(items) => {
                 self.len = items.len();
-                self.mark = items.iter().map(T::mark).max().unwrap_or_default();
+                self.summary = items.iter().map(T::summary).max().unwrap_or_default();
             }
             Content::Branch(children) => {
                 self.len = children.iter().map(|child| child.len).sum();
-                let highest = children.iter().map(|child| &child.mark).max();
-                self.mark = highest.cloned().unwrap_or_default();
+                let highest = children.iter().map(|child| &child.summary).max();
+                self.summary = highest.cloned().unwrap_or_default();
             }
         }
     }
@@ -268,14 +268,15 @@ impl<T: Marked> List<T> {
 
     pub fn insert(&mut self, at: usize, item: T) {
         assert!(at <= self.len, "an item is inserted behind the end");
-        if let Some(upper) = self.insert_below(at, &item.mark(), item) {
+        if let Some(upper) = self.insert_below(at, &item.summary(), item) {
             let lower = std::mem::take(self);
             *self = List::of(Content::Branch(vec![lower, upper]));
         }
     }
 
-    /// Inserts `item`, which has this `mark`. Returns the upper part if this node had to be split.
-    fn insert_below(&mut self, at: usize, mark: &T::Mark, item: T) -> Option<List<T>> {
+    /// Inserts `item`, which has this `summary`. Returns the upper part if this node had to be
+    /// split.
+    fn insert_below(&mut self, at: usize, summary: &T::Summary, item: T) -> Option<List<T>> {
         let node = self.node_mut();
         let upper = match &mut node.content {
             Content::Leaf(items) => insert_into(items, at, item).map(Content::Leaf),
@@ -283,15 +284,15 @@ impl<T: Marked> List<T> {
                 // An insertion changes the separator keys only if the child splits, because only
                 // the last child, which has no separator, can get a new last item.
                 let (place, at) = child_at(children, at);
-                let split = children[place].insert_below(at, mark, item);
+                let split = children[place].insert_below(at, summary, item);
                 split.and_then(|upper| node.insert_child(place, upper))
             }
         };
         self.len += 1;
         if upper.is_some() {
             self.update_summary();
-        } else if self.mark < *mark {
-            self.mark = mark.clone();
+        } else if self.summary < *summary {
+            self.summary = summary.clone();
         }
         upper.map(List::of)
     }
@@ -299,10 +300,10 @@ impl<T: Marked> List<T> {
     /// Replaces the item at `at` with `item`, which must have the same sort key. Returns the old
     /// item.
     pub fn replace(&mut self, at: usize, item: T) -> T {
-        // A mark that is too high only costs a search some time, so it is not lowered here.
-        let mark = item.mark();
-        if self.mark < mark {
-            self.mark = mark;
+        // A summary that is too high only costs a search some time, so it is not lowered here.
+        let summary = item.summary();
+        if self.summary < summary {
+            self.summary = summary;
         }
         match &mut self.node_mut().content {
             Content::Leaf(items) => {
@@ -344,8 +345,8 @@ impl<T: Marked> List<T> {
             }
         };
         self.len -= 1;
-        let has_marks = size_of::<T::Mark>() > 0;
-        if has_marks && item.mark() == self.mark {
+        let has_summaries = size_of::<T::Summary>() > 0;
+        if has_summaries && item.summary() == self.summary {
             self.update_summary();
         }
         item
@@ -363,12 +364,12 @@ impl<T: Marked> List<T> {
 
     /// The items at `positions`.
     pub fn range(&self, positions: Range<usize>) -> impl Iterator<Item = &T> + use<'_, T> {
-        self.marked(positions, |_| true)
+        self.pruned_by_summary(positions, |_| true)
     }
 
-    /// The items at `positions` whose mark may satisfy `is_high`. Only whole leaves are skipped, so
-    /// some items with lower marks are returned too.
-    pub fn marked<F: Fn(&T::Mark) -> bool>(
+    /// The items at `positions` whose summary may satisfy `is_high`. Only whole leaves are skipped,
+    /// so some items with lower summaries are returned too.
+    pub fn pruned_by_summary<F: Fn(&T::Summary) -> bool>(
         &self,
         positions: Range<usize>,
         is_high: F,
@@ -391,16 +392,16 @@ impl<T: Marked> List<T> {
         leaves.flatten()
     }
 
-    /// Whether [`List::marked`] visits or skips the items from the position `at` on.
-    fn step_from(&self, at: usize, is_high: &impl Fn(&T::Mark) -> bool) -> Step<'_, T> {
-        if !is_high(&self.mark) {
+    /// Whether [`List::pruned_by_summary`] visits or skips the items from the position `at` on.
+    fn step_from(&self, at: usize, is_high: &impl Fn(&T::Summary) -> bool) -> Step<'_, T> {
+        if !is_high(&self.summary) {
             return Step::Skip(self.len - at);
         }
         match self.content() {
             Content::Leaf(items) => Step::Visit(&items[at..]),
             Content::Branch(children) => {
                 let (place, at) = child_at(children, at);
-                let low = children[place..].iter().take_while(|child| !is_high(&child.mark));
+                let low = children[place..].iter().take_while(|child| !is_high(&child.summary));
                 match low.map(|child| child.len).sum::<usize>() {
                     0 => children[place].step_from(at, is_high),
                     low_items => Step::Skip(low_items - at),
@@ -410,16 +411,16 @@ impl<T: Marked> List<T> {
     }
 }
 
-/// One step of a search by marks.
+/// One step of a search by summaries.
 enum Step<'a, T> {
-    /// The rest of a leaf with a high mark.
+    /// The rest of a leaf with a high summary.
     Visit(&'a [T]),
-    /// This many items have low marks.
+    /// This many items have low summaries.
     Skip(usize),
 }
 
 /// Removes the child at `place` if it is empty, or joins it with a neighbour if both are small.
-fn merge_small_children<T: Marked>(children: &mut Vec<List<T>>, place: usize) {
+fn merge_small_children<T: Summarised>(children: &mut Vec<List<T>>, place: usize) {
     if children[place].len == 0 {
         children.remove(place);
         return;

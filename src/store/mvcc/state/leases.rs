@@ -1,12 +1,12 @@
 //! The granted leases. Only the leader knows how much time they have left.
 
 use crate::command::Lease;
-use crate::list::{List, Marked};
+use crate::list::{List, Summarised};
 
-impl Marked for Lease {
-    type Mark = ();
+impl Summarised for Lease {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 }
 
 /// The leases, by ID. A clone takes constant time.

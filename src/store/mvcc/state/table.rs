@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::api::{Role, User};
-use crate::list::{List, Marked};
+use crate::list::{List, Summarised};
 
 /// An item of a [`Table`].
 pub trait Named: Clone {
@@ -26,10 +26,10 @@ impl Named for Role {
 #[derive(Clone, Debug)]
 struct Item<T>(Arc<T>);
 
-impl<T: Named> Marked for Item<T> {
-    type Mark = ();
+impl<T: Named> Summarised for Item<T> {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 }
 
 /// Items with different names.

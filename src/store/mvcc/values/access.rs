@@ -13,7 +13,7 @@ use super::positions::LogPositions;
 use super::storage::ValueStorage;
 use super::version::{Revision, Version};
 use crate::api::Bytes;
-use crate::list::{List, Marked};
+use crate::list::{List, Summarised};
 
 /// The memory for values that are also on disk, in multiples of the smallest segment.
 const CACHE_SEGMENTS: usize = 4;
@@ -71,16 +71,16 @@ struct CachedRevision {
     values: Vec<CachedValue>,
 }
 
-impl Marked for CachedValue {
-    type Mark = ();
+impl Summarised for CachedValue {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 }
 
-impl Marked for Arc<CachedRevision> {
-    type Mark = ();
+impl Summarised for Arc<CachedRevision> {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 }
 
 impl CachedRevision {

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::location::ValueLocation;
 use crate::api::{Bytes, KeyValue};
-use crate::list::Marked;
+use crate::list::Summarised;
 
 /// The number of a change of the keys. An empty store has revision 1.
 pub type Revision = i64;
@@ -208,10 +208,10 @@ impl Version {
     }
 }
 
-impl Marked for Version {
-    type Mark = Revision;
+impl Summarised for Version {
+    type Summary = Revision;
 
-    fn mark(&self) -> Revision {
+    fn summary(&self) -> Revision {
         self.revision()
     }
 

@@ -1,5 +1,5 @@
-//! Reads the settings of a running member from /proc. Only there are they complete: a unit, its
-//! files and a command line may each have some.
+//! Reads the settings of a running member from /proc. Only /proc has all settings, because they may
+//! be split across a systemd unit, its environment files and the command line.
 
 use std::fs;
 use std::path::{Path, PathBuf};

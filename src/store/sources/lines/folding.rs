@@ -29,8 +29,8 @@ impl LineFragments {
         }
     }
 
-    /// The joined pieces, if they make valid JSON. Otherwise they do not belong together, because a
-    /// pager cuts lines off for good.
+    /// The joined pieces, if they make valid JSON. Otherwise a pager has truncated a line instead
+    /// of wrapping it, and the pieces do not belong together.
     fn joined_json(&self) -> Option<String> {
         let joined = self.0.replace('\n', "");
         serde_json::from_str::<IgnoredAny>(&joined[joined.find(START)?..]).ok()?;

@@ -18,7 +18,7 @@ use crate::pages::add_levels;
 use crate::registry::Registry;
 
 /// Watchers count as late only after this time, because each new watcher is behind for a moment.
-const LATE_WATCHERS: Micros = Micros::from_seconds(5);
+const LATE_WATCHER_GRACE_PERIOD: Micros = Micros::from_seconds(5);
 const START_TIME: &str = "process_start_time_seconds";
 
 /// One sampling round: the facts that the slices of all members have in common.
@@ -226,7 +226,7 @@ impl SampledMember {
 
         let slow_watchers = "etcd_debugging_mvcc_slow_watcher_total";
         let late_us = condition_duration(&mut self.late_since, holds(slow_watchers), slice.period);
-        if late_us >= LATE_WATCHERS.0 {
+        if late_us >= LATE_WATCHER_GRACE_PERIOD.0 {
             let watchers = pages.current.count(slow_watchers).unwrap_or(0);
             let is_blocked = is_set(pages.current, "etcd_debugging_mvcc_pending_events_total");
             slice.late.push(LateStream { watchers, late_us, is_blocked, ..LateStream::default() });

@@ -56,7 +56,8 @@ pub struct Stream {
     unattributed_record: Option<usize>,
     /// The surest sign since the last line that has named its writer.
     boundary: Boundary,
-    /// Whether several members have written at the same time, so that a line's place says nothing.
+    /// Whether the lines of several members are interleaved, so that a line's position does not
+    /// identify its writer.
     is_interleaved: bool,
     timestamp_precision: TimestampPrecision,
     last_line_at: Micros,

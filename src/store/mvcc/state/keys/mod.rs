@@ -10,7 +10,7 @@ mod writing;
 
 use std::sync::Arc;
 
-use crate::list::{List, Marked};
+use crate::list::{List, Summarised};
 use crate::values::{DamageTracker, Generation, Revision, ValueFiles, Values, Version};
 
 /// The bytes that a version counts for besides its key and value. They cover the version's memory,
@@ -79,23 +79,23 @@ impl LeasedVersion {
     }
 }
 
-impl Marked for LeasedVersion {
-    type Mark = ();
+impl Summarised for LeasedVersion {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 }
 
-impl Marked for Change {
-    type Mark = ();
+impl Summarised for Change {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 }
 
 /// A read of an earlier revision skips the versions that were already replaced by then.
-impl Marked for ReplacedVersion {
-    type Mark = Revision;
+impl Summarised for ReplacedVersion {
+    type Summary = Revision;
 
-    fn mark(&self) -> Revision {
+    fn summary(&self) -> Revision {
         self.replaced_at
     }
 

@@ -8,11 +8,11 @@ use std::ops::{Range, RangeInclusive};
 use super::{Change, Keys, in_range, quota_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::error::{BlockedOnValue, Error};
-use crate::list::{KeyFilter, Keyed, List, Marked};
+use crate::list::{KeyFilter, Keyed, List, Summarised};
 use crate::values::{DamageTracker, FileId, Revision, Version};
 
 /// The positions in `list` of the keys in a range ([`in_range`]).
-fn positions_in_range<T: Marked>(
+fn positions_in_range<T: Summarised>(
     list: &List<T>,
     key: fn(&T) -> &[u8],
     start: &[u8],
@@ -178,7 +178,8 @@ impl Keys {
         } else {
             0..0
         };
-        let candidates = self.replaced_versions.marked(positions, move |latest| *latest > revision);
+        let candidates =
+            self.replaced_versions.pruned_by_summary(positions, move |latest| *latest > revision);
         candidates.filter(move |old| old.replaced_at > revision).map(|old| &old.version)
     }
 
@@ -186,7 +187,8 @@ impl Keys {
     /// them. Only the versions that have changed since `revision` are visited.
     pub fn count_range(&self, start: &[u8], end: &[u8], revision: Revision) -> (usize, usize) {
         let live = positions_in_range(&self.live_versions, Version::key, start, end);
-        let candidates = self.live_versions.marked(live.clone(), |newest| *newest > revision);
+        let candidates =
+            self.live_versions.pruned_by_summary(live.clone(), |newest| *newest > revision);
         let newer = candidates.filter(|version| version.revision() > revision).count();
         let mut count = live.len() - newer;
         let mut visits = newer;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::list::{List, Marked};
+use crate::list::{List, Summarised};
 use crate::state::keys::{Keys, quota_bytes};
 use crate::values::Revision;
 
@@ -13,10 +13,10 @@ struct ReplacedBytes {
     bytes: u64,
 }
 
-impl Marked for ReplacedBytes {
-    type Mark = ();
+impl Summarised for ReplacedBytes {
+    type Summary = ();
 
-    fn mark(&self) {}
+    fn summary(&self) {}
 }
 
 /// The sums of one prefix. They follow from the keys, so no snapshot stores them.

@@ -34,14 +34,14 @@ pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
             return Err(Error::LimitsNeedUpgrade);
         }
         access::write(&api, write).await?;
-        begin_overdraft(&api).await?;
+        enable_overdraft_if_supported(&api).await?;
     }
     list(api, ()).await
 }
 
 /// Enables the overdraft (extra bytes for prefixes at their quota) as soon as all members support
 /// it. This must not wait until a prefix is full, because a member may be down then.
-async fn begin_overdraft(api: &Api) -> Result<(), Error> {
+async fn enable_overdraft_if_supported(api: &Api) -> Result<(), Error> {
     let is_due =
         |view: &View| !view.state.limits.has_overdraft() && view.all_peers_support(OVERDRAFT_SINCE);
     if is_due(&api.node.view()) {
@@ -93,7 +93,7 @@ fn check<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>, (Error, 
 }
 
 pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>, Error> {
-    begin_overdraft(api).await?;
+    enable_overdraft_if_supported(api).await?;
     if let Ok(admitted) = check(api, request) {
         return Ok(admitted);
     }
