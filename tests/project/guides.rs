@@ -98,12 +98,7 @@ fn check(name: &str, blocks: Blocks) {
     let is_verdict = |line: &str| VERDICTS.iter().any(|verdict| line.starts_with(verdict));
     assert!(failed.lines().all(is_verdict), "{name}: these failed:\n{failed}\n{output}");
     assert_eq!(output.matches(SEPARATOR).count(), steps.len(), "{name}: {output}");
-    let outputs = Vec::from_iter(output.split(SEPARATOR));
-    for (place, step) in steps.iter().enumerate() {
-        // A command in the background can print after its block has ended.
-        let is_background = step.commands.contains(" & ");
-        let last = if is_background { steps.len() } else { place };
-        let printed = outputs[place..=last].concat();
+    for (step, printed) in steps.iter().zip(output.split(SEPARATOR)) {
         for line in &step.shown {
             assert!(printed.contains(line), "{name} shows\n{line}\nbut it is not in\n{printed}");
         }
