@@ -112,6 +112,7 @@ def test_r93_the_report_shows_the_messages_of_third_copies(lab: Lab) -> None:
 
 
 @pytest.mark.extended
+@pytest.mark.usefixtures("undisturbed")
 def test_r92_the_lead_leaves_a_far_member_and_the_logs_show_the_gain(lab: Lab) -> None:
     network = Network(lab)
     far, *near = members = found(network.members, "--leader-placement=true")

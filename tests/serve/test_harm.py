@@ -48,6 +48,7 @@ def test_r92_the_lead_stays_out_of_an_office_with_a_narrow_uplink(
 
 
 @pytest.mark.extended
+@pytest.mark.usefixtures("undisturbed")
 def test_r92_a_move_is_undone_when_the_uplink_turns_out_to_be_narrow(lab: Lab) -> None:
     leader, follower, _ = members = office(lab, PLACEMENT)
     with running(lambda: follower.client.put(b"small")):

@@ -137,6 +137,26 @@ fn r92_jitter_fails_no_bandwidth_test_when_writes_are_rare() {
 }
 
 #[test]
+fn r92_one_slow_survey_postpones_a_move_until_the_next_search() {
+    for (jitter, moves) in [(Micros(0), 1), (Micros::from_millis(10), 0)] {
+        let (mut cluster, [leader, follower, _]) = office(u64::MAX);
+        // The slow survey predicts that a move would harm the client of this write.
+        cluster.puts(leader, 1);
+        cluster.longest_wait(follower, put, 10, 16);
+
+        cluster.hosts[leader].extra_network_delay = FAR + jitter;
+        cluster.longest_wait(follower, put, 10, 4);
+        cluster.hosts[leader].extra_network_delay = FAR;
+        cluster.longest_wait(follower, put, 10, 20);
+        assert_eq!(cluster.count_of(MOVES), moves);
+
+        // The next search waits for twenty writes for each message of the first.
+        cluster.longest_wait(follower, put, 30, 75);
+        assert_eq!(cluster.count_of(MOVES), 1);
+    }
+}
+
+#[test]
 fn r92_a_move_is_undone_if_a_later_load_overfills_the_uplink() {
     let (mut cluster, [leader, follower, _]) = office(10_000);
     assert_ne!(leader_after(&mut cluster, follower, 45), leader);
