@@ -147,11 +147,11 @@ fn r92_one_slow_survey_postpones_a_move_until_the_next_search() {
         cluster.hosts[leader].extra_network_delay = FAR + jitter;
         cluster.longest_wait(follower, put, 10, 4);
         cluster.hosts[leader].extra_network_delay = FAR;
-        cluster.longest_wait(follower, put, 10, 20);
-        assert_eq!(cluster.count_of(MOVES), moves);
 
-        // The next search waits for twenty writes for each message of the first.
-        cluster.longest_wait(follower, put, 30, 75);
+        // The next search waits for 30 s, and for 1,400 writes: twenty for each survey message.
+        cluster.longest_wait(follower, put, 10, 80);
+        assert_eq!(cluster.count_of(MOVES), moves);
+        cluster.longest_wait(follower, put, 20, 65);
         assert_eq!(cluster.count_of(MOVES), 1);
     }
 }
