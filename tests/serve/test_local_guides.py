@@ -81,10 +81,10 @@ def test_diagnose_etcd(lab: Lab) -> None:
 @pytest.mark.usefixtures("undisturbed")
 def test_keep_a_budget(lab: Lab) -> None:
     shown = [
-        "limit allowed spent syncs per second 80",
+        "limit allowed spent syncs per second 200",
         "The budget over time",
         "writes wait up to",
-        "and may spend 80",
+        "and may spend 200",
     ]
     # The report with the start of the load exceeds the limit.
     follow(lab, "keep-a-budget", may_fail=("3 laconic budget --since ",), shown=shown)
