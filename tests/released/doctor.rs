@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{assert_agrees, laconic, of, read_json, unpack};
 
-const COMMITS: [&str; 4] = ["e561a3a", "55edc3c", "9f5f770", "d9ea5af"];
+const COMMITS: [&str; 5] = ["e561a3a", "55edc3c", "9f5f770", "d9ea5af", "528237d"];
 const TROUBLES: [&str; 2] = ["crash", "quota_full"];
 
 /// The figures must be the same. A later doctor may use other words, and may find more.
@@ -39,7 +39,7 @@ fn a_saved_file_has_the_same_diagnosis() {
 
 #[test]
 fn a_saved_file_about_a_full_etcd_has_the_same_diagnosis() {
-    for commit in ["9f5f770", "d9ea5af"] {
+    for commit in ["9f5f770", "d9ea5af", "528237d"] {
         let file = of(commit, "doctor-for-etcd/evidence.gz");
         let sources = [file.to_str().unwrap()];
         assert_same_diagnosis(commit, &sources, "doctor-for-etcd/evidence.json", &["quota_full"]);

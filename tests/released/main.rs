@@ -20,6 +20,10 @@ mod api_9fc8b99;
 #[path = "9f5f770/api.rs"]
 #[rustfmt::skip]
 mod api_9f5f770;
+#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
+#[path = "528237d/api.rs"]
+#[rustfmt::skip]
+mod api_528237d;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/client.rs"]
 mod client;
@@ -222,7 +226,7 @@ fn black_boxes_tell_of_the_failure_what_they_told_then() {
 #[test]
 #[cfg(feature = "serve")]
 fn the_chrome_traces_of_three_members_are_merged() {
-    for commit in ["9f5f770", "d9ea5af"] {
+    for commit in ["9f5f770", "d9ea5af", "528237d"] {
         let directory = tempfile::tempdir().unwrap();
         let [traces, merged] = ["traces", "merged.json"].map(|name| directory.path().join(name));
         unpack(&of(commit, "traces"), &traces);

@@ -18,8 +18,8 @@ use crate::member::{Member, PATIENCE, free_address};
 use crate::{assert_agrees, laconic, of, read_json, told, unpack, unpacked};
 
 /// The plain tests open the files of this release, and a slow test those of the earlier ones.
-const LATEST: &str = "d9ea5af";
-const EARLIER: [&str; 4] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770"];
+const LATEST: &str = "528237d";
+const EARLIER: [&str; 5] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770", "d9ea5af"];
 /// `answers.json` has only the length and the checksum of a longer text.
 const MAX_TEXT_BYTES: usize = 100;
 
