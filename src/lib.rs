@@ -92,7 +92,7 @@
 //! let scenario = Scenario::load("crash-4")?;
 //! let options = VirtualOptions {
 //!     seed: 1,
-//!     tuning: tuning_file::load("course")?.tuning, // the default settings
+//!     tuning: tuning_file::load("course")?.tuning, // as in `laconic sim`
 //!     precise: false,                              // keep the course's timing
 //!     through_codec: false,                        // do not encode the messages as JSON
 //!     delays: Delays::embedded(),

@@ -10,6 +10,7 @@ mod size;
 use std::hash::{BuildHasher, RandomState};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use laconic_sim::directory::{self, Scratch};
 use laconic_sim::scenario::{COURSE, ExtendedScenario};
@@ -205,6 +206,10 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
                          --replica, and set LACONIC_DATA if it is 4730kvstore";
             return Err(Failure::input(format!("{name}: {words}")));
         }
+        if arguments.open_metrics.is_some() {
+            size::check_open_metrics(&scenario)?;
+        }
+        let scenario = Arc::new(scenario);
         let first = arguments.seed.or(scenario.seed).unwrap_or(drawn);
         for seed in (0..arguments.repeat).map(|place| first.wrapping_add(place)) {
             let directory = |out: &PathBuf| {

@@ -91,7 +91,8 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
         let failed = |source| JournalError::Io { path: path.to_owned(), source };
         let mut file =
             OpenOptions::new().read(true).append(true).create(true).open(path).map_err(failed)?;
-        if !file.metadata().map_err(failed)?.is_file() {
+        let metadata = file.metadata().map_err(failed)?;
+        if !metadata.is_file() || metadata.len() > text_file::MAX_SAVED_MB << 20 {
             return Err(JournalError::Foreign(path.to_owned()));
         }
         // On file systems without locks, continue without one.
@@ -138,7 +139,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
 /// # Errors
 /// If the file is unreadable or a line is malformed.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<(Value, Vec<T>), JournalError> {
-    let text = text_file::read(path)
+    let text = text_file::read_up_to(path, text_file::MAX_SAVED_MB)
         .map_err(|source| JournalError::Io { path: path.to_owned(), source })?;
     let whole = whole_lines(&text);
     let first = whole.lines().next().unwrap_or_default();

@@ -11,21 +11,28 @@ use serde_json::error::Category;
 
 pub use stream::{Stream, is_tar, open, open_text, read_line};
 
-/// How much is read of a pipe or a device, in MB: some devices have no end. A regular file is read
-/// as a whole.
-const MAX_MB: u64 = 64;
+/// The largest file that people write, such as a scenario or a profile, in MB.
+const MAX_MB: u64 = 8;
+/// The largest file that Laconic saves and reads whole, such as `run.json` or a journal, in MB.
+pub const MAX_SAVED_MB: u64 = 512;
 
 /// The text in the file `path`, without a byte-order mark. UTF-16, which some editors call Unicode,
 /// is read as well.
 ///
 /// # Errors
-/// If it cannot be read, is in another encoding, or is a pipe or device that holds too much.
+/// If it cannot be read, is in another encoding, or is larger than a file that people write.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
+    read_up_to(path, MAX_MB)
+}
+
+/// Like [`read`], for a file of at most `max_mb` MB. Some devices have no end, so they get less.
+pub fn read_up_to(path: impl AsRef<Path>, max_mb: u64) -> io::Result<String> {
     let file = File::open(path)?;
-    let most = if file.metadata()?.is_file() { u64::MAX } else { MAX_MB << 20 };
-    let mut bytes = Vec::new();
-    if file.take(most).read_to_end(&mut bytes)? as u64 == most {
-        let words = format!("more than {MAX_MB} MB from a pipe or device");
+    let metadata = file.metadata()?;
+    let max_mb = if metadata.is_file() { max_mb } else { max_mb.min(64) };
+    let (most, mut bytes) = (max_mb << 20, Vec::new());
+    if metadata.len() > most || file.take(most + 1).read_to_end(&mut bytes)? as u64 > most {
+        let words = format!("more than {max_mb} MB, the limit for such a file");
         return Err(io::Error::new(ErrorKind::FileTooLarge, words));
     }
     let mut text = decode(bytes).map_err(|words| io::Error::new(ErrorKind::InvalidData, words))?;

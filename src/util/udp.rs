@@ -8,6 +8,15 @@ use rustix::net::sockopt::{set_socket_send_buffer_size, socket_send_buffer_size}
 /// No datagram is longer.
 const MIN_SEND_BUFFER_BYTES: usize = 65_535;
 
+/// The send buffer of a new socket, in bytes. On macOS, a program that does not enlarge that buffer
+/// cannot send a longer datagram.
+///
+/// # Errors
+/// If the system has no socket left.
+pub fn default_send_buffer_bytes() -> io::Result<usize> {
+    Ok(socket_send_buffer_size(UdpSocket::bind("127.0.0.1:0")?)?)
+}
+
 /// Lets `socket` send datagrams of any length. macOS refuses a datagram that is longer than the
 /// send buffer, which has 9,216 bytes by default. A buffer that is large enough stays as it is.
 ///

@@ -285,8 +285,12 @@ fn a_front_end_is_used_neither_by_the_other_nor_by_shared_crates() {
 }
 
 #[test]
-fn the_default_tuning_of_the_core_is_the_profile_course() {
-    assert_eq!(laconic::raft::Tuning::default(), tuning_file::load("course").unwrap().tuning);
+fn the_core_has_the_profile_course_and_a_default_that_relies_on_no_clock() {
+    use laconic_raft::{Micros, Tuning};
+    assert_eq!(Tuning::course(), tuning_file::load("course").unwrap().tuning);
+
+    let default = Tuning::default();
+    assert_eq!((default.check(), default.lease(default.promise())), (Ok(()), Micros(0)));
 }
 
 #[test]

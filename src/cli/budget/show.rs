@@ -6,7 +6,7 @@ use laconic_budget::report::LimitRow;
 use laconic_budget::{self as budget, BudgetReport, Chart, Difference, markdown};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
-use laconic_util::text_file::shell_word;
+use laconic_util::text_file::{self, shell_word};
 use serde::Serialize;
 
 use super::arguments::{BudgetArguments, DiffFormat, DifferenceForm, Format};
@@ -106,7 +106,7 @@ fn save_profile(path: &Path, report: &impl Budget) -> Result<String, Failure> {
     }
     words += ".";
     // Someone may have written the present file by hand.
-    if path.is_file() && std::fs::read(path).ok().as_deref() != Some(profile.as_bytes()) {
+    if path.is_file() && !text_file::read(path).is_ok_and(|present| present == profile) {
         let mut copy = path.as_os_str().to_owned();
         copy.push(".previous");
         std::fs::copy(path, &copy).map_err(|error| Failure::io(Path::new(&copy), error))?;

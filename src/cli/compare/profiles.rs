@@ -37,7 +37,7 @@ messages, the latency with 2 % loss, and both kinds of failover.
 
 JSON (--json): seed, repeat, profiles, rows (scenario, objective, profile, p10,
 median, p90, change_percent, less_on, more_on), variants (scenario, profile,
-seeds, figures).")]
+seeds, figures, notes).")]
 pub struct ProfilesArguments {
     /// Built-in profiles or TOML files; the first is the baseline
     #[arg(required = true, num_args = 2.., value_name = "PROFILE")]
@@ -81,6 +81,9 @@ struct Judged {
     profile: String,
     seeds: usize,
     figures: Scorecard,
+    /// What the reruns could not measure.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
 }
 
 /// A comparison with the judge's figures, by scenario and then by profile.
@@ -107,6 +110,7 @@ impl Compared {
                 profile: profile.name.clone(),
                 seeds: judge.seeds().len(),
                 figures: judge.scorecard(&profile.tuning),
+                notes: judge.gaps(&profile.tuning),
             }));
         }
         Ok(Compared { comparison, variants })
@@ -116,11 +120,14 @@ impl Compared {
         let mut blocks = self.comparison.document();
         for of_scenario in self.variants.chunks(self.comparison.profiles.len()) {
             let first = &of_scenario[0];
-            for Judged { scenario, profile, seeds, figures } in &of_scenario[1..] {
+            for Judged { scenario, profile, seeds, figures, .. } in &of_scenario[1..] {
                 let title =
                     format!("From {} to {profile}: {scenario}, {seeds} seeds", first.profile);
                 blocks.push(Block::Heading(title));
                 blocks.push(scorecard_table(&[("before", &first.figures), ("after", figures)]));
+            }
+            for Judged { profile, notes, .. } in of_scenario {
+                blocks.extend(notes.iter().map(|it| Block::Paragraph(format!("{profile}: {it}"))));
             }
         }
         blocks

@@ -1,6 +1,7 @@
 //! The arguments of `laconic sim`.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 use laconic_sim::scenario::{Extensions, Scenario};
@@ -136,7 +137,7 @@ pub struct SimArguments {
 /// One run to do.
 #[derive(Clone)]
 pub(super) struct Job {
-    pub scenario: Scenario,
+    pub scenario: Arc<Scenario>,
     pub extensions: Extensions,
     pub seed: u64,
     pub out: Option<PathBuf>,

@@ -128,7 +128,7 @@ impl Engine {
             None if arguments.real => laconic_process::check_inherited().map_err(Failure::input)?,
             None => {}
         }
-        if arguments.replica.is_some() && profile.tuning != Tuning::default() {
+        if arguments.replica.is_some() && profile.tuning != Tuning::course() {
             complain(
                 "--profile does not change the settings of a --replica program: for Laconic's \
                  4730kvstore, set LACONIC_PROFILE",
@@ -259,7 +259,7 @@ impl Engine {
         if !self.setup.foreign && outcome.conclusion.over.is_some() {
             let places = 0..thorough_seeds(&job.scenario);
             let experiment = Experiment {
-                scenario: job.scenario.clone(),
+                scenario: Scenario::clone(&job.scenario),
                 tuning: self.profile.tuning.clone(),
                 precise: self.setup.timing == "precise",
                 seeds: places.map(|place| job.seed.wrapping_add(place)).collect(),

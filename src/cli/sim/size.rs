@@ -1,9 +1,11 @@
-//! Estimates how much a run will leave below `--out`, to warn before the disk is full.
+//! Estimates how much a run will leave below `--out`, to warn before the disk is full, and
+//! refuses metrics that would not fit into memory.
 
 use laconic_instruments::recorder::SLOTS;
 use laconic_sim::scenario::Scenario;
 
 use super::arguments::Job;
+use crate::cli::failure::Failure;
 
 /// Below this there is no warning, in bytes.
 const UNREMARKABLE_BYTES: u64 = 1_000_000_000;
@@ -16,6 +18,23 @@ const REPLICA_SECOND_BYTES: u64 = 500;
 
 /// Bytes of a black box: each of its slots has 64.
 const BOX_BYTES: u64 = 64 * SLOTS;
+
+/// The most samples of `--open-metrics`, one for each replica and second. Each takes 120 kB.
+const MAX_SAMPLES: u64 = 6_000;
+
+/// Checks that the metrics of a run of `scenario` can be kept until the run ends.
+pub fn check_open_metrics(scenario: &Scenario) -> Result<(), Failure> {
+    let Scenario { name, replicas, .. } = scenario;
+    let most = MAX_SAMPLES / *replicas as u64;
+    let seconds = scenario.duration().as_seconds();
+    if seconds > most as f64 {
+        return Err(Failure::input(format!(
+            "--open-metrics: {name} lasts {seconds} s, and the limit for {replicas} replicas is \
+             {most} s"
+        )));
+    }
+    Ok(())
+}
 
 /// How many bytes a run of `scenario` will leave in its directory, within a factor of three.
 fn estimated_bytes(scenario: &Scenario, real: bool) -> u64 {
@@ -49,7 +68,7 @@ mod tests {
     use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
     fn jobs(name: &str, count: usize) -> Vec<Job> {
-        let scenario = Scenario::load(name).unwrap();
+        let scenario = Scenario::load(name).unwrap().into();
         let job =
             Job { scenario, extensions: Default::default(), seed: 1, out: Some("run".into()) };
         vec![job; count]
@@ -87,6 +106,14 @@ mod tests {
     #[ignore = "slow"]
     fn slow_the_size_of_a_run_is_predicted_within_a_factor_of_three() {
         check_sizes(&["simple-1", "simple-2", "crash-4", "advanced-3", "large"]);
+    }
+
+    #[test]
+    fn the_metrics_of_a_long_run_are_refused() {
+        let mut scenario = Scenario::load("large").unwrap();
+        assert!(check_open_metrics(&scenario).is_ok());
+        scenario.lifetime = laconic_raft::Micros::from_seconds(300);
+        assert!(check_open_metrics(&scenario).is_err());
     }
 
     #[test]

@@ -44,6 +44,8 @@ use std::process::ExitCode;
 
 use laconic_model::tuning_file;
 use laconic_records::MonotonicClock;
+use laconic_replica::wire::fit_appends;
+use laconic_util::udp::default_send_buffer_bytes;
 use laconic_wal::StoreError;
 
 use admin::AdminSocket;
@@ -101,7 +103,13 @@ fn try_run(
     let environment = Environment::of_process()?;
     let (span_layer, spans) = Spans::open(&environment, &members)?;
     log_to_stderr(environment.log.as_deref(), span_layer)?;
-    let profile = tuning_file::load(environment.profile.as_deref().unwrap_or("course"))?;
+    let mut profile = tuning_file::load(environment.profile.as_deref().unwrap_or("course"))?;
+
+    // The course's simulator forwards through a default socket, and ends the receiver if that fails.
+    let buffer =
+        default_send_buffer_bytes().map_err(|source| ServiceError::Port { port, source })?;
+    fit_appends(&mut profile.tuning, buffer as u64);
+
     let clock = MonotonicClock::start();
     spans.anchor(&clock);
     let mut waiting = Waiting::new().map_err(ServiceError::Waiting)?;

@@ -5,7 +5,9 @@
 //! A directory holds one run. Before another run is written there, [`files_of_a_run`] tells whether
 //! the directory has one already, and [`clear`] removes the files of a run and nothing else.
 
+use std::fs::File;
 use std::io;
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -173,8 +175,15 @@ pub fn begin(out: &Path, run: &Value) -> Result<(), DirectoryError> {
 /// If a file cannot be written.
 pub fn finish(out: &Path, run: &Value, requests: &[ClientRequest]) -> Result<(), DirectoryError> {
     put(out, "run.json", &format!("{run:#}\n"))?;
-    let lines = requests.iter().map(|request| request.json_line() + "\n");
-    put(out, "history.jsonl", &lines.collect::<String>())
+    let path = out.join("history.jsonl");
+    write_history(&path, requests).map_err(|source| DirectoryError { path, source })
+}
+
+/// Each retry repeats its value, so the file can be much larger than the run's memory.
+fn write_history(path: &Path, requests: &[ClientRequest]) -> std::io::Result<()> {
+    let mut file = BufWriter::new(File::create(path)?);
+    requests.iter().try_for_each(|request| writeln!(file, "{}", request.json_line()))?;
+    file.flush()
 }
 
 fn put(out: &Path, name: &str, text: &str) -> Result<(), DirectoryError> {

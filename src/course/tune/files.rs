@@ -68,7 +68,7 @@ pub fn gather(directories: &[PathBuf]) -> Result<(Search, Vec<Finalist>), TuneEr
     for directory in directories {
         let refused = |reason: String| TuneError::NotMergeable { path: directory.clone(), reason };
         let path = directory.join(FINALISTS);
-        let text = text_file::read(&path).map_err(|source| {
+        let text = text_file::read_up_to(&path, text_file::MAX_SAVED_MB).map_err(|source| {
             if source.kind() == ErrorKind::NotFound && directory.is_dir() {
                 let words = "holds no finished shard";
                 return refused(format!("{words}: there is no {FINALISTS}"));

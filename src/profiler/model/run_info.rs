@@ -255,7 +255,7 @@ impl RunInfo {
             course: before,
             run: after,
         };
-        changed_knobs(&Tuning::default(), &self.tuning).into_iter().map(tell).collect()
+        changed_knobs(&Tuning::course(), &self.tuning).into_iter().map(tell).collect()
     }
 
     /// What the course's simulator demands of the run, in messages.
@@ -283,7 +283,8 @@ pub fn read_run(directory: &Path) -> Result<Value, FactsError> {
 }
 
 fn read(path: &Path) -> Result<String, FactsError> {
-    text_file::read(path).map_err(|source| FactsError::Io { path: path.to_owned(), source })
+    text_file::read_up_to(path, text_file::MAX_SAVED_MB)
+        .map_err(|source| FactsError::Io { path: path.to_owned(), source })
 }
 
 /// A knob whose value differs from that in the profile `course`.
@@ -335,7 +336,7 @@ mod tests {
                 mix: 0.5,
                 drops: 0.0,
                 maximum_appends_batched_fraction: 0.0,
-                tuning: Tuning::default(),
+                tuning: Tuning::course(),
                 counted: 0,
                 limits: Vec::new(),
                 verdict: None,

@@ -24,7 +24,7 @@ const OTHER: Member = Member(1);
 
 /// The settings of `course`.
 fn course() -> Tuning {
-    Tuning::default()
+    Tuning::course()
 }
 
 /// The core of member 0 of five.

@@ -95,7 +95,7 @@ impl FanOut {
 #[strum(serialize_all = "snake_case")]
 pub enum Reads {
     /// Reads use the leader lease while it is valid, and otherwise a quorum's confirmation
-    /// (rules R7 to R10).
+    /// (rules R7 to R10). This is safe only if `lease_margin_us` covers the drift of the clocks.
     Lease,
     /// Reads always wait for a quorum's confirmation (ReadIndex).
     Confirm,
@@ -293,7 +293,7 @@ pub struct Tuning {
     pub waiting_most_requests: u64,
 }
 
-/// The values of the profile `course`, which suit a local network.
+/// Settings for a local network that are safe with any clocks, because a quorum confirms each read.
 impl Default for Tuning {
     fn default() -> Tuning {
         Tuning {
@@ -319,7 +319,7 @@ impl Default for Tuning {
             promise_us: 800_000,
             promise_under_load_us: 400_000,
             election_timeout_under_load_us: 0,
-            reads: Reads::Lease,
+            reads: Reads::Confirm,
             lease_margin_us: 50_000,
             linger_us: 0,
             linger_enough_entries: 0,
@@ -364,6 +364,12 @@ pub struct Violation {
 }
 
 impl Tuning {
+    /// The profile `course`: the default, but with reads from a lease. That is safe in the course's
+    /// simulator, where all replicas have one clock.
+    pub fn course() -> Tuning {
+        Tuning { reads: Reads::Lease, ..Tuning::default() }
+    }
+
     /// `heartbeat_interval_us` as [`Micros`].
     pub const fn heartbeat_interval(&self) -> Micros {
         Micros(self.heartbeat_interval_us)

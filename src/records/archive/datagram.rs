@@ -2,7 +2,7 @@
 //! sent. It is used to infer a lexicon, and to repeat the analysis with a corrected one.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
 use laconic_raft::{Member, Micros};
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::lines::lines;
 use crate::Fate;
 
 /// The file's name in a run's directory.
@@ -102,12 +103,10 @@ pub fn read(directory: &Path) -> Result<Vec<Datagram>, DatagramsError> {
         }
         Err(source) => return Err(DatagramsError::Io { path, source }),
     };
-    let mut input = BufReader::new(file);
-    let (mut datagrams, mut text) = (Vec::new(), String::new());
-    for line in 1.. {
-        text.clear();
-        let io = |source| DatagramsError::Io { path: path.clone(), source };
-        if input.read_line(&mut text).map_err(io)? == 0 || !text.ends_with('\n') {
+    let mut datagrams = Vec::new();
+    for (line, text) in (1..).zip(lines(BufReader::new(file))) {
+        let text = text.map_err(|source| DatagramsError::Io { path: path.clone(), source })?;
+        if !text.ends_with('\n') {
             break;
         }
         let reason = |reason: String| DatagramsError::Line { path: path.clone(), line, reason };

@@ -55,7 +55,8 @@ impl RunFiles {
             return Ok(None);
         };
         let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let text = text_file::read(&path).map_err(|error| failed(&error))?;
+        let text = text_file::read_up_to(&path, text_file::MAX_SAVED_MB)
+            .map_err(|error| failed(&error))?;
         let run: RunFile =
             serde_json::from_str(&text).map_err(|error| failed(&text_file::json_reason(&error)))?;
         let RunFile { scenario: Scenario { replicas }, outcome: RunEngine { engine, foreign } } =

@@ -2,9 +2,10 @@
 //! request.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
+use super::lines::lines;
 use crate::ClientRequest;
 
 /// Why a history cannot be read.
@@ -37,13 +38,13 @@ pub enum HistoryError {
 pub fn read_history(directory: &Path) -> Result<Vec<ClientRequest>, HistoryError> {
     let path = directory.join("history.jsonl");
     let io = |source| HistoryError::Io { path: path.clone(), source };
-    let lines = BufReader::new(File::open(&path).map_err(io)?).lines();
+    let lines = lines(BufReader::new(File::open(&path).map_err(io)?));
     let read = |(line, text): (usize, io::Result<String>)| {
         let malformed = |error: serde_json::Error| {
             let reason = error.to_string();
             HistoryError::Malformed { path: path.clone(), line, reason }
         };
-        serde_json::from_str(&text.map_err(io)?).map_err(malformed)
+        serde_json::from_str(text.map_err(io)?.trim_end()).map_err(malformed)
     };
     (1..).zip(lines).map(read).collect()
 }

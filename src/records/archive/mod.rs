@@ -11,6 +11,7 @@ mod directory;
 mod file;
 mod ground;
 mod history;
+mod lines;
 mod program;
 mod run;
 mod symptom;

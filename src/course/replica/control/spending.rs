@@ -189,7 +189,7 @@ mod tests {
     /// The knobs of `course` with a chain, and limits that are never kept, so that each judgement
     /// is seen in a price or a time.
     fn strict() -> Tuning {
-        let tuning = Tuning::default();
+        let tuning = Tuning::course();
         Tuning {
             fan_out: FanOut::Chain,
             chain_length: 0,

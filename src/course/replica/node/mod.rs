@@ -52,7 +52,7 @@ pub use taken::MAX_RECALLED;
 /// use laconic_replica::{Arrival, Replica, wire::Payload};
 ///
 /// let members = Membership::new(Address(0), &[Address(1), Address(2)])?;
-/// let tuning = laconic_raft::Tuning::default();
+/// let tuning = laconic_raft::Tuning::course();
 /// let mut replica = Replica::new(members, tuning, 7, Micros(0));
 /// let operation = Operation::Get { key: "k".into() };
 /// let (client, leader) = (Address(0x10), Address::UNKNOWN);

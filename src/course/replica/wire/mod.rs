@@ -10,4 +10,4 @@ mod socket;
 pub use datagram::{Datagram, MAX_DATAGRAM_BYTES, MeasuredDatagram, Payload};
 pub use decode::{BadRequest, decode, decode_bad_request};
 pub use encode::{encode, encoded_length};
-pub use socket::{SMALL_CHARGE, SOCKET_BYTES, socket_charge};
+pub use socket::{SMALL_CHARGE, SOCKET_BYTES, fit_appends, socket_charge};

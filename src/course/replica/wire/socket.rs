@@ -1,5 +1,17 @@
 //! How much room datagrams take in a UDP socket's receive buffer. A full buffer loses what comes,
-//! without an error (interface §2).
+//! without an error (interface §2). A send buffer can limit a datagram's length.
+
+use laconic_raft::Tuning;
+
+/// What an append's datagram holds beside its entries takes at most this many bytes (rule R19).
+const MAX_HEADER_BYTES: u64 = 1_500;
+
+/// Limits the appends of `tuning`, so that a socket with a send buffer of `buffer_bytes` can send
+/// them. On macOS, that buffer has 9,216 bytes by default, and a longer datagram is an error.
+pub fn fit_appends(tuning: &mut Tuning, buffer_bytes: u64) {
+    let room = buffer_bytes.saturating_sub(MAX_HEADER_BYTES);
+    tuning.batch_most_bytes = tuning.batch_most_bytes.min(room);
+}
 
 /// Bytes that a socket's buffer holds by default (`net.core.rmem_default`).
 pub const SOCKET_BYTES: u64 = 212_992;

@@ -47,6 +47,9 @@ pub use faults::Liveness;
 
 /// How many incorrect messages are kept for the report. All are counted.
 const INCIDENTS_KEPT: usize = 20;
+/// Clients retry at once, so their attempts have no end while a cluster refuses them. A run keeps
+/// them all, and this many take about 1 GB of memory.
+const MAX_ATTEMPTS: usize = 1_500_000;
 
 /// A run of a scenario: its clients, faults and counts.
 pub struct Course {
@@ -178,6 +181,8 @@ impl Course {
             Some(Over::NobodyLives)
         } else if self.clients.counts.messages >= self.scenario.max_packets {
             Some(Over::MaxPackets)
+        } else if self.clients.attempts.len() >= MAX_ATTEMPTS {
+            Some(Over::MaxAttempts)
         } else {
             (now >= self.ends_at()).then_some(Over::TimeIsUp)
         }

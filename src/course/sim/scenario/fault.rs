@@ -167,6 +167,11 @@ impl FaultKind {
     }
 
     /// The affected replica, if the fault affects a single one.
+    pub fn target(mut self) -> Option<FaultTarget> {
+        self.whom().copied()
+    }
+
+    /// The place of [`FaultKind::target`].
     pub(crate) fn whom(&mut self) -> Option<&mut FaultTarget> {
         use FaultKind::*;
         match self {

@@ -11,6 +11,9 @@ use serde_json::{Map, Value};
 
 use super::{ScenarioError, Warning};
 
+/// The longest list. Each delivery of a run looks at all links and at all active faults.
+const MAX_ENTRIES: usize = 10_000;
+
 /// The keys that the parser has asked for: for each object, by the prefix of its keys, the keys.
 #[derive(Default)]
 pub(super) struct Asked(RefCell<BTreeMap<String, BTreeSet<String>>>);
@@ -129,6 +132,11 @@ impl<'a> Fields<'a> {
     pub fn list(&self, key: &str) -> Result<&'a [Value], ScenarioError> {
         match self.value(key) {
             None => Ok(&[]),
+            Some(Value::Array(elements)) if elements.len() > MAX_ENTRIES => {
+                let rule =
+                    format!("must have at most {MAX_ENTRIES} entries, not {}", elements.len());
+                Err(self.refuse(key, rule))
+            }
             Some(Value::Array(elements)) => Ok(elements),
             Some(other) => Err(self.refuse(key, not("a list", other))),
         }

@@ -24,6 +24,9 @@ const MAX_PACKETS: u64 = 900_000;
 const LONGEST_LIFETIME_SECONDS: u64 = 1_000_000;
 /// Our own limit: a put that is longer fits into no append.
 const LONGEST_VALUE: u64 = 60_000;
+/// Our own limit on `requests` times `value_bytes`. A run keeps all values, and then takes about
+/// 1 GB of memory.
+const MAX_VALUE_BYTES_IN_ALL: u64 = 1_500_000_000;
 /// Our own limit: a replica refuses more waiting requests than this, by default.
 const MAX_CLIENTS: u64 = 1_024;
 /// Our own limit: a clock must not stand still or run backwards.
@@ -55,7 +58,7 @@ impl Scenario {
         let replicas = top.integer("replicas", 3..=21)? as usize;
         let requests = top.integer("requests", 0..=MAX_PACKETS)?;
         let waits = 0.0..=lifetime_seconds as f64;
-        Ok(Scenario {
+        let scenario = Scenario {
             name: name.to_owned(),
             lifetime: Micros::from_seconds(lifetime_seconds),
             replicas,
@@ -75,7 +78,25 @@ impl Scenario {
             network: network(&top.optional_object("network")?, replicas)?,
             clock_drift_ppm: clock_drift(top, replicas)?,
             budget: budget(top)?,
-        })
+        };
+        scenario.check_size(top)?;
+        Ok(scenario)
+    }
+
+    fn check_size(&self, top: &Fields) -> Result<(), ScenarioError> {
+        // The simulated replicas share their values in memory, but not on their disks.
+        let disks = self.has_disks().then_some(self.replicas as u64);
+        let copies = self.requests * disks.unwrap_or(1);
+        if copies * self.value_bytes <= MAX_VALUE_BYTES_IN_ALL {
+            return Ok(());
+        }
+
+        let Scenario { requests, value_bytes, .. } = self;
+        let most = MAX_VALUE_BYTES_IN_ALL / copies;
+        let disks = disks.map_or(String::new(), |disks| format!(" and {disks} disks"));
+        let rule =
+            format!("must be at most {most} for {requests} requests{disks}, not {value_bytes}");
+        Err(top.refuse("value_bytes", rule))
     }
 }
 
@@ -351,6 +372,29 @@ mod tests {
             let refused = parse(keys).unwrap_err().to_string();
             assert!(refused.ends_with(error), "{refused}");
         }
+    }
+
+    #[test]
+    fn a_scenario_that_would_fill_the_memory_is_refused() {
+        let refusal = |requests: u64, keys: &str| {
+            let load =
+                format!(r#""requests": {requests}, "max_packets": 900000, "value_bytes": 60000"#);
+            let text = format!(r#"{{"lifetime": 5, "replicas": 5, {load}, {keys}}}"#);
+            Scenario::parse("own", "own.json", &text).err().map(|error| error.to_string())
+        };
+        assert_eq!(refusal(25_000, r#""mix": 0"#), None);
+        assert_eq!(
+            refusal(50_000, r#""clients": 8"#).unwrap(),
+            "own.json: value_bytes: must be at most 30000 for 50000 requests, not 60000"
+        );
+
+        let restart = r#"{"type": "restart_all", "time": 1, "lasts": 1}"#;
+        let faults =
+            |count| format!(r#""network": {{"faults": [{}]}}"#, vec![restart; count].join(","));
+        assert!(
+            refusal(25_000, &faults(1)).unwrap().contains("12000 for 25000 requests and 5 disks")
+        );
+        assert!(refusal(1, &faults(10_001)).unwrap().ends_with("at most 10000 entries, not 10001"));
     }
 
     #[test]

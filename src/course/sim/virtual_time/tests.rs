@@ -1,9 +1,12 @@
-//! Disks that are slow, full or rotten (`scenarios/disks.json`).
+//! Disks that are slow, full or rotten (`scenarios/disks.json`), and the limits of a run.
 
-use laconic_raft::{Member, Micros};
+use laconic_raft::{Member, Micros, Tuning};
+use laconic_records::Fact;
 use laconic_replica::Replica;
+use laconic_replica::wire::fit_appends;
 
 use super::*;
+use crate::course::Over;
 use crate::delays::Delays;
 use crate::scenario::{Fault, FaultKind, FaultTarget, Found};
 
@@ -72,4 +75,40 @@ fn a_write_to_a_slow_disk_takes_longer() {
     };
     let (usual, slow) = (latency(Micros(0)), latency(Micros::from_millis(100)));
     assert!(slow > usual + 0.01, "{usual} s, {slow} s");
+}
+
+fn run_of(scenario: &Scenario, tuning: Tuning, records: Keep) -> VirtualRun {
+    let (precise, through_codec, delays) = (false, false, Delays::embedded());
+    let options = VirtualOptions { seed: 1, tuning, precise, through_codec, delays, records };
+    run(scenario, &options).unwrap()
+}
+
+#[test]
+fn a_long_catch_up_fits_the_default_send_buffer_of_macos() {
+    let text = r#"{"lifetime": 10, "replicas": 5, "requests": 600, "mix": 0,
+        "events": [{"type": "part_easy", "time": 1}, {"type": "part_end", "time": 8}]}"#;
+    let scenario = Scenario::parse("own", "own.json", text).unwrap();
+    let longest_datagram = |buffer_bytes| {
+        let mut tuning = Tuning::course();
+        fit_appends(&mut tuning, buffer_bytes);
+        let run = run_of(&scenario, tuning, Keep::Memory);
+        assert!(run.conclusion.passed());
+        let lengths = run.records.iter().filter_map(|record| match record.fact {
+            Fact::Routed { bytes, .. } => Some(bytes),
+            _ => None,
+        });
+        lengths.max().unwrap()
+    };
+    assert!(longest_datagram(212_992) > 9_216);
+    assert!(longest_datagram(9_216) <= 9_216);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_clients_that_retry_without_end_stop_the_run() {
+    let text = r#"{"lifetime": 2000, "replicas": 3, "requests": 100000, "max_packets": 900000,
+        "events": [{"type": "kill_leader", "time": 1}, {"type": "kill_leader", "time": 5}]}"#;
+    let scenario = Scenario::parse("own", "own.json", text).unwrap();
+    let run = run_of(&scenario, Tuning::course(), Keep::Nothing);
+    assert_eq!(run.conclusion.over, Some(Over::MaxAttempts));
 }

@@ -136,7 +136,7 @@ pub struct Advice {
 impl Advice {
     /// Only the figures of the present settings.
     pub fn without_search(judge: &Judge) -> Advice {
-        let mut notes = Vec::new();
+        let mut notes = judge.gaps(judge.base());
         if judge.is_shortened() {
             notes.push("The reruns are shortened, and their messages are scaled up.".to_owned());
         }

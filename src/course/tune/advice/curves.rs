@@ -5,13 +5,13 @@ use laconic_raft::Tuning;
 use laconic_util::words::{bytes, count, failed_check};
 
 use super::candidates::{changed, set_election_timeout};
-use crate::judge::{Judge, Measure, Price, short_time};
+use crate::judge::{Harm, Judge, Measure, Price, Sample, short_time};
 
 /// A curve is flat if its messages differ by less than this share, and no point has a price.
 const FLAT_SHARE: f64 = 0.05;
 const ELECTION_TIMEOUT: &str = "election_timeout_min_us";
 const LATENCIES: &[Measure] = &[Measure::P50LatencyUs, Measure::P99LatencyUs];
-const FAILOVERS: &[Measure] = &[Measure::FailoverUs, Measure::SilentFailoverUs];
+const FAILOVERS: &[Measure] = &Measure::FAILOVERS;
 
 /// A setting that gets a curve.
 pub struct Axis {
@@ -162,7 +162,7 @@ impl Curve {
             value: (axis.get)(&tuning),
             messages: judge.messages(&tuning),
             prices: prices.iter().map(|figure| judge.value(&tuning, *figure)).collect(),
-            failure: judge.runs(&tuning)[0].failed.first().map(|it| failed_check(it).to_owned()),
+            failure: failure(&judge.runs(&tuning)[0]),
             tuning,
         };
         let points = tunings.into_iter().map(point).collect();
@@ -177,11 +177,18 @@ impl Curve {
             });
             one.messages > other.messages * (1.0 + FLAT_SHARE)
                 || one.failure != other.failure
+                || one.prices.contains(&None) != other.prices.contains(&None)
                 || prices.next().is_some()
         };
         let differs = |one| self.points.iter().any(|other| is_worse(one, other));
         !self.points.iter().any(differs)
     }
+}
+
+/// What went wrong in `run`. Without one of its faults, a run would seem better than it is.
+fn failure(run: &Sample) -> Option<String> {
+    let check = run.failed.first().map(|check| failed_check(check).to_owned());
+    check.or_else(|| (run.lost_faults > 0).then(|| Harm::LostFault.to_string()))
 }
 
 /// The curve of each setting around the `recommended` settings, on the first seed of `judge`, for a

@@ -233,10 +233,15 @@ impl<'a> Descent<'a> {
     }
 
     fn objection(&self, judge: &Judge, tuning: &Tuning) -> Option<Objection> {
-        if let Some(harm) = self.harm(judge, tuning) {
+        // The failovers take many runs, so they come last.
+        let in_scenario = |before| judge.harm_in_scenario(before, tuning);
+        if let Some(harm) = in_scenario(judge.base()).or_else(|| in_scenario(&self.best)) {
             return Some(Objection::Harm(harm));
         }
-        judge.prices(&self.reference, tuning).next().map(Objection::Price)
+        if let Some(price) = judge.prices(&self.reference, tuning).next() {
+            return Some(Objection::Price(price));
+        }
+        self.harm(judge, tuning).map(Objection::Harm)
     }
 
     /// A candidate that only its price has ruled out, if one saves clearly more. A candidate that

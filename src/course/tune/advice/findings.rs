@@ -20,7 +20,7 @@ const MIN_ROUND_TRIPS: u64 = 3;
 
 /// Adds changes that may help. [`measure_findings`] decides whether they do.
 pub fn propose_findings(report: &mut BudgetReport, base: &Tuning) {
-    let ample = Tuning::default();
+    let ample = Tuning::course();
     report.findings.extend(short_timeout(base, 2 * report.trade_off.one_way_us));
 
     if base.batch_most_bytes < ample.batch_most_bytes {

@@ -42,5 +42,5 @@ pub fn advised_profile(info: &RunInfo, choice: Option<&Choice>) -> String {
 /// The built-in profile from which `tuning` differs least.
 fn nearest_base(tuning: &Tuning) -> (&'static str, Tuning) {
     let nearest = built_in().min_by_key(|(_, base)| changed_knobs(base, tuning).len());
-    nearest.unwrap_or_else(|| (EMBEDDED[0].0, Tuning::default()))
+    nearest.unwrap_or_else(|| (EMBEDDED[0].0, Tuning::course()))
 }

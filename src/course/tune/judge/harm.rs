@@ -6,6 +6,7 @@ use std::sync::Arc;
 use laconic_util::words::{failed_check, limit};
 
 use super::sample::{P99_LIMIT, Sample, mean};
+use super::scorecard::{Measure, Price};
 
 /// Settings must answer this share of the requests that were answered before. Otherwise they could
 /// save messages by doing less work.
@@ -31,6 +32,10 @@ pub enum Harm {
     FewerAnswers,
     /// The margin of the read lease does not cover the scenario's clocks.
     UnsafeLease,
+    /// More of the scenario's faults find no leader, so the runs are easier than they should be.
+    LostFault,
+    /// A leader that has crashed or frozen is not replaced.
+    NoFailover,
 }
 
 impl Display for Harm {
@@ -42,6 +47,8 @@ impl Display for Harm {
             Harm::TooQuiet => write!(f, "a run may miss the course's minimum"),
             Harm::FewerAnswers => write!(f, "fewer requests are answered"),
             Harm::UnsafeLease => write!(f, "the clocks can drift beyond the lease's margin"),
+            Harm::LostFault => write!(f, "a fault of the scenario finds no leader"),
+            Harm::NoFailover => write!(f, "a failed leader is not replaced"),
         }
     }
 }
@@ -62,6 +69,11 @@ pub fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
         return Some(Harm::Limit(limit));
     }
 
+    let lost_faults = |runs| mean(runs, |run| run.lost_faults as f64);
+    if lost_faults(after) > lost_faults(before) {
+        return Some(Harm::LostFault);
+    }
+
     let answered = |runs| mean(runs, |run| run.waits.len() as f64);
     if answered(after) < answered(before) * MIN_ANSWERED_SHARE {
         return Some(Harm::FewerAnswers);
@@ -80,6 +92,29 @@ pub fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
         return Some(Harm::NearLimit(P99_LIMIT));
     }
     more_often(|run| &run.strained).map(Harm::NearLimit)
+}
+
+/// Whether the failover `figure` is lost in the runs `after` a change. If the runs `before` it have
+/// no figure either, no price would show a slower failover, so that counts as lost too.
+pub fn loses_failover(figure: Measure, before: &[Arc<Sample>], after: &[Arc<Sample>]) -> bool {
+    let [old, new] = [before, after]
+        .map(|runs| Vec::from_iter(runs.iter().filter_map(|run| Some(run.failover?.0 as f64))));
+    let mean = |times: &[f64]| times.iter().sum::<f64>() / times.len() as f64;
+    let is_partial = (1..before.len()).contains(&old.len());
+    new.len() < old.len() || (is_partial && Price::of(figure, mean(&old), mean(&new)).is_some())
+}
+
+#[test]
+fn a_failover_that_has_no_figure_must_not_get_rarer_or_slower() {
+    let runs = |seconds: [Option<u64>; 2]| {
+        let failovers = seconds.map(|it| it.map(laconic_raft::Micros::from_seconds));
+        failovers.map(|failover| Arc::new(Sample { failover, ..Sample::default() }))
+    };
+    let loses = |before, after| loses_failover(Measure::FailoverUs, &runs(before), &runs(after));
+    assert!(loses([Some(1), Some(1)], [Some(1), None]));
+    assert!(loses([Some(1), None], [Some(9), None]));
+    assert!(!loses([Some(1), None], [None, Some(1)]));
+    assert!(!loses([None, None], [Some(9), None]));
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn a_margin_covers_the_difference_between_the_fastest_and_the_slowest_clock() {
             &Extensions::default(),
         )
     };
-    let usual = Tuning::default();
+    let usual = Tuning::course();
     assert!(!drifting(&[60_000]).breaks(&usual));
     assert!(drifting(&[40_000, -40_000]).breaks(&usual));
 

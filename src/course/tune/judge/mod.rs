@@ -13,6 +13,8 @@ mod sample;
 mod scorecard;
 mod spread;
 mod tally;
+#[cfg(test)]
+mod tests;
 mod variants;
 
 use std::collections::BTreeMap;
@@ -25,10 +27,10 @@ use rayon::prelude::*;
 use rustc_hash::FxHashMap;
 
 use super::experiment::ExtendedExperiment;
-use harm::harm;
+use harm::{harm, loses_failover};
 use latency::{is_steady, latency};
 use lease::ClockError;
-use sample::mean;
+use sample::{mean, mean_of_all};
 use scorecard::Seeds;
 use spread::Spread;
 use variants::{Variant, shortening};
@@ -300,8 +302,7 @@ impl Judge {
         self.checks_exact_times().then(first)
     }
 
-    /// The value of one figure; `None` if the scenario lacks it, or if it needs answers and there
-    /// were none.
+    /// The value of one figure; `None` if the scenario lacks it, or if a run did not measure it.
     pub fn value(&self, tuning: &Tuning, figure: Measure) -> Option<f64> {
         if !self.has(figure) {
             return None;
@@ -321,6 +322,21 @@ impl Judge {
     /// Whether the cluster answers at all, if it is asked.
     fn serves(&self, tuning: &Tuning) -> bool {
         self.scenario().requests == 0 || self.runs(tuning).iter().any(|run| !run.waits.is_empty())
+    }
+
+    /// What the reruns of `tuning` could not measure, one sentence each.
+    pub fn gaps(&self, tuning: &Tuning) -> Vec<String> {
+        let gap = |variant, is_gap: fn(&Sample) -> bool, what: &str| {
+            let runs = self.samples(tuning, variant);
+            let count = runs.iter().filter(|run| is_gap(run)).count();
+            (count > 0).then(|| format!("In {count} of {} reruns, {what}.", runs.len()))
+        };
+        let gaps = [
+            gap(Variant::Own, |run| run.lost_faults > 0, "a fault of the scenario found no leader"),
+            gap(Variant::Crash, |run| run.failover.is_none(), "no leader followed a crashed one"),
+            gap(Variant::Silence, |run| run.failover.is_none(), "no leader followed a silent one"),
+        ];
+        gaps.into_iter().flatten().collect()
     }
 
     /// All figures of `tuning`.
@@ -383,6 +399,17 @@ impl Judge {
 
     /// What rules out a change from the settings `before` to those `after`, if anything does.
     pub fn harm(&self, before: &Tuning, after: &Tuning) -> Option<Harm> {
+        let is_lost = |figure: Measure| {
+            let [before, after] = [before, after].map(|it| self.samples(it, source(figure).0));
+            loses_failover(figure, &before, &after)
+        };
+        let in_failovers =
+            || Measure::FAILOVERS.into_iter().any(is_lost).then_some(Harm::NoFailover);
+        self.harm_in_scenario(before, after).or_else(in_failovers)
+    }
+
+    /// The part of [`Judge::harm`] that needs only the runs of the user's scenario.
+    pub(super) fn harm_in_scenario(&self, before: &Tuning, after: &Tuning) -> Option<Harm> {
         if self.has_unsafe_lease(after) {
             return Some(Harm::UnsafeLease);
         }
@@ -423,11 +450,11 @@ fn source(figure: Measure) -> (Variant, Statistic) {
     let messages: Statistic = |runs| Some(mean(runs, |run| run.messages));
     let median: Statistic = |runs| latency(runs, 500);
     let p99: Statistic = |runs| latency(runs, 990);
-    let failover: Statistic = |runs| Some(mean(runs, |run| run.failover.0 as f64));
+    let failover: Statistic = |runs| mean_of_all(runs, |run| Some(run.failover?.0 as f64));
 
     match figure {
         Measure::Messages => (Variant::Own, messages),
-        Measure::IdleMessagesPerSecond => (Variant::Idle, |runs| Some(mean(runs, |run| run.rate))),
+        Measure::IdleMessagesPerSecond => (Variant::Idle, |runs| mean_of_all(runs, |run| run.rate)),
         Measure::AnswersPerSecond => {
             (Variant::Own, |runs| Some(mean(runs, |run| run.throughput.unwrap_or(0.0))))
         }

@@ -12,7 +12,7 @@ use laconic_sim::outcome::RunMeasurements;
 use laconic_sim::virtual_time::{Keep, VirtualRun, run_extended};
 
 use super::tally::Tally;
-use super::variants::{OBSERVED, Variant, shortening};
+use super::variants::{Variant, election_times, shortening};
 use crate::experiment::{Experiment, ExtendedExperiment, failed_checks};
 
 /// A figure above this share of its limit is close to that limit.
@@ -31,14 +31,17 @@ pub struct Sample {
     pub minimum_share: Option<f64>,
     /// The answers a second, if its clients wait for their answers.
     pub throughput: Option<f64>,
-    /// The messages a second during the scenario's lifetime.
-    pub rate: f64,
+    /// The messages a second during the scenario's lifetime; `None` if the variant needs a leader
+    /// and never had one.
+    pub rate: Option<f64>,
     /// How long clients waited for each `ok`, including redirects. The shortest wait is first.
     pub waits: Vec<Micros>,
     /// The median time to a request's first answer, as reports have it.
     pub median_latency: Micros,
-    /// The failover. Only the variants with a failure of the leader measure it.
-    pub failover: Micros,
+    /// The failover; `None` unless a leader has failed in a variant for that, and was replaced.
+    pub failover: Option<Micros>,
+    /// The faults that aimed at the leader while there was none.
+    pub lost_faults: u64,
     /// The elections that replaced a healthy leader.
     pub needless_elections: u64,
     /// The checks that it failed.
@@ -60,7 +63,21 @@ impl Sample {
         tuning: &Tuning,
         seed: u64,
     ) -> Sample {
-        let ExtendedExperiment { experiment, extensions } = variant.of(whole, tuning, seed);
+        let attempt = |election| Sample::attempt(whole, limits, variant, tuning, seed, election);
+        election_times(whole, tuning).find_map(attempt).unwrap_or_default()
+    }
+
+    /// `None` if the variant needs a leader, and had none after the time `election`.
+    fn attempt(
+        whole: &ExtendedExperiment,
+        limits: &Limits,
+        variant: Variant,
+        tuning: &Tuning,
+        seed: u64,
+        election: Micros,
+    ) -> Option<Sample> {
+        let varied = variant.of(whole, tuning, seed, election);
+        let ExtendedExperiment { experiment, extensions } = varied;
         let scenario = &experiment.scenario;
         let is_shortened = variant.is_checked() && variant != Variant::Whole;
         let factor = if is_shortened { shortening(&whole.experiment.scenario) } else { 1.0 };
@@ -73,7 +90,10 @@ impl Sample {
         let mut tally = Tally::new(scenario, variant, factor);
         let options = experiment.options(tuning, seed, keep);
         let run = run_extended(scenario, &extensions, &options, None, &mut tally);
-        let (run, _) = run.expect("only a run that writes files can fail");
+        let (run, applied) = run.expect("only a run that writes files can fail");
+        if !tally.counts(&applied) {
+            return None;
+        }
 
         let mut by_cause = [0; Cause::ALL.len()];
         for (_, why, count) in run.fold.table.rows() {
@@ -91,22 +111,23 @@ impl Sample {
             messages: (run.fold.table.total() as f64 + omitted) * work,
             by_cause,
             throughput: requests.map(|it| answers_per_second(&it).unwrap_or(0.0)),
-            rate: tally.messages as f64 / scenario.lifetime.as_seconds(),
+            rate: Some(tally.messages as f64 / scenario.lifetime.as_seconds()),
             waits,
             median_latency: run.conclusion.median_latency.unwrap_or_default(),
-            failover: tally.failover.unwrap_or(OBSERVED),
+            failover: tally.failover,
+            lost_faults: tally.missed_leaders,
             needless_elections: tally.needless_elections,
             ..Sample::default()
         };
 
-        if is_analysed {
+        Some(if is_analysed {
             sample.with_analysis(&experiment, limits, tuning, run)
         } else if variant.is_checked() {
             let outcome = experiment.judge(RunMeasurements::of_virtual(run).0);
             Sample { failed: failed_checks(&outcome), ..sample }
         } else {
             sample
-        }
+        })
     }
 
     fn with_analysis(
@@ -154,4 +175,10 @@ fn slow_share(rows: &[LimitRow], history: &[ClientOperation]) -> f64 {
 /// The mean `value` of `runs`.
 pub fn mean(runs: &[Arc<Sample>], value: fn(&Sample) -> f64) -> f64 {
     runs.iter().map(|run| value(run)).sum::<f64>() / runs.len() as f64
+}
+
+/// The mean `value` of `runs`; `None` unless each run has measured it.
+pub fn mean_of_all(runs: &[Arc<Sample>], value: fn(&Sample) -> Option<f64>) -> Option<f64> {
+    let sum: Option<f64> = runs.iter().map(|run| value(run)).sum();
+    Some(sum? / runs.len() as f64)
 }

@@ -10,7 +10,6 @@ use serde::Serialize;
 use strum::VariantArray;
 
 use super::lease::tolerated_drift;
-use super::variants::OBSERVED;
 
 /// A figure may get worse by this share.
 const TOLERATED_SHARE: f64 = 0.25;
@@ -54,6 +53,9 @@ pub enum Measure {
 impl Measure {
     /// Every figure, in the order of the table.
     pub const ALL: &'static [Measure] = Measure::VARIANTS;
+
+    /// The two kinds of failover.
+    pub(crate) const FAILOVERS: [Measure; 2] = [Measure::FailoverUs, Measure::SilentFailoverUs];
 
     /// The figures that can be a price. Those that need the least work come first, because the
     /// first price already rules settings out.
@@ -101,9 +103,6 @@ impl Measure {
             Measure::Messages | Measure::ExactMessages => number(value, 0),
             Measure::AnswersPerSecond => number(value, usize::from(value < 100.0)),
             Measure::IdleMessagesPerSecond | Measure::NeedlessElections => number(value, 1),
-            _ if self.is_failover() && value >= OBSERVED.0 as f64 => {
-                format!("over {}", time(OBSERVED.0 as f64))
-            }
             _ => short_time(value),
         }
     }
@@ -134,7 +133,7 @@ pub fn short_time(us: f64) -> String {
 }
 
 /// The figures that a scenario has, for one set of settings. A figure is `None` if no request was
-/// answered.
+/// answered, and a failover also if one of its runs did not replace the leader.
 pub type Scorecard = BTreeMap<Measure, Option<f64>>;
 
 /// The seeds on which a price is paid.
@@ -205,7 +204,7 @@ pub fn scorecard_table(columns: &[(&'static str, &Scorecard)]) -> Block {
 pub fn warnings(before: &Tuning, after: &Tuning) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some(drift) = tolerated_drift(after)
-        && tolerated_drift(before).is_none_or(|former| drift < 0.99 * former)
+        && tolerated_drift(before).is_none_or(|present| drift < 0.99 * present)
     {
         let drift = percent(drift);
         warnings

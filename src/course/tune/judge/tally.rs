@@ -1,11 +1,12 @@
-//! What the judge counts during a run. The tally also ends a run as soon as its failover is known.
+//! What the judge counts during a run. The tally also ends a run as soon as its result is known.
 
 use std::ops::Range;
 
+use laconic_model::faults::AppliedFault;
 use laconic_raft::{Event, Member, Micros};
 use laconic_records::{AnswerKind, Fact, Record, Sink};
 use laconic_replica::Replica;
-use laconic_sim::scenario::{Fault, FaultKind, Scenario};
+use laconic_sim::scenario::{EventKind, Fault, FaultKind, FaultTarget, Scenario};
 use laconic_sim::virtual_time::Observer;
 
 use super::variants::Variant;
@@ -13,29 +14,32 @@ use super::variants::Variant;
 /// Waiting for a leader that pauses for at most this long costs less than replacing that leader.
 const SHORT_PAUSE: Micros = Micros::from_seconds(1);
 
-/// The failure of the leader whose failover is measured.
-#[derive(Clone, Copy)]
-enum Failure {
-    /// The failover ends with the next `ok`.
-    Crash(Micros),
-    /// The simulator's clients never leave a silent leader, so the failover ends with the election.
-    Silence(Micros),
-}
-
 /// The counts of one run.
 pub struct Tally {
+    variant: Variant,
     replicas: usize,
     /// The periods in which a fault justifies an election.
     disturbed: Vec<Range<Micros>>,
     lifetime: Range<Micros>,
+    /// The coming moments at which the scenario needs a leader, the next one last.
+    needs_leader_at: Vec<Micros>,
+    /// The latest leader, unless it has stepped down or crashed.
+    leader: Option<Member>,
     /// The latest leader, unless a fault has given the others a reason to replace it.
     healthy_leader: Option<Member>,
-    failure: Option<Failure>,
+    /// The leader at the latest moment that needed one, and that moment.
+    target: Option<(Member, Micros)>,
+    /// When the target was killed.
+    killed_at: Option<Micros>,
+    /// The moments that needed a leader and had none. A fault that aims at the leader is then lost.
+    pub missed_leaders: u64,
     /// The messages within the lifetime.
     pub messages: u64,
     /// The elections that replaced a healthy leader.
     pub needless_elections: u64,
-    /// The failover, if the variant has one and it has ended.
+    /// The failover, if the variant has one and it has ended. After a crash, it ends with the next
+    /// `ok`. The simulator's clients never leave a silent leader, so that failover ends with the
+    /// election.
     pub failover: Option<Micros>,
 }
 
@@ -43,27 +47,47 @@ impl Tally {
     /// A tally for a `scenario` whose faults are shortened by the factor `shortening`.
     pub fn new(scenario: &Scenario, variant: Variant, shortening: f64) -> Tally {
         let start = scenario.start_wait;
-        let faults = &scenario.network.faults;
-        let failure = match variant {
-            // The simulator kills the leader up to 100 ms late, and the record of the kill corrects
-            // this time. The time stays if there is no leader to kill.
-            Variant::Crash => {
-                Some(Failure::Crash(start + scenario.events[0].at + Micros::from_millis(200)))
-            }
-            Variant::Silence => Some(Failure::Silence(start + faults[0].at)),
-            _ => None,
-        };
+        let mut needs_leader_at = Vec::from_iter(faults_of_leader(scenario).map(|at| start + at));
+        needs_leader_at.extend((variant == Variant::Idle).then_some(start));
+        needs_leader_at.sort_by_key(|at| std::cmp::Reverse(*at));
 
-        let reasons = faults.iter().filter(|fault| justifies_election(fault, shortening));
+        let faults = scenario.network.faults.iter();
+        let reasons = faults.filter(|fault| justifies_election(fault, shortening));
         Tally {
+            variant,
             replicas: scenario.replicas,
             disturbed: reasons.map(|it| start + it.at..start + it.at + it.lasts).collect(),
             lifetime: start..start + scenario.lifetime,
+            needs_leader_at,
+            leader: None,
             healthy_leader: None,
-            failure,
+            target: None,
+            killed_at: None,
+            missed_leaders: 0,
             messages: 0,
             needless_elections: 0,
             failover: None,
+        }
+    }
+
+    /// Whether the run has shown what its variant is for, given the faults that it has `applied`.
+    /// The simulator aims at the leader that messages last named, which may be none or an old one.
+    pub fn counts(&self, applied: &[AppliedFault]) -> bool {
+        let is_paused = |(leader, _): (Member, Micros)| {
+            applied.iter().any(|fault| fault.replica == Some(leader.0))
+        };
+        match self.variant {
+            Variant::Idle => self.missed_leaders == 0,
+            Variant::Crash => self.killed_at.is_some(),
+            Variant::Silence => self.target.is_some_and(is_paused),
+            _ => true,
+        }
+    }
+
+    fn advance_to(&mut self, now: Micros) {
+        while let Some(at) = self.needs_leader_at.pop_if(|at| *at <= now) {
+            self.target = self.leader.map(|leader| (leader, at));
+            self.missed_leaders += u64::from(self.leader.is_none());
         }
     }
 
@@ -71,9 +95,18 @@ impl Tally {
         let is_justified = self.disturbed.iter().any(|period| period.contains(&at));
         self.needless_elections += u64::from(self.healthy_leader.is_some() && !is_justified);
         self.healthy_leader = Some(leader);
+        self.leader = Some(leader);
 
-        if let Some(Failure::Silence(since)) = self.failure {
-            self.end_failover(since, at);
+        if let (Variant::Silence, Some((_, paused_at))) = (self.variant, self.target) {
+            self.end_failover(paused_at, at);
+        }
+    }
+
+    fn on_killed(&mut self, at: Micros, member: Member) {
+        self.leader.take_if(|leader| *leader == member);
+        self.healthy_leader.take_if(|leader| *leader == member);
+        if self.target.is_some_and(|(target, _)| target == member) {
+            self.killed_at = Some(at);
         }
     }
 
@@ -82,6 +115,16 @@ impl Tally {
             self.failover.get_or_insert(now.since(failed_at));
         }
     }
+}
+
+/// When the faults of `scenario` that aim at the leader are due, from the end of `start_wait`.
+fn faults_of_leader(scenario: &Scenario) -> impl Iterator<Item = Micros> {
+    let events = scenario.events.iter();
+    let events =
+        events.filter(|it| matches!(it.kind, EventKind::KillLeader | EventKind::CutLeader));
+    let faults = scenario.network.faults.iter();
+    let faults = faults.filter(|it| it.kind.target() == Some(FaultTarget::Leader));
+    events.map(|event| event.at).chain(faults.map(|fault| fault.at))
 }
 
 fn justifies_election(fault: &Fault, shortening: f64) -> bool {
@@ -95,6 +138,7 @@ fn justifies_election(fault: &Fault, shortening: f64) -> bool {
 
 impl Sink for Tally {
     fn record(&mut self, record: &Record) {
+        self.advance_to(record.at);
         match record.fact {
             Fact::Sent { to, .. } if self.lifetime.contains(&record.at) => {
                 self.messages += to.receivers(record.source, self.replicas).len() as u64;
@@ -102,16 +146,14 @@ impl Sink for Tally {
             Fact::Partitioned { majority } if !majority.is_empty() => {
                 self.healthy_leader.take_if(|leader| !majority.contains(*leader));
             }
-            Fact::Killed { member, .. } => {
-                self.healthy_leader.take_if(|leader| *leader == member);
-                if let Some(Failure::Crash(at)) = &mut self.failure {
-                    *at = record.at;
-                }
-            }
+            Fact::Killed { member, .. } => self.on_killed(record.at, member),
             Fact::State(Event::BecameLeader { .. }) => self.on_elected(record.at, record.source),
+            Fact::State(Event::SteppedDown { .. }) => {
+                self.leader.take_if(|leader| *leader == record.source);
+            }
             Fact::Answered { outcome: AnswerKind::Ok, .. } => {
-                if let Some(Failure::Crash(since)) = self.failure {
-                    self.end_failover(since, record.at);
+                if let (Variant::Crash, Some(killed_at)) = (self.variant, self.killed_at) {
+                    self.end_failover(killed_at, record.at);
                 }
             }
             _ => {}
@@ -124,6 +166,7 @@ impl Observer for Tally {
     fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
 
     fn goes_on(&self) -> bool {
-        self.failover.is_none()
+        let is_spoilt = self.variant.needs_leader() && self.missed_leaders > 0;
+        self.failover.is_none() && !is_spoilt
     }
 }

@@ -1,5 +1,7 @@
 //! The conditions in which settings are judged: the user's scenario, and variants of it.
 
+use std::iter::successors;
+
 use laconic_campaign::random_stream::scramble;
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::{Event, EventKind, Fault, FaultKind, FaultTarget, Scenario};
@@ -14,8 +16,10 @@ const MAX_LIFETIME: Micros = Micros::from_seconds(120);
 const MAX_PACKETS: u64 = 5_000_000;
 /// The share of messages that the lossy variant loses, beyond those that the scenario loses.
 const ADDED_LOSS: f64 = 0.02;
-/// How long the idle variant is measured, and how long a failover may take.
-pub const OBSERVED: Micros = Micros::from_seconds(30);
+/// How long the idle variant is measured.
+const OBSERVED: Micros = Micros::from_seconds(30);
+/// A failover may take as long as the idle variant, and this many election timeouts more.
+const FAILOVER_TIMEOUTS: u64 = 4;
 /// The leader fails at most this long after the first request.
 const LATEST_FAILURE: Micros = Micros::from_millis(1_500);
 
@@ -34,15 +38,22 @@ pub enum Variant {
     Idle,
     /// A light load, and a crash of the leader. Clients notice that, and ask the followers.
     Crash,
-    /// A light load, and a leader that freezes. Only the followers' timers can notice that.
+    /// A light load that ends when the leader freezes. Only the followers' timers can notice that.
     Silence,
     /// The user's load with more loss, and without other faults.
     Loss,
 }
 
 impl Variant {
-    /// This variant of `whole`, for a run with `tuning` and `seed`.
-    pub fn of(self, whole: &ExtendedExperiment, tuning: &Tuning, seed: u64) -> ExtendedExperiment {
+    /// This variant of `whole`, for a run with `tuning` and `seed`. A variant that
+    /// [needs a leader](Variant::needs_leader) allows the time `election` for the first election.
+    pub fn of(
+        self,
+        whole: &ExtendedExperiment,
+        tuning: &Tuning,
+        seed: u64,
+        election: Micros,
+    ) -> ExtendedExperiment {
         let mut varied = whole.clone();
         let scenario = &mut varied.experiment.scenario;
         scenario.max_packets = MAX_PACKETS;
@@ -60,20 +71,38 @@ impl Variant {
                 scenario.drops = (scenario.drops + ADDED_LOSS).min(1.0);
             }
             Variant::Idle => {
-                begin_after_election(&mut varied, tuning);
-                varied.experiment.scenario.requests = 0;
+                scenario.requests = 0;
+                scenario.lifetime = OBSERVED;
+                scenario.end_wait = Micros(0);
+                remove_faults(scenario);
             }
             Variant::Crash => {
-                let crash = Event { kind: EventKind::KillLeader, at: failure_at(seed) };
-                load_lightly(&mut varied, tuning).events.push(crash);
+                let at = failure_at(seed);
+                load_lightly(scenario, at + patience(tuning));
+                scenario.end_wait = Micros(0);
+                scenario.events.push(Event { kind: EventKind::KillLeader, at });
             }
             Variant::Silence => {
+                // Clients that know the leader never leave it. But this early, some clients have
+                // not asked yet, and their first request would alert a follower.
+                let at = failure_at(seed);
+                load_lightly(scenario, at);
+                scenario.end_wait = patience(tuning);
                 let kind = FaultKind::Pause { whom: FaultTarget::Leader };
-                let pause = Fault { kind, at: failure_at(seed), lasts: OBSERVED };
-                load_lightly(&mut varied, tuning).network.faults.push(pause);
+                scenario.network.faults.push(Fault { kind, at, lasts: scenario.end_wait });
             }
         }
+
+        if self.needs_leader() {
+            scenario.start_wait = Micros(tuning.startup_silence_us) + election;
+            varied.extensions.clients = None;
+        }
         varied
+    }
+
+    /// Whether its run counts only if it begins with a leader, and if its fault hits that leader.
+    pub const fn needs_leader(self) -> bool {
+        matches!(self, Variant::Idle | Variant::Crash | Variant::Silence)
     }
 
     /// Whether it has the user's load and faults, so that its checks and limits count.
@@ -110,31 +139,32 @@ fn remove_faults(scenario: &mut Scenario) {
     scenario.network.faults.clear();
 }
 
-/// Makes it a calm scenario whose lifetime begins after the first election.
-fn begin_after_election(varied: &mut ExtendedExperiment, tuning: &Tuning) {
-    let scenario = &mut varied.experiment.scenario;
-    let one_way = scenario.network.one_way.max(varied.extensions.longest_one_way());
-    let election = Micros::from_seconds(1) + Micros(20 * one_way.0);
-
-    remove_faults(scenario);
-    scenario.start_wait = Micros(tuning.startup_silence_us) + election;
-    scenario.lifetime = OBSERVED;
-    scenario.end_wait = Micros(0);
+/// Ever longer times to allow for the first election. The first is enough for short timers, and the
+/// last is as long as a failover may take.
+pub fn election_times(whole: &ExtendedExperiment, tuning: &Tuning) -> impl Iterator<Item = Micros> {
+    let one_way = whole.experiment.scenario.network.one_way;
+    let one_way = one_way.max(whole.extensions.longest_one_way());
+    let shortest = Micros::from_seconds(1) + Micros(20 * one_way.0);
+    let longest = patience(tuning);
+    successors(Some(shortest), move |time| (*time < longest).then(|| *time + *time))
 }
 
-/// Prepares a failover, and returns the scenario that still needs its fault.
-fn load_lightly<'a>(varied: &'a mut ExtendedExperiment, tuning: &Tuning) -> &'a mut Scenario {
-    // Only requests show when the service is back, and more of them would only cost work.
-    let whole = &varied.experiment.scenario;
-    let rate = (whole.requests as f64 / whole.lifetime.as_seconds()).clamp(10.0, 20.0);
+/// How long a failover may take before the leader counts as never replaced.
+fn patience(tuning: &Tuning) -> Micros {
+    // A controller may raise the timeout up to its target.
+    let timeout_us = tuning.election_timeout_max_us.max(tuning.detection_target_us);
+    OBSERVED + Micros(FAILOVER_TIMEOUTS * timeout_us)
+}
 
-    begin_after_election(varied, tuning);
-    varied.extensions.clients = None;
-    let scenario = &mut varied.experiment.scenario;
-    scenario.requests = (rate * OBSERVED.as_seconds()) as u64;
+/// Makes it a scenario without faults, whose requests come one by one during `lifetime`.
+fn load_lightly(scenario: &mut Scenario, lifetime: Micros) {
+    // Only requests show when the service is back, and more of them would only cost work.
+    let rate = (scenario.requests as f64 / scenario.lifetime.as_seconds()).clamp(10.0, 20.0);
+
+    remove_faults(scenario);
+    scenario.lifetime = lifetime;
+    scenario.requests = (rate * lifetime.as_seconds()).ceil() as u64;
     scenario.burst = 1;
-    scenario.end_wait = LATEST_FAILURE;
-    scenario
 }
 
 /// A fixed moment would always have the same distance from the last heartbeat.

@@ -162,10 +162,14 @@ pub struct ReadBox {
 /// # Errors
 /// If the file cannot be read, is not a black box, or is of another version.
 pub fn read_box(path: &Path) -> Result<ReadBox, BlackBoxError> {
+    let failed = |source| BlackBoxError::Io { path: path.to_owned(), source };
+    let mut file = File::open(path).map_err(failed)?;
     let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|mut file| file.read_to_end(&mut bytes))
-        .map_err(|source| BlackBoxError::Io { path: path.to_owned(), source })?;
+    file.by_ref().take(FRAME_BYTES as u64).read_to_end(&mut bytes).map_err(failed)?;
+    // Another file may be very large.
+    if bytes.starts_with(MAGIC) {
+        file.read_to_end(&mut bytes).map_err(failed)?;
+    }
     let (frames, _) = bytes.as_chunks::<FRAME_BYTES>();
     let head = frames.first().filter(|head| head.starts_with(MAGIC));
     let head = head.ok_or_else(|| BlackBoxError::Foreign(path.to_owned()))?;

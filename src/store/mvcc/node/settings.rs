@@ -1,6 +1,6 @@
 //! A member's timers and limits.
 
-use laconic_raft::tuning::{FanOut, HeartbeatTo};
+use laconic_raft::tuning::{FanOut, HeartbeatTo, Reads};
 use laconic_raft::{Micros, Tuning};
 
 use crate::control::{Goals, TimerController};
@@ -80,6 +80,7 @@ impl Settings {
             startup_silence_us: 0,
             promise_us: percent(40),
             promise_under_load_us: 0,
+            reads: Reads::Lease,
             lease_margin_us: percent(4),
             // TCP repairs losses, so a missing reply means a slow or crashed follower.
             resend_timeout_us: percent(3),

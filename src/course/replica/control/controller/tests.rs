@@ -21,7 +21,7 @@ fn link(round_trip_us: u64, loss_ppm: u64) -> Link {
 /// Otherwise batches would cost more than the price by which they linger.
 #[test]
 fn the_controller_on_top_of_course_uses_chains_for_batches_of_any_length() {
-    let course = Tuning::default();
+    let course = Tuning::course();
     assert!(course.chain_most_entries > 0);
     let tuning = Tuning { control: Control::Adaptive, ..course };
     let mut controller = Controller::new(&tuning, 5, Micros(0)).unwrap();

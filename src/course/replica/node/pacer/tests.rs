@@ -5,7 +5,7 @@ use super::*;
 const INTERVAL: Micros = Micros(2_000);
 
 fn pacer(window: u64) -> Pacer {
-    let tuning = Tuning::default();
+    let tuning = Tuning::course();
     let tuning = Tuning { answer_window: window, answer_interval_us: INTERVAL.0, ..tuning };
     Pacer::new(&tuning, Micros(0))
 }
@@ -37,7 +37,7 @@ fn r27_a_window_goes_out_and_then_one_each_interval() {
 
 #[test]
 fn another_window_holds_from_the_retuning_on() {
-    let course = Tuning::default();
+    let course = Tuning::course();
     let with = |answer_window, answer_interval_us| Tuning {
         answer_window,
         answer_interval_us,

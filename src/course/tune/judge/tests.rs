@@ -1,0 +1,75 @@
+//! Failovers with long timers, and with settings that have none.
+
+use laconic_budget::adjust;
+use laconic_model::tuning_file;
+
+use super::*;
+use crate::Experiment;
+
+/// The profile `name`, with an election timeout of at least `timeout_us` and at most twice that.
+fn with_timeout(name: &str, timeout_us: u64) -> Tuning {
+    let timers = [
+        ("heartbeat_interval_us", 1_000_000),
+        ("election_timeout_min_us", timeout_us),
+        ("election_timeout_max_us", 2 * timeout_us),
+    ];
+    let timers = timers.map(|(key, value)| (key.to_owned(), value.into()));
+    adjust(&tuning_file::load(name).unwrap().tuning, &timers).unwrap().tuning
+}
+
+/// A judge for a short scenario with these further `keys`.
+fn judge(tuning: &Tuning, keys: &str) -> Judge {
+    let text = format!(r#"{{"lifetime": 10, "replicas": 3, "requests": 20, {keys}}}"#);
+    let scenario = Scenario::parse("short", "short.json", &text).unwrap();
+    let experiment =
+        Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] };
+    Judge::new(experiment, Limits::default())
+}
+
+#[test]
+fn a_silent_leader_is_replaced_after_a_timeout_however_long_that_is() {
+    for timeout_us in [7_500_000, 40_000_000] {
+        let tuning = with_timeout("textbook", timeout_us);
+        for run in judge(&tuning, r#""mix": 0"#).samples(&tuning, Variant::Silence) {
+            let failover_us = run.failover.unwrap().0;
+            assert!((timeout_us - 1_000_000..2 * timeout_us).contains(&failover_us), "{run:?}");
+        }
+    }
+}
+
+#[test]
+fn idle_messages_are_counted_after_the_first_election() {
+    let tuning = with_timeout("textbook", 60_000_000);
+    let rate = judge(&tuning, r#""mix": 0"#).value(&tuning, Measure::IdleMessagesPerSecond);
+    assert_eq!(rate.map(f64::round), Some(4.0), "two heartbeats and two replies");
+}
+
+#[test]
+fn settings_that_never_replace_a_silent_leader_have_no_figure_and_are_refused() {
+    let base = Tuning::course();
+    let quiet = Tuning { quiet: true, ..base.clone() };
+    let judge = judge(&base, r#""mix": 0"#);
+
+    assert_eq!(judge.value(&quiet, Measure::SilentFailoverUs), None);
+    assert_eq!(judge.gaps(&quiet), ["In 20 of 20 reruns, no leader followed a silent one."]);
+    assert_eq!(judge.harm(&base, &quiet), Some(Harm::NoFailover));
+    assert_eq!(judge.harm(&quiet, &quiet), None);
+}
+
+#[test]
+fn a_cluster_without_a_leader_has_no_failover_and_no_idle_figure() {
+    let tuning = Tuning::course();
+    let judge = judge(&tuning, r#""drops": 1"#);
+    for variant in [Variant::Idle, Variant::Silence] {
+        let run = &judge.first_samples(&tuning, variant, 1)[0];
+        assert_eq!((run.rate, run.failover), (None, None));
+    }
+}
+
+#[test]
+fn settings_whose_first_leader_comes_after_a_fault_of_the_scenario_are_refused() {
+    let base = Tuning::course();
+    let late = Tuning { startup_silence_us: 6_000_000, ..base.clone() };
+    let judge = judge(&base, r#""events": [{"type": "kill_leader", "time": 0.5}]"#);
+    assert_eq!(judge.harm(&base, &late), Some(Harm::LostFault));
+}
