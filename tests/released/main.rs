@@ -1,58 +1,43 @@
-//! What is promised to those who build on this program (`docs/reference/promises.md`), held by what
-//! the released commits wrote and offered. The directory of each has a scenario and a profile with
-//! every key of then, the run that they gave in virtual time (`sim scenario.json --profile
-//! profile.toml --seed 1 --out run`), the black boxes of a real one, and what that program said of
-//! both as JSON; its commands with their flags, and the series of its metrics. Of `c8273dd` there
-//! is also what a replica had in its directory, with the last value of each key, and messages
-//! between replicas. None of that is ever written anew.
+//! What is promised to those who build on this program (`docs/reference/promises.md`). Each
+//! release has a directory, named after its commit, with files that it wrote and with what it said
+//! of them as JSON. `keep` and `tests/serve/keep_release.py` make those files, and they are never
+//! written anew. `promised` has what the latest release's manual shows.
+//!
+//! `LACONIC_TESTED=PROGRAM` tests another program, such as the release itself.
 
-#[cfg(feature = "top")]
-#[path = "3281029/api.rs"]
-#[rustfmt::skip]
-mod api_3281029;
-// `e561a3a` and `55edc3c` export the same.
-#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
-#[path = "9fc8b99/api.rs"]
-#[rustfmt::skip]
-mod api_9fc8b99;
-// `d9ea5af` exports the same items as `9f5f770`.
-#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
-#[path = "9f5f770/api.rs"]
-#[rustfmt::skip]
-mod api_9f5f770;
-#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
-#[path = "528237d/api.rs"]
-#[rustfmt::skip]
-mod api_528237d;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/client.rs"]
 mod client;
 #[cfg(feature = "serve")]
 mod doctor;
 mod durable;
-mod examples;
 mod library;
 mod library_c8273dd;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/member.rs"]
 mod member;
+mod profiler;
+mod promised;
 #[cfg(feature = "serve")]
 mod served;
 #[cfg(feature = "serve")]
 mod served_with_users;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::{env, fs};
 
 use flate2::read::GzDecoder;
-use laconic::sim::scenario::Scenario;
 use laconic::tuning_file;
 use serde_json::{Value, json};
 
-const RELEASED: [&str; 3] = ["9d7c5d7", "8602ab7", "c8273dd"];
+/// The releases with a scenario and a profile that have every key of then, their run, and black
+/// boxes.
+const RELEASED: [&str; 4] = ["9d7c5d7", "8602ab7", "c8273dd", LATEST];
+/// Version 0.6.0.
+const LATEST: &str = "528237d";
 
 /// Numbers of then that were wrong or counted something else. Each is a place in a JSON document,
 /// or where such places begin.
@@ -87,7 +72,6 @@ fn unpacked(path: &Path) -> Vec<u8> {
 }
 
 /// Creates the directory `to` with the unpacked files of `from`.
-#[cfg(feature = "serve")]
 fn unpack(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path()) {
@@ -101,9 +85,13 @@ fn unpack(from: &Path, to: &Path) {
 }
 
 fn laconic(arguments: &[&str]) -> Output {
-    let program = env!("CARGO_BIN_EXE_laconic");
+    laconic_in(Path::new("."), arguments)
+}
+
+fn laconic_in(directory: &Path, arguments: &[&str]) -> Output {
+    let program = env::var("LACONIC_TESTED").unwrap_or(env!("CARGO_BIN_EXE_laconic").to_owned());
     // What a replica takes from its environment must be what this test says.
-    Command::new(program).args(arguments).env_clear().output().unwrap()
+    Command::new(program).current_dir(directory).args(arguments).env_clear().output().unwrap()
 }
 
 /// What the program prints; it must succeed and complain of nothing.
@@ -163,8 +151,12 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
         let report = told(&["budget", run, "--format", "json", "--seeds", "0"]);
         let mut report: Value = serde_json::from_str(&report).unwrap();
         let then = read_json(commit, "report.json");
-        undo_advice_on_probes(&then[0]["findings"], &mut report[0]["findings"]);
-        assert_agrees(&then, &report, "");
+        if commit == LATEST {
+            assert_agrees(&then, &report, "nothing corrected: ");
+        } else {
+            undo_advice_on_probes(&then[0]["findings"], &mut report[0]["findings"]);
+            assert_agrees(&then, &report, "");
+        }
         for format in ["text", "markdown", "html"] {
             assert!(
                 told(&["budget", run, "--format", format, "--seeds", "0"]).len() > 1_000,
@@ -263,7 +255,8 @@ fn profiles_with_every_key_of_then_are_read_and_say_the_same() {
 fn scenarios_with_every_key_of_then_are_read_and_say_the_same() {
     for commit in RELEASED {
         let file = of(commit, "scenario.json").display().to_string();
-        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let loaded = laconic_sim::scenario::ExtendedScenario::load(&file);
+        let (scenario, _) = loaded.unwrap_or_else(|error| panic!("{error}"));
         let mut written = read_json(commit, "scenario.json");
         let limits = written["budget"].take();
         written.as_object_mut().unwrap().remove("budget");
@@ -322,7 +315,7 @@ fn every_command_flag_and_variable_of_the_first_release_is_there() {
 #[test]
 #[ignore = "slow"]
 fn slow_every_command_flag_and_variable_of_the_later_releases_is_there() {
-    check_commands(&RELEASED[1..]);
+    check_commands(&RELEASED[1..3]);
 }
 
 fn check_series(commits: &[&str]) {
@@ -356,7 +349,7 @@ fn every_series_of_the_first_release_is_served() {
 #[test]
 #[ignore = "slow"]
 fn slow_every_series_of_the_later_releases_is_served() {
-    check_series(&RELEASED[1..]);
+    check_series(&RELEASED[1..3]);
 }
 
 /// The name of a sample and its labels, without values where these name a member or a version.
