@@ -5,16 +5,17 @@ use std::hint::black_box;
 use std::path::Path;
 use std::time::Instant;
 
-use laconic::archive::{FileHeader, RecordFile, RunRecords, read_history};
-use laconic::budget::{Analysis, BudgetReport, RunInfo, read_run};
-use laconic::raft::{Event, Micros};
-use laconic::record::{Fact, Record, SIMULATOR, Sink};
-use laconic::sim::delays::Delays;
-use laconic::sim::folder::{Tuned, client_requests, finish, run_json};
-use laconic::sim::outcome::{RunMeasurements, Setup, judge};
-use laconic::sim::scenario::Scenario;
-use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
-use laconic::tuning_file;
+use laconic_budget::{Analysis, BudgetReport};
+use laconic_model::run_info::{RunInfo, read_run};
+use laconic_model::tuning_file;
+use laconic_raft::{Event, Micros};
+use laconic_records::archive::{FileHeader, RecordFile, RunRecords, read_history};
+use laconic_records::{Fact, Record, SIMULATOR, Sink};
+use laconic_sim::delays::Delays;
+use laconic_sim::directory::{Tuned, client_requests, finish, run_json};
+use laconic_sim::outcome::{RunMeasurements, Setup, judge};
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
 /// The number of records of the long run.
 const MANY: u64 = 10_000_000;
@@ -103,7 +104,7 @@ fn analyse(directory: &Path) -> BudgetReport {
 /// until there are `wanted` records. Returns the number of records written.
 fn repeat(records: &[Record], wanted: u64, directory: &Path) -> u64 {
     let last = records.iter().map(|record| record.at.0).max().unwrap_or(0) + 1_000_000;
-    let sources: Vec<_> = (0..21).map(laconic::raft::Member).chain([SIMULATOR]).collect();
+    let sources: Vec<_> = (0..21).map(laconic_raft::Member).chain([SIMULATOR]).collect();
     let mut files: Vec<RecordFile> = sources
         .iter()
         .map(|source| {

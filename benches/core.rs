@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use divan::Bencher;
 use divan::counter::ItemsCount;
-use laconic::raft::{Input, Member, Message, Micros, Output, Raft, To};
-use laconic::tuning_file;
+use laconic_model::tuning_file;
+use laconic_raft::{Input, Member, Message, Micros, Output, Raft, To};
 
 const AIMS: &str = "
 Aims, 3 members: 1 million commits a second with 1 proposal in flight, 2.5 million with 64,

@@ -1,29 +1,21 @@
 //! The cost of metrics and of the black box, as ratios within one run: replicas in one thread
 //! (core, store, records kept in a ring) with metrics, with the black box or with both, compared
-//! with neither. Then the same without the replicas, and one increment of a counter.
-//!
-//! With `-- --real` there are also real runs, which take two minutes: replicas that are scraped
-//! every 100 ms, compared with replicas that nobody scrapes.
+//! with neither.
 //!
 //! `cargo bench --bench metrics`. Aims are printed beside the results.
 
-use std::hint::black_box;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use laconic::budget::Limits;
-use laconic::interface::{Address, Operation, Request};
-use laconic::metrics::MetricsSink;
-use laconic::raft::{Kind, Member, MemberSet, Micros, To, Tuning, Why};
-use laconic::record::{Fact, Record, Sink};
-use laconic::recorder::{BlackBox, BoxHeader};
-use laconic::replica::{Arrival, Replica};
-use laconic::sim::real::{self, RealOptions};
-use laconic::sim::scenario::Scenario;
-use laconic::tuning_file;
-use laconic::wire::{MeasuredDatagram, Membership, Payload};
+use laconic_instruments::metrics::MetricsSink;
+use laconic_instruments::recorder::{BlackBox, BoxHeader};
+use laconic_model::limits::Limits;
+use laconic_model::tuning_file;
+use laconic_raft::{Member, MemberSet, Micros, Tuning};
+use laconic_records::{Address, Fact, Membership, Record, Sink};
+use laconic_replica::interface::{Operation, Request};
+use laconic_replica::wire::{MeasuredDatagram, Payload};
+use laconic_replica::{Arrival, Replica};
 
 const MEMBERS: u16 = 5;
 /// The number of pairs of turns. The result is the median of their ratios.
@@ -242,133 +234,14 @@ fn compare(on: On, in_flight: u64, tuning: &Tuning) {
     );
 }
 
-/// Measures what one sent message costs the fold, which is two counters and finding their place,
-/// and what one increment of a kept counter costs.
-fn increments() {
-    const TIMES: u64 = 2_000_000;
-    let tuning = tuning_file::load("course").expect("an embedded profile").tuning;
-    let members = Membership::new(Address(0), &[Address(1), Address(2)]).expect("a cluster");
-    let mut sink = MetricsSink::new(&members, &tuning, &Limits::default());
-    let fact = Fact::Sent {
-        to: To::Member(Member(1)),
-        number: 1,
-        kind: Kind::Append,
-        why: Why::Own(laconic::raft::Cause::Replicate),
-        term: 1,
-        first: 1,
-        entries: 1,
-        bytes: 300,
-    };
-    let record = Record { at: Micros(1), source: Member(0), fact };
-    let start = Instant::now();
-    (0..TIMES).for_each(|_| sink.record(black_box(&record)));
-    let sent = start.elapsed().as_nanos() as f64 / TIMES as f64;
-    let held = Record { fact: Fact::Held { client: Address(9), request: 1 }, ..record };
-    let start = Instant::now();
-    (0..TIMES).for_each(|_| sink.record(black_box(&held)));
-    let one = start.elapsed().as_nanos() as f64 / TIMES as f64;
-    println!("a record that is one increment: {one:.1} ns (aim 20 ns)");
-    println!("a message sent, two increments: {sent:.1} ns");
-}
-
-/// Measures the instruments' cost per record by replaying the leader's latest records.
-fn replay(in_flight: u64, tuning: &Tuning) {
-    const LAPS: usize = 300;
-    let directory = tempfile::tempdir().expect("a directory");
-    let mut cluster = Cluster::new(On::Nothing, tuning, directory.path());
-    (0..200).for_each(|_| cluster.commit(in_flight));
-    let (replica, instruments) = &cluster.replicas[cluster.leader];
-    let records = &instruments.ring.records;
-    let time = |sink: &mut dyn FnMut(&Record)| {
-        let laps = (0..LAPS).map(|_| {
-            let start = Instant::now();
-            records.iter().for_each(|record| sink(black_box(record)));
-            start.elapsed().as_nanos() as f64 / records.len() as f64
-        });
-        median(laps.collect())
-    };
-    let members = replica.members();
-    let mut metrics = MetricsSink::new(members, tuning, &Limits::default());
-    let header = BoxHeader { source: members.me(), replicas: MEMBERS as u8, clock_start_us: 0 };
-    let mut ring = BlackBox::create(&directory.path().join("a.box"), header).expect("a box");
-    let nothing = time(&mut |record| {
-        black_box(record);
-    });
-    let folded = time(&mut |record| metrics.record(record));
-    let boxed = time(&mut |record| ring.record(record));
-    println!(
-        "a leader's records, {in_flight} in flight: metrics {:.1}, black box {:.1} ns a record",
-        folded - nothing,
-        boxed - nothing
-    );
-}
-
-/// The median latency of a real run, with its replicas scraped or not.
-fn real_run(seed: u64, scraped: bool) -> Micros {
-    let directory = tempfile::tempdir().expect("a directory");
-    let discovery = directory.path().join("discovery.json");
-    let program = directory.path().join("4730kvstore");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).expect("a link");
-    let options = RealOptions {
-        seed,
-        program: Some(program),
-        discovery: Some(discovery.clone()),
-        ..RealOptions::default()
-    };
-    let mut scenario = Scenario::load("simple-2").expect("a scenario");
-    scenario.lifetime = Micros::from_seconds(8);
-    scenario.start_wait = Micros::from_seconds(2);
-    scenario.end_wait = Micros::from_seconds(1);
-    let run = std::thread::scope(|scope| {
-        let runner = scope.spawn(|| real::run(&scenario, &options).expect("a run"));
-        while scraped && !runner.is_finished() {
-            scrape_all(&discovery);
-            std::thread::sleep(Duration::from_millis(100));
-        }
-        runner.join().expect("a run")
-    });
-    run.conclusion.median_latency.expect("answers")
-}
-
-fn scrape_all(discovery: &Path) {
-    let text = std::fs::read_to_string(discovery).unwrap_or_default();
-    let groups: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-    for group in groups.as_array().into_iter().flatten() {
-        let address = group["targets"][0].as_str().expect("an address");
-        // At the end of the run the replicas are gone.
-        if let Ok(mut stream) = TcpStream::connect(address) {
-            let request = b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
-            let _ = stream.write_all(request).and_then(|()| stream.read_to_end(&mut Vec::new()));
-        }
-    }
-}
-
-fn real_runs() {
-    let ratios = (1..=5).map(|pair| {
-        let mut latency = [0.0; 2];
-        for place in [pair % 2, 1 - pair % 2] {
-            latency[place] = real_run(pair as u64, place == 1).0 as f64;
-        }
-        let [off, on] = latency;
-        println!("real pair {pair}: median latency {on} us scraped, {off} us not");
-        on / off
-    });
-    println!("scraped every 100 ms: {:.3} of the latency (aim 1.05)", median(ratios.collect()));
-}
-
 fn main() {
     let mut tuning = tuning_file::load("course").expect("an embedded profile").tuning;
     tuning.startup_silence_us = 0;
     // There is no network between these replicas and their clients, so answers need not be paced.
     tuning.answer_window = 1_000_000;
-    increments();
     for in_flight in [64, 1] {
-        replay(in_flight, &tuning);
         for on in [On::Metrics, On::BlackBox, On::Both] {
             compare(on, in_flight, &tuning);
         }
-    }
-    if std::env::args().any(|argument| argument == "--real") {
-        real_runs();
     }
 }

@@ -13,12 +13,12 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use laconic::interface::Address;
-use laconic::kv::Command as Put;
-use laconic::raft::message::{Append, Position, Route};
-use laconic::raft::{Cause, Entry, Member, MemberSet, Message, Micros};
-use laconic::service::timer_lateness;
-use laconic::wire::{Datagram, Membership, Payload, decode, encode};
+use laconic_process::timer_lateness;
+use laconic_raft::message::{Append, Position, Route};
+use laconic_raft::{Cause, Entry, Member, MemberSet, Message, Micros};
+use laconic_records::{Address, Membership};
+use laconic_replica::kv::Command as Put;
+use laconic_replica::wire::{Datagram, Payload, decode, encode};
 
 const ROUNDS: u64 = 5_000;
 /// A pause before each round, so that the round finds the replica asleep.

@@ -2,12 +2,12 @@
 //! check of the history and the message table, and without files. `cargo bench --bench simulation`.
 
 use divan::{Bencher, black_box};
-use laconic::sim::delays::Delays;
-use laconic::sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
-use laconic::sim::report::RunReport;
-use laconic::sim::scenario::Scenario;
-use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
-use laconic::tuning_file;
+use laconic_model::tuning_file;
+use laconic_sim::delays::Delays;
+use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
+use laconic_sim::report::RunReport;
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
 const AIMS: &str = "
 Aim, simple-2: 4 ms a run of 37 simulated seconds, 9,000 times real time.";

@@ -1,11 +1,14 @@
 //! Laconic is a Raft key-value store that counts and explains every message that it sends. This
 //! library lets your own program use its three main parts:
 //!
-//! | to do this | begin with |
-//! | --- | --- |
-//! | [run Raft](#drive-the-raft-core) over your own transport | [`raft::Raft`] |
-//! | [simulate a cluster](#simulate-a-scenario) with clients and faults | [`sim::virtual_time`] |
-//! | [find out where the messages went](#read-the-message-budget) | [`budget::Analysis`] |
+//! | to do this | begin with | modules |
+//! | --- | --- | --- |
+//! | [run Raft](#drive-the-raft-core) over your transport | [`raft::Raft`] | [`raft`] |
+//! | [simulate](#simulate-a-scenario) faults | [`sim::virtual_time`] | [`sim`], [`tuning_file`] |
+//! | [explain messages](#read-the-message-budget) | [`budget::Analysis`] | [`budget`], [`record`] |
+//!
+//! The library has only what the examples below and in `examples/` lead to. [One page](all.html)
+//! lists all its items.
 //!
 //! The server with etcd's API is not part of the library. Start it with `laconic serve`, and use
 //! any etcd client.
@@ -172,6 +175,8 @@
 //! `docs/reference/interface.md`. In the code, a setting is often called a *knob*, and a minimum a
 //! *floor*.
 
+// The program `laconic` calls this module, which is no part of the library.
+#[doc(hidden)]
 pub mod cli;
 mod library;
 

@@ -125,10 +125,8 @@ fn a_difference_is_a_page_of_both_runs() {
     assert_eq!((status, embedded(&page)), (Some(0), runs.reports()));
     let (_, rest) = page.split_once("id=\"difference\">").unwrap();
     let (difference, _) = rest.split_once("</script>").unwrap();
-    let [difference, mut wanted]: [Value; 2] =
+    let [difference, wanted]: [Value; 2] =
         [difference, &told("json").1].map(|text| serde_json::from_str(text).unwrap());
-    // The page has the settings as a table.
-    assert_eq!(wanted.as_object_mut().unwrap().remove("settings"), Some(json!([])));
     assert_eq!(difference, wanted);
     let file = runs.directory.path().join("diff.html");
     let output = file.to_str().unwrap();

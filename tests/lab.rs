@@ -255,7 +255,6 @@ fn the_lab_and_the_report_start_with_what_went_wrong() {
     let start = format!("<section id=\"headline\">\n<p id=\"problems\">{problem}</p>");
     assert!(report("scenario=crash-3").contains(&start));
     assert!(!report("scenario=simple-2").contains("id=\"problems\""));
-    assert!(lab.post("/parts", "").as_str().unwrap().contains("id=\"findings\""));
 }
 
 /// Runs a script of tests/browser on a new lab, and returns what it printed.

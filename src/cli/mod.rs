@@ -196,21 +196,6 @@ fn with_negative_numbers(command: clap::Command) -> clap::Command {
     command.mut_args(takes).mut_subcommands(with_negative_numbers)
 }
 
-/// Rewrites `compare` without a subcommand to `compare engines`, which it meant in earlier releases
-/// (`docs/reference/promises.md`).
-fn upgrade_legacy_arguments(mut arguments: Vec<OsString>) -> Vec<OsString> {
-    let mut words = arguments.iter().skip(1).map(|word| word.to_string_lossy());
-    let is_former = words.next().is_some_and(|command| command == "compare")
-        && words
-            .next()
-            .is_none_or(|next| next.starts_with('-') && next != "-h" && next != "--help");
-    drop(words);
-    if is_former {
-        arguments.insert(2, "engines".into());
-    }
-    arguments
-}
-
 /// If the program is started under one of these names, it is a replica (interface §1).
 const REPLICA_NAMES: [&str; 2] = ["4730kvstore", "3700kvstore"];
 
@@ -233,7 +218,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
         arguments.insert(1, "serve".into());
     }
     let command = help::grouped(with_negative_numbers(Arguments::command()));
-    let matched = command.try_get_matches_from(upgrade_legacy_arguments(arguments));
+    let matched = command.try_get_matches_from(arguments);
     let parsed = match matched.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(parsed) => parsed,
         Err(error) => {

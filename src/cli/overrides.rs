@@ -4,7 +4,7 @@ use laconic_budget::{Adjusted, adjust, written};
 use laconic_model::tuning_file::in_unit_of;
 use laconic_raft::Tuning;
 use laconic_records::KnobChange;
-use laconic_sim::scenario::{ExtendedScenario, Warning};
+use laconic_sim::scenario::{Scenario, Warning};
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::{printable, shell_word};
 use laconic_util::words::{knob_value, value};
@@ -65,8 +65,8 @@ impl Overrides {
     }
 
     /// Loads the scenario `name` with the new keys. A dot leads into an object.
-    pub fn load_scenario(&self, name: &str) -> Result<(ExtendedScenario, Vec<Warning>), Failure> {
-        let (scenario, mut warnings) = ExtendedScenario::load(name).map_err(Failure::input)?;
+    pub fn load_scenario(&self, name: &str) -> Result<(Scenario, Vec<Warning>), Failure> {
+        let (scenario, mut warnings) = Scenario::load_noting(name).map_err(Failure::input)?;
         if self.scenario.is_empty() {
             return Ok((scenario, warnings));
         }
@@ -83,7 +83,7 @@ impl Overrides {
 
         // Without this, the error would be about a key that the user has never written.
         let is_cap_set = self.scenario.iter().any(|(key, _)| key == "max_packets");
-        let max_packets = scenario.scenario.max_packets;
+        let max_packets = scenario.max_packets;
         if !is_cap_set && file["requests"].as_u64() > Some(max_packets) {
             return Err(Failure::input(format!(
                 "--set: requests: the run would stop after {max_packets} messages; also set \
@@ -91,7 +91,7 @@ impl Overrides {
             )));
         }
 
-        let parsed = ExtendedScenario::parse(&scenario.scenario.name, "--set", &file.to_string());
+        let parsed = Scenario::parse_noting(&scenario.name, "--set", &file.to_string());
         let (changed, more) = parsed.map_err(Failure::input)?;
         // Only the file's unknown keys are not reported again for the changed scenario.
         warnings.retain(|warning| matches!(warning, Warning::UnknownKey { .. }));
@@ -126,8 +126,8 @@ fn in_unit_of_key(key: &str, value: &Value) -> Value {
     us.map_or(value.clone(), |us| json!(us as f64 / unit_us))
 }
 
-fn unknown(key: &str, scenario: &ExtendedScenario) -> Failure {
-    let file = scenario.scenario.to_json();
+fn unknown(key: &str, scenario: &Scenario) -> Failure {
+    let file = scenario.to_json();
     let mut known = [keys(&json!(Tuning::default())), keys(&file)].concat();
     known.extend(keys(&file["network"]).iter().map(|inner| format!("network.{inner}")));
     known.extend(["clients", "network.links"].map(str::to_owned));

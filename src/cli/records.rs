@@ -197,7 +197,7 @@ mod tests {
             let record = Record { at: Micros(7), source: Member(2), fact };
             let line: serde_json::Value = serde_json::from_str(&record.json_line()).unwrap();
             let mut keys: BTreeSet<String> = line.as_object().unwrap().keys().cloned().collect();
-            assert!(["at_us", "source", "teller", "fact"].iter().all(|key| keys.remove(*key)));
+            assert!(["at_us", "source", "fact"].iter().all(|key| keys.remove(*key)));
             written.insert(line["fact"].as_str().unwrap().to_owned(), keys);
         }
         assert_eq!(written, told());

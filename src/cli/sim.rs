@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use laconic_sim::directory::{self, Scratch};
-use laconic_sim::scenario::{COURSE, ExtendedScenario};
+use laconic_sim::scenario::COURSE;
 use laconic_util::text_file::shell_word;
 
 use super::budget::Results;
@@ -187,16 +187,14 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
     let drawn = RandomState::new().hash_one("seed") >> 32;
     let overrides = Overrides::new(&arguments.set);
     for name in names {
-        let (ExtendedScenario { scenario, extensions }, warnings) =
-            overrides.load_scenario(name)?;
+        let (scenario, warnings) = overrides.load_scenario(name)?;
         if let Some(warning) = warnings.first().filter(|_| arguments.strict) {
             return Err(Failure::input(warning));
         }
         for warning in &warnings {
             complain(format!("{warning} ({})", warning.remedy()));
         }
-        let virtual_key = scenario.virtual_key().or(extensions.virtual_key());
-        if let Some(key) = virtual_key.filter(|_| arguments.real) {
+        if let Some(key) = scenario.virtual_key().filter(|_| arguments.real) {
             let words = "only in virtual time: leave out --real, or the key";
             return Err(Failure::input(format!("{name}: {key}: {words}")));
         }
@@ -220,12 +218,7 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
                 }
             };
             let out = arguments.out.as_ref().map(directory);
-            jobs.push(Job {
-                scenario: scenario.clone(),
-                extensions: extensions.clone(),
-                seed,
-                out,
-            });
+            jobs.push(Job { scenario: scenario.clone(), seed, out });
         }
     }
     Ok(jobs)

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
 use laconic_model::tuning_file;
-use laconic_sim::scenario::{ExtendedScenario, Scenario};
+use laconic_sim::scenario::Scenario;
 use laconic_tune::{
     AcceptedPrice, Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver,
     TuneError, Verdict, Weights, budget_table, conclude, document, files_of_a_search, finalists,
@@ -174,16 +174,15 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
     })
 }
 
-/// Loads the scenarios of a search, whose journal cannot hold all keys of a scenario.
+/// Loads the scenarios of a search. With closed-loop clients, the race would reward slow settings,
+/// because those get fewer requests.
 fn searchable_scenarios(names: &[String]) -> Result<Vec<Scenario>, Failure> {
-    let searchable = |ExtendedScenario { scenario, extensions }| match extensions.first_key() {
-        None => Ok(scenario),
-        Some(key) => {
-            let words = "tune lacks this key; save a run, and give it to laconic budget";
-            Err(Failure::input(format!("{}: {key}: {words}", scenario.name)))
-        }
-    };
-    load_scenarios(names, &Overrides::default())?.into_iter().map(searchable).collect()
+    let scenarios = load_scenarios(names, &Overrides::default())?;
+    if let Some(scenario) = scenarios.iter().find(|scenario| scenario.clients.is_some()) {
+        let words = "tune lacks this key; save a run, and give it to laconic budget";
+        return Err(Failure::input(format!("{}: clients: {words}", scenario.name)));
+    }
+    Ok(scenarios)
 }
 
 /// Searches one shard and saves its finalists for the merge.

@@ -8,7 +8,7 @@ use laconic_model::run_info::RunInfo;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
 use laconic_sim::virtual_time::Retuning;
-use laconic_tune::{ForkError, Forked, fork_extended};
+use laconic_tune::{ForkError, Forked, fork};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use serde_json::{Value, json};
@@ -79,7 +79,7 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     let tuning = turned(&facts.profile, &facts.tuning, &arguments.set)?;
     let retuning = Retuning { at: arguments.at, tuning };
     let mut kept = RunRecords::open(&arguments.run).map_err(Failure::input)?;
-    let forked = fork_extended(&experiment, facts.seed, &retuning, kept.by_ref());
+    let forked = fork(&experiment, facts.seed, &retuning, kept.by_ref());
     let forked = forked.map_err(|error| match (error, kept.problems().first()) {
         // Report unreadable records as damage, not as a difference.
         (ForkError::Differs { .. }, Some(problem)) => {

@@ -170,16 +170,6 @@ pub(super) fn picture(settings: &Settings, wanted: Wanted<'_>) -> Result<Picture
     })
 }
 
-/// The report's sections as HTML. The page links to the report instead, but the route is released.
-pub(super) fn parts(settings: &Settings, wanted: Wanted<'_>) -> Result<String, NoPicture> {
-    Ok(parts_of(&drawn(settings, wanted)?.0.report))
-}
-
-/// The sections of `report` as HTML.
-pub(super) fn parts_of(report: &BudgetReport) -> String {
-    html::sections(report, &["headline"])
-}
-
 /// The picture of a run that was kept.
 pub(super) fn of_kept(kept: Kept) -> Picture {
     let Kept { report, records, requests, scenario, outcome } = kept;

@@ -16,7 +16,7 @@ use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::{Scenario, Warning, names};
-use laconic_sim::virtual_time::{Keep, Observer, Retuning, VirtualRun, run_retuned_observed};
+use laconic_sim::virtual_time::{Keep, Observer, Retuning, VirtualRun, run_observed};
 use laconic_tune::Experiment;
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::shell_word;
@@ -107,7 +107,7 @@ impl Settings {
     pub fn run(&self, observer: &mut dyn Observer) -> Result<VirtualRun, String> {
         let Experiment { scenario, tuning, .. } = &self.experiment;
         let options = self.experiment.options(tuning, self.seed(), Keep::Memory);
-        let run = run_retuned_observed(scenario, &options, self.retuning(), observer);
+        let run = run_observed(scenario, &options, self.retuning(), observer);
         run.map_err(|error| error.to_string())
     }
 

@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 
 use super::export::{Exported, export, report};
 use super::page::page;
-use super::picture::{Kept, NoPicture, Wanted, of_kept, parts, parts_of, picture, refusal};
+use super::picture::{Kept, NoPicture, Wanted, of_kept, picture, refusal};
 use super::settings::Settings;
 use super::spread::spread;
 
@@ -29,8 +29,8 @@ const MAX_LINK_BYTES: usize = 64_000;
 /// What the lab serves.
 struct Lab {
     page: Bytes,
-    /// For a saved run, the responses of `/run`, `/parts` and `/report`.
-    kept: Option<[Bytes; 3]>,
+    /// For a saved run, the responses of `/run` and `/report`.
+    kept: Option<[Bytes; 2]>,
     guard: Guard,
     /// Limits the number of concurrent runs.
     turns: Arc<Semaphore>,
@@ -43,9 +43,8 @@ struct Lab {
 pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> io::Result<()> {
     let page = page(kept.is_some()).map_err(io::Error::other)?;
     let kept = kept.map(|kept| -> serde_json::Result<_> {
-        let parts = serde_json::to_vec(&parts_of(&kept.report))?;
         let report = html(std::slice::from_ref(&kept.report))?;
-        Ok([serde_json::to_vec(&of_kept(kept))?.into(), parts.into(), report.into()])
+        Ok([serde_json::to_vec(&of_kept(kept))?.into(), report.into()])
     });
     let lab = Lab {
         page: page.into(),
@@ -130,17 +129,15 @@ impl Lab {
         let link = request.uri().query().unwrap_or_default().to_owned();
         match (request.method(), path.as_str(), &self.kept) {
             (&Method::GET, "/", _) => Ok(response(HTML, self.page.clone())),
-            (&Method::GET, "/report", Some([.., page])) => Ok(response(HTML, page.clone())),
+            (&Method::GET, "/report", Some([_, page])) => Ok(response(HTML, page.clone())),
             (&Method::GET, "/report", None) => {
                 let page = self.work(move |_| report(&Settings::parse(&link)?)).await?;
                 Ok(response(HTML, page.map_err(|line| (StatusCode::BAD_REQUEST, line))?.into()))
             }
-            (&Method::POST, "/run", Some([json, ..]))
-            | (&Method::POST, "/parts", Some([_, json, _])) => {
+            (&Method::POST, "/run", Some([json, _])) => {
                 Ok(response("application/json", json.clone()))
             }
             (&Method::POST, "/run", None) => self.respond(request, picture).await,
-            (&Method::POST, "/parts", None) => self.respond(request, parts).await,
             (&Method::POST, "/spread", None) => self.respond(request, spread).await,
             (&Method::GET, path, None) => match path.strip_prefix("/export/") {
                 Some(what) => self.exported(what, &link).await,

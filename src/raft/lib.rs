@@ -23,10 +23,10 @@ pub use log::configuration::Configuration;
 pub use message::incarnation::Incarnation;
 pub use message::{Cause, Form, Kind, Message, Why};
 pub use node::Raft;
-#[doc(hidden)]
+#[doc(hidden)] // Only the store needs it; see `managed`.
 pub use replication::flow_control::SuccessorReadiness;
 pub use replication::linger::{LingerRule, Lingering};
-#[doc(hidden)]
+#[doc(hidden)] // Only the store needs them; see `managed`.
 pub use state::loss::{Fragment, Loss};
 pub use state::mark::{Mark, Marks};
 pub use state::storage::{Stored, Unstored};

@@ -19,13 +19,11 @@ impl Address {
     pub const UNKNOWN: Address = Address(0xFFFF);
 
     /// The address that all clients of a store's `member` share. They are too many for 16 bits.
-    #[doc(hidden)]
     pub fn of_store_clients(member: Member) -> Address {
         Address(FIRST_STORE_CLIENTS + u16::from(member.0))
     }
 
     /// The member whose clients have this address in a store's records, if there is one.
-    #[doc(hidden)]
     pub fn member_of_store_client(self) -> Option<Member> {
         let rank = self.0.checked_sub(FIRST_STORE_CLIENTS)?;
         u8::try_from(rank).ok().map(Member)

@@ -6,7 +6,6 @@ use strum::{IntoStaticStr, VariantNames};
 
 use super::address::Address;
 use super::decision::Decision;
-use super::former_key::under_both;
 use super::garbage::Garbage;
 use super::request::{AnswerKind, OperationKind, RequestId, hexadecimal};
 
@@ -17,7 +16,7 @@ pub struct Record {
     #[serde(rename = "at_us")]
     pub at: Micros,
     /// The source: a replica, or [`SIMULATOR`].
-    #[serde(flatten, serialize_with = "source_json")]
+    #[serde(serialize_with = "source_json")]
     pub source: Member,
     /// The fact.
     #[serde(flatten)]
@@ -360,10 +359,9 @@ impl<S: Sink> Sink for Option<S> {
 }
 
 fn source_json<S: Serializer>(source: &Member, serializer: S) -> Result<S::Ok, S::Error> {
-    let keys = ["source", "teller"];
     match *source {
-        SIMULATOR => under_both(keys, "simulator", serializer),
-        replica => under_both(keys, replica, serializer),
+        SIMULATOR => serializer.serialize_str("simulator"),
+        replica => replica.serialize(serializer),
     }
 }
 

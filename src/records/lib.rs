@@ -6,7 +6,7 @@
 //! - [`message_type`]: the types of messages, including those of the store;
 //! - `decision`: what a controller decides about a knob, and how two tunings differ;
 //! - [`frame`]: a record in 64 bytes with a checksum; `text`: as a sentence, and as a line of JSON;
-//!   `former_key`, `version_3`: older keys and records;
+//!   `version_3`: older records;
 //! - `history`: what a client saw, which no replica knows; `observable`: what gauges read;
 //! - `clock` times the records, and [`archive`] keeps them in files. Only these two do I/O.
 
@@ -16,7 +16,6 @@ mod clock;
 mod decision;
 mod ends;
 mod fact;
-mod former_key;
 pub mod frame;
 mod garbage;
 mod history;
@@ -25,7 +24,6 @@ pub mod message_type;
 mod observable;
 mod request;
 // The tests of other crates use these too.
-#[doc(hidden)]
 pub mod samples;
 #[cfg(test)]
 mod test_profiles;
@@ -37,7 +35,6 @@ pub use clock::MonotonicClock;
 pub use decision::{Decision, Knob, KnobChange, Reason, changed_knobs};
 pub use ends::{Ends, MessageEnd, MessageId, Trigger, incarnation_of, numbers_before};
 pub use fact::{Fact, Fate, Record, SIMULATOR, Sink, Work};
-pub use former_key::under_both;
 pub use frame::VERSION;
 pub use garbage::Garbage;
 pub use history::ClientRequest;

@@ -18,8 +18,9 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
     best.map(|(_, other)| other)
 }
 
-/// Renamed keys. They are accepted but never suggested.
-const FORMER_KEYS: [&str; 3] = ["messages_a_commit", "messages_a_read", "idle_messages_a_second"];
+/// Keys that old stored profiles and scenarios have. They are accepted but never suggested.
+const STORED_ALIASES: [&str; 3] =
+    ["messages_a_commit", "messages_a_read", "idle_messages_a_second"];
 
 /// A suggestion to append to an error about `word`; empty if no word is similar.
 pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> String {
@@ -35,7 +36,7 @@ pub fn shorten_unknown_field(message: &str) -> String {
         return message.to_owned();
     };
     let field = head.split('`').nth(1).unwrap_or_default();
-    let known = known.split('`').skip(1).step_by(2).filter(|key| !FORMER_KEYS.contains(key));
+    let known = known.split('`').skip(1).step_by(2).filter(|key| !STORED_ALIASES.contains(key));
     head.to_owned() + &did_you_mean(field, known)
 }
 

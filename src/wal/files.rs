@@ -83,27 +83,23 @@ pub trait Files {
     fn path(&self, name: &str) -> String;
 
     /// The size of the pages in which this disk fails.
-    #[doc(hidden)]
     fn page_bytes(&self) -> usize {
         PAGE_BYTES
     }
 
     /// Overwrites one page of the file that was appended to last, for the same sync.
-    #[doc(hidden)]
     fn write_page(&mut self, name: &str, at: usize, page: &[u8]) -> io::Result<()> {
         self.write(name, at, page)
     }
 
     /// Syncs a file, and reads its content from the disk itself. After a failed sync, the page
     /// cache can have data that the disk lacks.
-    #[doc(hidden)]
     fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
         self.sync(name)?;
         Ok(Pages { content: self.read(name)?, unreadable: Vec::new() })
     }
 
     /// Creates a file of this many `bytes` that begins with `front`, and syncs it and its name.
-    #[doc(hidden)]
     fn create_synced(&mut self, name: &str, bytes: usize, front: &[u8]) -> io::Result<()> {
         self.create(name, bytes)?;
         self.write(name, 0, front)?;
@@ -113,7 +109,6 @@ pub trait Files {
 
     /// Syncs the file `name`, and runs `work` on this directory at the same time. Returns the
     /// result of `work`, unless the sync fails.
-    #[doc(hidden)]
     fn sync_during(&mut self, name: &str, work: &Work<'_>) -> io::Result<io::Result<()>>
     where
         Self: Sized,
@@ -124,7 +119,6 @@ pub trait Files {
     }
 
     /// Makes a file appear in the subdirectory `directory` too, and syncs that.
-    #[doc(hidden)]
     fn keep_in(&mut self, directory: &str, name: &str) -> io::Result<()> {
         let content = self.read_pages(name)?.content;
         let copy = format!("{directory}/{name}");
@@ -189,7 +183,6 @@ impl Directory {
 
     /// Like [`Directory::take`], for a directory in which other programs have files too. It changes
     /// the mode of no file, and lists only plain files.
-    #[doc(hidden)]
     pub fn take_shared(path: &Path) -> Result<Directory, StoreError> {
         let name = || path.display().to_string();
         let failed = |source| StoreError::System { file: name(), source };

@@ -12,7 +12,6 @@ use super::{Files, OnBatch, Store, StoreError, snapshot, state_of, torn};
 
 impl<F: Files> Store<F> {
     /// Whether this start has read a segment without parity.
-    #[doc(hidden)]
     pub const fn lacks_parity(&self) -> bool {
         self.lacks_parity
     }

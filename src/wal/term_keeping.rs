@@ -41,7 +41,6 @@ impl<F: Files> Store<F> {
     }
 
     /// The path of the term file, if this start has had to write it anew.
-    #[doc(hidden)]
     pub fn replaced_term_file(&self) -> Option<String> {
         self.had_bad_term_file.then(|| self.files.path(TERM))
     }
@@ -67,7 +66,6 @@ impl<F: Files> Store<F> {
     ///
     /// # Errors
     /// Any I/O error.
-    #[doc(hidden)]
     pub fn record_log_end(&mut self) -> Result<(), StoreError> {
         if self.lost_through().is_some() {
             return Ok(());

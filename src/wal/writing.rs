@@ -131,7 +131,6 @@ impl<F: Files> Store<F> {
     ///
     /// # Errors
     /// Any other I/O error. Then this store must not be used again.
-    #[doc(hidden)]
     pub fn sync_and_prepare(&mut self) -> Result<(), StoreError> {
         let (next, _) = self.next_segment(0);
         let name = SEGMENT.name(self.header.segment);
@@ -150,7 +149,6 @@ impl<F: Files> Store<F> {
     ///
     /// # Errors
     /// Any I/O error.
-    #[doc(hidden)]
     pub fn remove_prepared(&mut self) -> Result<(), StoreError> {
         self.prepared_segment = None;
         let name = SEGMENT.name(self.header.segment + 1);

@@ -1,32 +1,43 @@
 //! The savings that findings expect, compared with the savings that reruns show.
 
 use laconic_budget::apply;
-use laconic_budget::report::{FindingVerdict, Verification, VerifiedRow};
+use laconic_budget::report::FindingVerdict;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Control;
 use laconic_records::Knob;
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_tune::{Experiment, verify};
+use laconic_tune::Experiment;
 use serde_json::json;
 
 use crate::{analysed, finding, scenario, tuning};
 
-fn verified(scenario: Scenario, tuning: Tuning, precise: bool) -> Verification {
-    // These tests compare means, so they always need all their seeds.
-    let experiment = Experiment { scenario, tuning, precise, seeds: (1..=10).collect() };
-    let report = experiment.run(&experiment.tuning, 1).unwrap().report;
-    verify(&experiment, &report).unwrap()
+/// The messages that the change of the finding `name` saves on ten seeds, divided by those that it
+/// expects to save. The tests compare means, so they always need all their seeds.
+fn seen_of_expected(scenario: &Scenario, tuning: &Tuning, name: &str) -> f64 {
+    let report = |tuning, seed| analysed(scenario, tuning, false, seed).report;
+    let changes = finding(&report(tuning, 1), name).changes.clone();
+    assert!(!changes.is_empty(), "{name} changes nothing");
+    let changed = apply(tuning, &changes).unwrap();
+
+    let (mut seen, mut expected) = (0.0, 0.0);
+    for seed in 1..=10 {
+        let before = report(tuning, seed);
+        let finding = finding(&before, name);
+        // On this seed, the finding may expect its saving from another change.
+        if finding.changes.is_empty() || finding.changes == changes {
+            expected += finding.expected_saving;
+            seen += before.run.messages as f64 - report(&changed, seed).run.messages as f64;
+        }
+    }
+    seen / expected
 }
 
 /// The savings seen for these findings are within 15 % of those expected.
-fn assert_holds(verification: &Verification, names: &[&str]) {
+fn assert_holds((scenario, tuning): &(Scenario, Tuning), names: &[&str]) {
     for name in names {
-        let row = verification.rows.iter().find(|row| row.name == *name);
-        let row = row.unwrap_or_else(|| panic!("{name} is not verified"));
-        let ratio = row.seen_of_expected.unwrap();
-        println!("{name}: {:.0} for {:.0} expected", row.seen.mean, row.expected.mean);
-        assert!((0.85..=1.15).contains(&ratio), "{name}: {ratio} of {:?}", row.expected);
+        let ratio = seen_of_expected(scenario, tuning, name);
+        assert!((0.85..=1.15).contains(&ratio), "{name}: {ratio}");
     }
 }
 
@@ -41,9 +52,9 @@ fn in_bursts() -> Scenario {
 #[ignore = "slow"]
 fn slow_five_savings_on_textbook_raft_are_as_expected() {
     let names = ["wide_fan_out", "needless_heartbeats", "surplus_answers", "confirm_rounds"];
-    let paced = verified(scenario("simple-2"), tuning("textbook"), false);
+    let paced = (scenario("simple-2"), tuning("textbook"));
     assert_holds(&paced, &names);
-    let bursts = verified(in_bursts(), tuning("textbook"), false);
+    let bursts = (in_bursts(), tuning("textbook"));
     assert_holds(&bursts, &names);
     // At the pace few entries come together, and less is saved than expected.
     assert_holds(&bursts, &["small_batches"]);
@@ -55,50 +66,17 @@ fn slow_commit_messages_and_chains_save_what_is_expected() {
     // At 100 ms, heartbeats coincide with the simulator's ticks. Microseconds then decide whether
     // they come before the puts, and so whether they are sent at all.
     let eager = Tuning { heartbeat_interval_us: 130_000, ..tuning("eager") };
-    let bursts = verified(in_bursts(), eager.clone(), false);
+    let bursts = (in_bursts(), eager.clone());
     assert_holds(&bursts, &["commit_messages", "wide_fan_out"]);
     // At the pace a narrower fan-out saves more than expected.
-    let paced = verified(scenario("simple-2"), eager, false);
+    let paced = (scenario("simple-2"), eager);
     assert_holds(&paced, &["commit_messages"]);
     for mut scenario in [scenario("simple-2"), in_bursts()] {
         // On some seeds a chain would go below the simulator's minimum and not be suggested.
         scenario.tests.maximum_appends_batched_fraction = 1.0;
-        let fast = verified(scenario, tuning("fast"), false);
+        let fast = (scenario, tuning("fast"));
         assert_holds(&fast, &["chain_instead"]);
     }
-}
-
-/// The change that saves most may be too quiet for the simulator, or break a run in another way.
-/// Then the report says so. A recommended change passes wherever the run passed without it.
-#[test]
-#[ignore = "slow"]
-fn slow_a_recommended_change_passes_and_a_failing_one_says_why() {
-    let mut failing = Vec::new();
-    for (name, profile) in [("simple-2", "fast"), ("simple-2", "textbook"), ("crash-1", "quiet")] {
-        let verification = verified(scenario(name), tuning(profile), false);
-        let seeds = verification.seeds.len() as u64;
-        for row in &verification.rows {
-            let worst = row.failed_checks.iter().map(|check| check.runs).max().unwrap_or(0);
-            assert!(worst <= seeds - row.passed, "{name} {profile}: {row:?}");
-            assert_eq!(row.failed_checks.is_empty(), row.passed == seeds, "{name}: {row:?}");
-            if row.passed < verification.passed {
-                failing.push((name, profile, row.name, row.failed_checks[0].name));
-            }
-        }
-        let Some(recommended) = &verification.recommended else {
-            let good = |row: &VerifiedRow| row.passed >= verification.passed && row.seen.mean > 0.0;
-            assert!(!verification.rows.iter().any(good), "{name} {profile}");
-            continue;
-        };
-        println!("{name} {profile}: {:?} saves {:?}", recommended.findings, recommended.row.seen);
-        assert!(recommended.row.passed >= verification.passed, "{name} {profile}: {recommended:?}");
-        let passes = verification.rows.iter().filter(|row| row.passed >= verification.passed);
-        let most = passes.map(|row| row.seen.mean).fold(0.0, f64::max);
-        assert!(recommended.row.seen.mean >= most, "{name} {profile}: {recommended:?}, {most}");
-    }
-    let floor = "enough messages for a replicated store";
-    // A single change that would fail is never suggested. A combination still can fail.
-    assert_eq!(failing, [("simple-2", "fast", "together", floor)]);
 }
 
 #[test]
@@ -168,12 +146,13 @@ fn slow_a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_ne
         ),
     ];
     for (name, profile, finding_name, wanted) in cases {
-        let verification = verified(scenario(name), tuning(profile), false);
-        let row = verification.rows.iter().find(|row| row.name == finding_name).unwrap();
+        let (scenario, tuning) = (scenario(name), tuning(profile));
+        let report = analysed(&scenario, &tuning, false, 1).report;
+        let changes = &finding(&report, finding_name).changes;
         let turned: serde_json::Map<_, _> =
-            row.changes.iter().map(|change| (change.knob.to_owned(), change.to.clone())).collect();
+            changes.iter().map(|change| (change.knob.to_owned(), change.to.clone())).collect();
         assert_eq!(serde_json::Value::from(turned), wanted);
-        assert!(row.seen_of_expected > Some(0.85), "{row:?}");
+        assert!(seen_of_expected(&scenario, &tuning, finding_name) > 0.85, "{finding_name}");
     }
 }
 

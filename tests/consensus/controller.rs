@@ -11,7 +11,7 @@ use laconic_raft::{Deposed, Event, Member, Micros, Tuning};
 use laconic_records::Fact;
 use laconic_sim::delays::Delays;
 use laconic_sim::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
-use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_retuned};
+use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_observed};
 use rayon::prelude::*;
 
 use crate::cluster::{Cluster, Fate, Flight, course, ms};
@@ -304,7 +304,7 @@ fn a_controller_that_is_turned_off_stops_at_every_replica_even_at_one_that_is_do
         records: Keep::Memory,
     };
 
-    let run = run_retuned(&scenario, &options, &retuning).expect("no files");
+    let run = run_observed(&scenario, &options, Some(&retuning), &mut ()).expect("no files");
     assert_eq!(run.outages.len(), 1);
     for replica in &run.replicas {
         assert_eq!(*replica.raft().tuning(), textbook());

@@ -11,7 +11,7 @@ use laconic_raft::{
 use laconic_records::Fact;
 use laconic_sim::delays::Delays;
 use laconic_sim::scenario::Scenario;
-use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_retuned};
+use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_observed};
 
 use crate::cluster::{Cluster, Fate, ONE_WAY, fast, ms, quiet, watched};
 use crate::solo::{
@@ -509,7 +509,7 @@ fn r30_a_non_watcher_gets_heartbeats_when_they_go_to_all() {
         delays: Delays::embedded(),
         records: Keep::Memory,
     };
-    let run = run_retuned(&scenario, &options, &retuning).expect("no files");
+    let run = run_observed(&scenario, &options, Some(&retuning), &mut ()).expect("no files");
     let late = run.records.iter().filter(|record| record.at > ms(20_000));
     let heard =
         late.filter(|record| matches!(record.fact, Fact::Received { kind: Kind::Append, .. }));

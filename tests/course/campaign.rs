@@ -5,15 +5,15 @@
 
 use std::path::PathBuf;
 
-use laconic_campaign::results::{BLOCK, Failure, Plan};
+use laconic_campaign::results::{BLOCK, Failure, Plan, Shards, open};
+use laconic_campaign::runner::{Progress, run_all};
 use laconic_campaign::test_seeds;
 use laconic_raft::{Mark, Member, Micros};
 use laconic_records::Address;
 use laconic_sim::campaign::draw::draw;
 use laconic_sim::campaign::judge::judge;
-use laconic_sim::campaign::library::{Found, Watcher, merge, open, run_all};
 use laconic_sim::campaign::shrink::{Shrunk, shrink, size};
-use laconic_sim::campaign::{Case, Options, ViolationKind, story, try_case, try_seed};
+use laconic_sim::campaign::{Case, Options, Tally, ViolationKind, story, try_case, try_seed};
 use laconic_sim::course::score::Unanswered;
 use laconic_sim::scenario::{Fault, FaultKind};
 use laconic_sim::virtual_time::{Keep, Outage, VirtualRun};
@@ -44,9 +44,11 @@ const SHOWN: [Mark; 20] = [
     Mark::RetunedUnderPromise,
 ];
 
+type Found = laconic_campaign::results::Found<Tally>;
+
 struct Nobody;
 
-impl Watcher for Nobody {
+impl Progress<Options> for Nobody {
     fn on_run(&self) {}
     fn on_failure(&self, _: &Failure, _: Option<&Shrunk>) {}
     fn is_stopped(&self) -> bool {
@@ -225,6 +227,7 @@ fn slow_shards_are_all_seeds_once_and_merge_to_the_whole() {
     assert_eq!(counted, whole.count());
     let endless = Plan { seeds: 1..u64::MAX, shard: Shard::WHOLE };
     assert!(endless.count() > u64::MAX / 2, "minutes end it");
+    let merge = |paths: &[PathBuf]| Shards::read(paths)?.merge::<Tally>();
     let (found, missing) = merge(&paths).unwrap();
     assert_eq!((found, missing), (alone, 0));
     let (_, missing) = merge(&paths[..1]).unwrap();
@@ -251,7 +254,7 @@ fn slow_a_campaign_goes_on_from_what_it_has_kept() {
     let again = run_all(&plan, &options, Some(&journal), done, &Nobody).unwrap();
     assert_eq!(again, first);
     drop(journal);
-    let refused = |plan: &Plan| open(&path, plan, false).unwrap_err().to_string();
+    let refused = |plan: &Plan| open::<Tally>(&path, plan, false).unwrap_err().to_string();
     let other = Plan { seeds: 1..99, ..plan.clone() };
     assert!(refused(&other).contains("another range of seeds (--seeds)"), "{}", refused(&other));
     let twice = text.clone() + text.lines().last().unwrap() + "\n";

@@ -56,7 +56,7 @@ fn infer(lines: &[Line], replicas: usize, matrix: &mut Matrix) -> u64 {
         match line {
             Line::Message(message) => {
                 let truth = message.why.unwrap().cause();
-                let blind = laconic_import::message::Message {
+                let blind = laconic_import::message::SeenMessage {
                     why: None,
                     answers: None,
                     number: None,

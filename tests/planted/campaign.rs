@@ -4,8 +4,9 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use laconic::campaign::shrink::{shrink, size};
-use laconic::campaign::{Options, ViolationKind, draw, story, try_case, try_seed};
+use laconic_sim::campaign::draw::draw;
+use laconic_sim::campaign::shrink::{shrink, size};
+use laconic_sim::campaign::{Options, ViolationKind, story, try_case, try_seed};
 use rayon::prelude::*;
 
 use crate::bugs::{self, Bug};

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use laconic::archive::read_records;
-use laconic::raft::{Event, Member, Micros};
-use laconic::record::{Fact, Record};
-use laconic::recorder::{ReadBox, read_box};
-use laconic::sim::real::{RealOptions, run};
-use laconic::sim::scenario::Scenario;
+use laconic_instruments::recorder::{ReadBox, read_box};
+use laconic_raft::{Event, Member, Micros};
+use laconic_records::archive::read_records;
+use laconic_records::{Fact, Record};
+use laconic_sim::real::{RealOptions, run};
+use laconic_sim::scenario::Scenario;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;

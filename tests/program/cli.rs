@@ -228,7 +228,11 @@ fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
     let run = fs::read_to_string(workdir.path().join("run/run.json")).unwrap();
     workdir.write("run/run.json", "\u{feff}".to_owned() + &run);
     assert_eq!(workdir.run("budget run --seeds 0").status, 0);
-    workdir.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 64 MB"]);
+    workdir.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 8 MB"]);
+    fs::File::create(workdir.path().join("backup")).unwrap().set_len(1 << 30).unwrap();
+    for command in ["sim", "sim simple-1 --profile", "compare engines --delays", "campaign merge"] {
+        workdir.run(&format!("{command} backup")).assert_refused(2, &["backup: ", "the limit for"]);
+    }
     workdir.run("sim simple-1 --profile /dev/zero").assert_refused(2, &["/dev/zero: more than"]);
     workdir
         .run("campaign --seeds 1..3 -o /dev/zero")
@@ -469,9 +473,8 @@ fn json_is_one_object_with_the_keys_that_help_documents() {
         assert!(!found.is_null(), "{key}");
     }
     let documented = KEYS.iter().filter(|key| !key.contains('.')).count();
-    let is_current = |key: &&String| *key != "failed_by_dice_alone";
-    let keys = outcome.as_object().unwrap().keys().filter(is_current).count();
-    assert_eq!(keys, documented, "all keys are documented but for a former name");
+    let keys = outcome.as_object().unwrap().len();
+    assert_eq!(keys, documented, "all keys are documented");
     let messages = &outcome["messages"];
     let number = |key: &str| messages[key].as_u64().unwrap_or_else(|| panic!("{key}"));
     assert_eq!(number("total"), number("counted") + number("unread") + number("lost"));

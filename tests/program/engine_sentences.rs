@@ -6,26 +6,19 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use laconic::raft::{Member, Micros};
-use laconic::record::{Fact, Record, SIMULATOR};
-use laconic::sim::course::Over;
-use laconic::sim::course::score::Conclusion;
-use laconic::sim::delays::{Delays, Quantiles};
-use laconic::sim::real::{self, RealOptions, RealRun};
-use laconic::sim::scenario::Scenario;
-use laconic::sim::virtual_time::{self, Keep, VirtualOptions, VirtualRun};
-use laconic::tuning_file;
+use laconic_model::tuning_file;
+use laconic_raft::{Member, Micros};
+use laconic_records::{Fact, Record, SIMULATOR};
+use laconic_sim::course::Over;
+use laconic_sim::course::score::Conclusion;
+use laconic_sim::delays::{Delays, Quantiles};
+use laconic_sim::real::{self, RealOptions, RealRun};
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{self, Keep, VirtualOptions, VirtualRun};
 use tempfile::TempDir;
 
 fn options(seed: u64) -> VirtualOptions {
-    VirtualOptions {
-        seed,
-        tuning: tuning_file::load("course").unwrap().tuning,
-        precise: false,
-        through_codec: false,
-        delays: Delays::embedded(),
-        records: Keep::Memory,
-    }
+    VirtualOptions { records: Keep::Memory, ..crate::virtual_runs::options(seed) }
 }
 
 fn run_virtual(scenario: &Scenario, options: &VirtualOptions) -> VirtualRun {
@@ -319,7 +312,7 @@ const STAY: &str = "sleep 600 & wait";
 /// A scenario of two seconds in which a replica is killed after one.
 #[cfg(target_os = "linux")]
 fn with_a_kill() -> Scenario {
-    use laconic::sim::scenario::{Event, EventKind};
+    use laconic_sim::scenario::{Event, EventKind};
 
     let mut scenario = every_60_ms(2);
     scenario.events = vec![Event { kind: EventKind::KillNonLeader, at: Micros::from_seconds(1) }];

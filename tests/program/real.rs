@@ -5,12 +5,12 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use laconic::archive::read_records;
-use laconic::raft::Micros;
-use laconic::record::{Fact, Fate, SIMULATOR};
-use laconic::sim::course::Over;
-use laconic::sim::real::{RealError, RealOptions, RealRun, run};
-use laconic::sim::scenario::{Event, EventKind, Scenario};
+use laconic_raft::Micros;
+use laconic_records::archive::read_records;
+use laconic_records::{Fact, Fate, SIMULATOR};
+use laconic_sim::course::Over;
+use laconic_sim::real::{RealError, RealOptions, RealRun, run};
+use laconic_sim::scenario::{Event, EventKind, Scenario};
 use rustix::process::{Pid, test_kill_process};
 use tempfile::TempDir;
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 
-use laconic::recorder::read_box;
+use laconic_instruments::recorder::read_box;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 
@@ -276,8 +276,8 @@ fn slow_after_sigkill_of_the_simulator_the_findings_can_be_verified() {
 /// The number of campaigns that the run's replicas have begun, by their black boxes.
 #[cfg(target_os = "linux")]
 fn campaigns(workdir: &Workdir) -> usize {
-    use laconic::raft::Event;
-    use laconic::record::{Fact, Record};
+    use laconic_raft::Event;
+    use laconic_records::{Fact, Record};
 
     let boxes = fs::read_dir(workdir.path().join("run/boxes")).unwrap();
     let records = boxes.flat_map(|path| read_box(&path.unwrap().path()).unwrap().records);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use laconic::top::{Reading, Scrape, Target, View, Viewport, draw, scrape, targets_of};
+use laconic_top::{Reading, Scrape, Target, View, Viewport, draw, scrape, targets_of};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use rustix::io::{FdFlags, fcntl_setfd};

@@ -9,7 +9,7 @@ use std::io::Read;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use laconic::record::request_id;
+use laconic_records::request_id;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

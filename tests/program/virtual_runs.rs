@@ -1,20 +1,19 @@
 //! The seventeen scenarios in virtual time, and what must be true of every virtual run.
 
-use laconic::interface::Address;
-use laconic::kv::Command;
-use laconic::raft::tuning::ResendFrom;
-use laconic::raft::{Event, Micros};
-use laconic::record::{Fact, Record};
-use laconic::sim::course::score::GENERATION_CHECK;
-use laconic::sim::delays::{Delays, Quantiles};
-use laconic::sim::ideal_store;
-use laconic::sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
-use laconic::sim::scenario::{COURSE, Fault, FaultKind, Scenario, Whom};
-use laconic::sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run};
-use laconic::tuning_file;
 use laconic_campaign::test_seeds;
+use laconic_model::tuning_file;
+use laconic_raft::tuning::ResendFrom;
+use laconic_raft::{Event, Micros};
+use laconic_records::{Address, Fact, Record};
+use laconic_replica::kv::Command;
+use laconic_sim::course::score::GENERATION_CHECK;
+use laconic_sim::delays::{Delays, Quantiles};
+use laconic_sim::ideal_store;
+use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
+use laconic_sim::scenario::{COURSE, Fault, FaultKind, FaultTarget, Scenario};
+use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run};
 
-fn options(seed: u64) -> VirtualOptions {
+pub fn options(seed: u64) -> VirtualOptions {
     VirtualOptions {
         seed,
         tuning: tuning_file::load("course").unwrap().tuning,
@@ -435,7 +434,7 @@ fn slow_where_the_clients_dice_fail_a_run_an_instant_answer_fails_it_too() {
 fn r28_a_leader_that_stood_still_sends_its_clients_on_at_once() {
     let mut scenario = scenario("simple-2");
     let stands_still = Fault {
-        kind: FaultKind::Pause { whom: Whom::Leader },
+        kind: FaultKind::Pause { whom: FaultTarget::Leader },
         at: Micros::from_seconds(10),
         lasts: Micros::from_seconds(3),
     };

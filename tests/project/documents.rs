@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use laconic::budget::Limits;
 use laconic::cli::ExitStatus;
-use laconic::raft::{Cause, Kind};
-use laconic::sim::scenario::{COURSE, EventKind, Scenario};
-use laconic::tuning_file::{self, EMBEDDED};
+use laconic_model::limits::Limits;
+use laconic_model::tuning_file::{self, EMBEDDED};
+use laconic_raft::{Cause, Kind, MemberSet, Micros, Tuning};
+use laconic_sim::scenario::{COURSE, EventKind, Links, Scenario};
 use serde_json::Value;
 use strum::VariantNames;
 
@@ -70,11 +70,11 @@ fn the_page_on_scenarios_has_every_key_and_every_event() {
         .into_iter()
         .chain(table(page.split_once("## Keys of our own").unwrap().1, "key"));
     let listed: BTreeSet<String> = keys.map(|row| row[0].clone()).collect();
-    let mut scenario = Scenario { seed: Some(1), ..Scenario::load("crash-1").unwrap() }.to_json();
-    let extended = r#"{"lifetime": 5, "replicas": 3, "requests": 0, "clients": 1,
-        "network": {"links": [{"between": [0], "and": [1], "one_way_ms": 1}]}}"#;
-    let (extended, _) = laconic_sim::scenario::ExtendedScenario::parse("", "", extended).unwrap();
-    extended.extensions.add_to(&mut scenario);
+    let mut scenario = Scenario::load("crash-1").unwrap();
+    (scenario.seed, scenario.clients) = (Some(1), Some(1));
+    let all = MemberSet::all(5);
+    scenario.network.links.push(Links { between: all, and: all, one_way: Micros(1) });
+    let scenario = scenario.to_json();
     let mut known = BTreeSet::new();
     for (key, value) in scenario.as_object().unwrap() {
         let inner = value.as_object().filter(|_| key != "budget");
@@ -286,7 +286,6 @@ fn a_front_end_is_used_neither_by_the_other_nor_by_shared_crates() {
 
 #[test]
 fn the_core_has_the_profile_course_and_a_default_that_relies_on_no_clock() {
-    use laconic_raft::{Micros, Tuning};
     assert_eq!(Tuning::course(), tuning_file::load("course").unwrap().tuning);
 
     let default = Tuning::default();

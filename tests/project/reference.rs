@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::{env, fs};
 
-use laconic::tuning_file;
+use laconic_model::tuning_file;
 
 use crate::conventions::files_below;
 use crate::documents::{first_cells, table};

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use laconic::interface::Address;
-use laconic::kv::Command;
-use laconic::raft::{Index, Micros};
-use laconic::replica::Replica;
-use laconic::store::{Folder, Owner, SEGMENT_BYTES, Store};
-use laconic::tuning_file;
-use laconic::wire::{Membership, decode, encode};
+use laconic_model::tuning_file;
+use laconic_raft::{Index, Micros};
+use laconic_records::{Address, Membership};
+use laconic_replica::Replica;
+use laconic_replica::kv::Command;
+use laconic_replica::wire::{decode, encode};
+use laconic_wal::{Directory, Owner, SEGMENT_BYTES, Store};
 use serde_json::Value;
 
 use crate::{of, read, read_json, unpacked};
@@ -30,7 +30,7 @@ fn a_durable_directory_of_then_opens_with_all_that_was_put() {
         fs::write(directory.path().join(file.file_stem().unwrap()), unpacked(&file)).unwrap();
     }
     let open = || {
-        let files = Folder::take(directory.path()).unwrap();
+        let files = Directory::take(directory.path()).unwrap();
         Store::open(files, &Owner::of(&members(1)), (9, None), SEGMENT_BYTES).unwrap()
     };
     let values = read_json(COMMIT, "data/values.json");

@@ -11,8 +11,6 @@ mod client;
 #[cfg(feature = "serve")]
 mod doctor;
 mod durable;
-mod library;
-mod library_c8273dd;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/member.rs"]
 mod member;
@@ -23,14 +21,14 @@ mod served;
 #[cfg(feature = "serve")]
 mod served_with_users;
 
-use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::{env, fs};
 
 use flate2::read::GzDecoder;
-use laconic::tuning_file;
+use laconic_model::tuning_file;
+use laconic_sim::scenario::Scenario;
 use serde_json::{Value, json};
 
 /// The releases with a scenario and a profile that have every key of then, their run, and black
@@ -52,6 +50,9 @@ const CORRECTED: [(&str, &str); 9] = [
     ("/0/trade_off/points", "delays are those of the proof, not of the first answer"),
     ("/0/findings/3/numbers/1", "a heartbeat is needed where the run's appends leave one due"),
 ];
+
+/// Undocumented keys of then, which repeated the value of another key.
+const DROPPED: [&str; 2] = ["charged_to", "a_put"];
 
 fn of(commit: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(commit).join(name)
@@ -127,7 +128,7 @@ fn assert_agrees(then: &Value, now: &Value, place: &str) {
     }
     match (then, now) {
         (Value::Object(then), now) => {
-            for (key, value) in then {
+            for (key, value) in then.iter().filter(|(key, _)| !DROPPED.contains(&key.as_str())) {
                 let now = now.get(key).unwrap_or_else(|| panic!("{place}/{key} is gone"));
                 assert_agrees(value, now, &format!("{place}/{key}"));
             }
@@ -167,7 +168,6 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
         let records = told(&["records", run]);
         let messages = records.lines().filter(|line| line.contains("\"fact\":\"routed\"")).count();
         assert_eq!(messages as u64, report[0]["run"]["messages"], "{commit}");
-        assert!(records.lines().all(|line| line.contains("\"teller\":")), "{commit}");
         let directory = tempfile::tempdir().unwrap();
         let trace = directory.path().join("trace.json").display().to_string();
         assert!(told(&["trace", run, "-o", &trace]).contains(&format!("{messages} messages")));
@@ -255,8 +255,7 @@ fn profiles_with_every_key_of_then_are_read_and_say_the_same() {
 fn scenarios_with_every_key_of_then_are_read_and_say_the_same() {
     for commit in RELEASED {
         let file = of(commit, "scenario.json").display().to_string();
-        let loaded = laconic_sim::scenario::ExtendedScenario::load(&file);
-        let (scenario, _) = loaded.unwrap_or_else(|error| panic!("{error}"));
+        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
         let mut written = read_json(commit, "scenario.json");
         let limits = written["budget"].take();
         written.as_object_mut().unwrap().remove("budget");
@@ -281,85 +280,4 @@ fn journals_of_campaigns_and_searches_go_on() {
     let out = path("tuned");
     told(&["tune", &scenario, "--runs", "84", "--validate", "1", "--out", &out]);
     assert_eq!(fs::read(path("tuned/journal.jsonl")).unwrap(), journal);
-}
-
-fn check_commands(commits: &[&str]) {
-    for commit in commits {
-        for line in read(commit, "commands.txt").lines() {
-            if line.starts_with("LACONIC_") {
-                assert!(told(&["replica", "--help"]).contains(line), "{commit}: {line}");
-                continue;
-            }
-            let takes_value = line.ends_with(" VALUE");
-            let mut words: Vec<&str> = line.trim_end_matches(" VALUE").split(' ').collect();
-            if !takes_value {
-                words.push("--help");
-            }
-            let Output { status, stderr, .. } = laconic(&words);
-            let complaint = String::from_utf8(stderr).unwrap();
-            let is_known = if takes_value {
-                complaint.contains("a value is required for")
-            } else {
-                status.success()
-            };
-            assert!(is_known, "{commit}: {line}: {complaint}");
-        }
-    }
-}
-
-#[test]
-fn every_command_flag_and_variable_of_the_first_release_is_there() {
-    check_commands(&RELEASED[..1]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn slow_every_command_flag_and_variable_of_the_later_releases_is_there() {
-    check_commands(&RELEASED[1..3]);
-}
-
-fn check_series(commits: &[&str]) {
-    let directory = tempfile::tempdir().unwrap();
-    for commit in commits {
-        let served = directory.path().join(commit).display().to_string();
-        let (scenario, profile) = (of(commit, "scenario.json"), of(commit, "profile.toml"));
-        let (scenario, profile) = (scenario.to_str().unwrap(), profile.to_str().unwrap());
-        told(&["sim", scenario, "--profile", profile, "--seed", "1", "--open-metrics", &served]);
-        let text = fs::read_to_string(served).unwrap();
-        let now: BTreeSet<BTreeSet<String>> =
-            text.lines().filter(|line| !line.starts_with('#')).map(series).collect();
-        for line in read(commit, "metrics.txt").lines() {
-            // Only a real replica has a process to itself. What is allowed goes by today's names of
-            // limits alone: with both, alerts that compare it by limit would come twice.
-            let is_former_limit =
-                line.starts_with("laconic_budget_allowed") && line.contains("_a_");
-            let then = series(line);
-            let is_served = now.iter().any(|now| then.is_subset(now));
-            let is_left_out = line.starts_with("process_") || is_former_limit;
-            assert!(is_served || is_left_out, "{commit}: {line}");
-        }
-    }
-}
-
-#[test]
-fn every_series_of_the_first_release_is_served() {
-    check_series(&RELEASED[..1]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn slow_every_series_of_the_later_releases_is_served() {
-    check_series(&RELEASED[1..3]);
-}
-
-/// The name of a sample and its labels, without values where these name a member or a version.
-fn series(sample: &str) -> BTreeSet<String> {
-    let (name, labels) = sample.split_once('{').unwrap_or((sample, "}"));
-    let labels = labels.split('}').next().unwrap_or_default().split(',');
-    let plain = |label: &str| {
-        let (name, _) = label.split_once('=').unwrap_or((label, ""));
-        let varies = ["replica", "peer", "leader", "version"].contains(&name);
-        if varies { name.to_owned() } else { label.to_owned() }
-    };
-    labels.map(plain).filter(|label| !label.is_empty()).chain([name.to_owned()]).collect()
 }

@@ -8,11 +8,12 @@ use std::error::Error;
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
-use laconic::interface::{Address, Operation, Outcome, Request, Text};
-use laconic::raft::Micros;
-use laconic::replica::{Arrival, Replica};
-use laconic::tuning_file;
-use laconic::wire::{Datagram, Membership, Payload, encode};
+use laconic_model::tuning_file;
+use laconic_raft::Micros;
+use laconic_records::{Address, Membership, Outcome, Text};
+use laconic_replica::interface::{Operation, Request};
+use laconic_replica::wire::{Datagram, Payload, encode};
+use laconic_replica::{Arrival, Replica};
 
 /// The environment variable that makes this program a replica and names its fault.
 pub const VARIABLE: &str = "WRONG";

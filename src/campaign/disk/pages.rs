@@ -12,7 +12,6 @@ const EIO: i32 = 5;
 
 impl Disk {
     /// Sets the size of the pages of this empty disk.
-    #[doc(hidden)]
     pub fn set_page_bytes(&mut self, bytes: usize) {
         assert!(self.files.is_empty(), "files have been laid out for other pages");
         self.page_bytes = bytes;
@@ -26,7 +25,6 @@ impl Disk {
     }
 
     /// Makes the page with the byte `at` bad, if the file has it.
-    #[doc(hidden)]
     pub fn spoil(&mut self, name: &str, at: usize, how: BadPage) {
         let Some(page) = self.page_with(name, at) else { return };
         let mut bytes = vec![0; page.len()];
@@ -41,7 +39,6 @@ impl Disk {
     }
 
     /// Loses all writes to the page with the byte `at` since this disk was `earlier`.
-    #[doc(hidden)]
     pub fn make_stale(&mut self, name: &str, at: usize, earlier: &mut Disk) {
         self.spoil(name, at, BadPage::Zeroed);
         let Some(page) = self.page_with(name, at) else { return };
@@ -52,7 +49,6 @@ impl Disk {
 
     /// Like [`Disk::crash`], but the pages that were being written may also lose what they had
     /// before.
-    #[doc(hidden)]
     pub fn crash_ruining_pages(&mut self) {
         let mut in_flight = BTreeSet::new();
         for (inode, file) in &self.files {

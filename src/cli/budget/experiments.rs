@@ -5,7 +5,7 @@ use laconic_budget::first_screen::FirstScreen;
 use laconic_budget::html::Additions;
 use laconic_model::limits::Limits;
 use laconic_tune::{
-    AcceptedPrice, Advice, Curve, Detail, ExtendedExperiment, Judge, advise, curves, first_screen,
+    AcceptedPrice, Advice, Curve, Detail, Experiment, Judge, advise, curves, first_screen,
     measure_findings, propose_findings, verification,
 };
 use laconic_util::blocks::{Block, heading};
@@ -57,16 +57,16 @@ impl Plan {
     pub fn run(
         self,
         report: &mut BudgetReport,
-        mut subject: ExtendedExperiment,
+        mut subject: Experiment,
         limits: Limits,
     ) -> Results {
         // For closed-loop clients, `requests` is only a limit. Messages can be compared only if all
         // settings get the same work, which is the work of the user's run.
-        if subject.extensions.clients.is_some()
+        if subject.scenario.clients.is_some()
             && let Some(verdict) = report.run.verdict.as_ref().filter(|verdict| verdict.passed)
         {
             let sent = report.run.puts + report.run.reads + verdict.unanswered;
-            let scenario = &mut subject.experiment.scenario;
+            let scenario = &mut subject.scenario;
             scenario.requests = scenario.requests.min(sent);
         }
 

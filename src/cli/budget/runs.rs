@@ -17,10 +17,10 @@ use laconic_raft::Micros;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Fact, SIMULATOR, Sink};
 use laconic_sim::course::Over;
-use laconic_sim::scenario::ExtendedScenario;
+use laconic_sim::scenario::Scenario;
 use laconic_tune::{
-    AcceptedPrice, Advice, Choice, Detail, Experiment, ExtendedExperiment, advised_profile, model,
-    rebuilt_scenario, thorough_seeds,
+    AcceptedPrice, Advice, Choice, Detail, Experiment, advised_profile, model, rebuilt_scenario,
+    thorough_seeds,
 };
 use laconic_util::blocks::Block;
 use laconic_util::text_file::shell_word;
@@ -37,7 +37,7 @@ use crate::cli::overrides::Overrides;
 use crate::cli::saved_run::SavedRun;
 use crate::cli::trace::open_spans;
 
-/// The budget of a run. The report is a released type, so all that is newer stands beside it.
+/// The budget of a run. It adds the reruns and the spans to the analysis of the records.
 pub struct RunBudget {
     pub report: BudgetReport,
     message_times: Vec<MessageTime>,
@@ -117,11 +117,7 @@ impl RunBudget {
     }
 
     /// The run as an experiment. An error names the `user` that needs it.
-    fn experiment(
-        &self,
-        user: &str,
-        arguments: &BudgetArguments,
-    ) -> Result<ExtendedExperiment, Failure> {
+    fn experiment(&self, user: &str, arguments: &BudgetArguments) -> Result<Experiment, Failure> {
         let refused = |words| Err(Failure::input_at(&self.directory, format!("{user} {words}")));
         if arguments.seeds == Some(0) {
             return refused("needs reruns, which --seeds 0 skips");
@@ -135,21 +131,20 @@ impl RunBudget {
 
         let scenario = match &self.run {
             SavedRun::External(run) => {
-                rebuilt_scenario(&self.report, &run.requests).map_err(Failure::input)?.into()
+                rebuilt_scenario(&self.report, &run.requests).map_err(Failure::input)?
             }
             described => scenario_of(&self.directory, described, &self.info)?,
         };
-        let seeds = arguments.seeds.unwrap_or_else(|| thorough_seeds(&scenario.scenario));
+        let seeds = arguments.seeds.unwrap_or_else(|| thorough_seeds(&scenario));
         experiment_with(&self.directory, scenario, &self.info, seeds)
     }
 
-    fn warn_if_run_differs(&self, subject: &ExtendedExperiment) -> Result<(), Failure> {
+    fn warn_if_run_differs(&self, subject: &Experiment) -> Result<(), Failure> {
         let run = &self.report.run;
         if run.engine != "virtual" {
             return Ok(());
         }
-        let ExtendedExperiment { experiment, extensions } = subject;
-        let again = experiment.measure_extended(extensions, &experiment.tuning, None, run.seed);
+        let again = subject.measure(&subject.tuning, None, run.seed);
         if again.map_err(Failure::environment)?.messages != run.messages {
             let words = "this version of the program does not repeat the run exactly; verifying \
                          its settings with the current replicas";
@@ -293,10 +288,7 @@ fn model_of(directory: &Path, report: &BudgetReport) -> Result<Model, Failure> {
 }
 
 /// The run in `directory` as an experiment with `seeds` seeds, starting with the run's seed.
-pub fn experiment_of(
-    directory: &Path,
-    seeds: u64,
-) -> Result<(ExtendedExperiment, RunInfo), Failure> {
+pub fn experiment_of(directory: &Path, seeds: u64) -> Result<(Experiment, RunInfo), Failure> {
     let (run, facts) = read_facts(directory, &mut Vec::new())?;
     if matches!(run, SavedRun::External(_)) {
         let words = "another simulator has done this run, so it cannot be repeated: its scenario \
@@ -307,32 +299,25 @@ pub fn experiment_of(
     Ok((experiment_with(directory, scenario, &facts, seeds)?, facts))
 }
 
-fn scenario_of(
-    directory: &Path,
-    run: &SavedRun,
-    facts: &RunInfo,
-) -> Result<ExtendedScenario, Failure> {
+fn scenario_of(directory: &Path, run: &SavedRun, facts: &RunInfo) -> Result<Scenario, Failure> {
     let path = directory.join("run.json").display().to_string();
     let text = run.json()["scenario"].to_string();
-    let (scenario, _) =
-        ExtendedScenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)?;
-    Ok(scenario)
+    Scenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)
 }
 
 fn experiment_with(
     directory: &Path,
-    ExtendedScenario { scenario, extensions }: ExtendedScenario,
+    scenario: Scenario,
     facts: &RunInfo,
     seeds: u64,
-) -> Result<ExtendedExperiment, Failure> {
+) -> Result<Experiment, Failure> {
     facts.tuning.check().map_err(|violation| Failure::input_at(directory, violation))?;
-    let experiment = Experiment {
+    Ok(Experiment {
         scenario,
         tuning: facts.tuning.clone(),
         precise: facts.timing == "precise",
         seeds: (0..seeds).map(|place| facts.seed.wrapping_add(place)).collect(),
-    };
-    Ok(ExtendedExperiment { experiment, extensions })
+    })
 }
 
 /// The analysis of the run in `directory`.

@@ -145,18 +145,10 @@ impl DifferenceForm {
         reports: &[BudgetReport; 2],
         difference: &Difference,
     ) -> Result<(), Failure> {
-        /// The released type, and the key that stands beside it.
-        #[derive(Serialize)]
-        struct Whole<'a> {
-            #[serde(flatten)]
-            difference: &'a Difference,
-            settings: Vec<budget::SettingChange>,
-        }
-
-        let settings = budget::changed_settings(reports);
-        let blocks = [difference.document(), budget::table_of_settings(&settings)].concat();
+        let blocks =
+            [difference.document(), budget::table_of_settings(&difference.settings)].concat();
         let page = || budget::html_of_difference(reports, difference).map_err(Failure::environment);
-        self.show(&blocks, &Whole { difference, settings }, page)
+        self.show(&blocks, difference, page)
     }
 
     pub(super) fn show(

@@ -6,10 +6,9 @@ use clap::Args;
 use laconic_budget::page;
 use laconic_model::limits::Limits;
 use laconic_model::tuning_file;
-use laconic_sim::scenario::{COURSE, ExtendedScenario};
+use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_tune::{
-    ComparedProfile, Comparison, Experiment, ExtendedExperiment, Judge, Scorecard,
-    compare_extended, scorecard_table,
+    ComparedProfile, Comparison, Experiment, Judge, Scorecard, compare, scorecard_table,
 };
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
@@ -95,15 +94,12 @@ struct Compared {
 }
 
 impl Compared {
-    fn of(
-        experiments: Vec<ExtendedExperiment>,
-        profiles: &[ComparedProfile],
-    ) -> Result<Compared, Failure> {
-        let comparison = compare_extended(&experiments, profiles).map_err(Failure::environment)?;
+    fn of(experiments: Vec<Experiment>, profiles: &[ComparedProfile]) -> Result<Compared, Failure> {
+        let comparison = compare(&experiments, profiles).map_err(Failure::environment)?;
         let mut variants = Vec::new();
         for mut subject in experiments {
-            subject.experiment.seeds.truncate(MAX_JUDGED_SEEDS);
-            let scenario = subject.experiment.scenario.name.clone();
+            subject.seeds.truncate(MAX_JUDGED_SEEDS);
+            let scenario = subject.scenario.name.clone();
             let judge = Judge::new(subject, Limits::default());
             variants.extend(profiles.iter().map(|profile| Judged {
                 scenario: scenario.clone(),
@@ -148,10 +144,9 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let scenarios = load_scenarios(&arguments.scenario, &overrides)?;
     let seeds: Vec<u64> =
         (0..arguments.repeat).map(|place| arguments.seed.wrapping_add(place)).collect();
-    let experiments = scenarios.into_iter().map(|ExtendedScenario { scenario, extensions }| {
+    let experiments = scenarios.into_iter().map(|scenario| {
         let (tuning, precise) = (profiles[0].tuning.clone(), arguments.precise);
-        let experiment = Experiment { scenario, tuning, precise, seeds: seeds.clone() };
-        ExtendedExperiment { experiment, extensions }
+        Experiment { scenario, tuning, precise, seeds: seeds.clone() }
     });
     let comparison = Compared::of(experiments.collect(), &profiles)?;
     if arguments.json {
@@ -173,7 +168,7 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
 pub(in crate::cli) fn load_scenarios(
     names: &[String],
     overrides: &Overrides,
-) -> Result<Vec<ExtendedScenario>, Failure> {
+) -> Result<Vec<Scenario>, Failure> {
     let names = names.iter().flat_map(|name| match name.as_str() {
         "all" => COURSE.to_vec(),
         name => vec![name],

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use laconic_sim::scenario::{Extensions, Scenario};
+use laconic_sim::scenario::Scenario;
 use serde_json::Value;
 
 use crate::cli::overrides::parse_override;
@@ -138,7 +138,6 @@ pub struct SimArguments {
 #[derive(Clone)]
 pub(super) struct Job {
     pub scenario: Arc<Scenario>,
-    pub extensions: Extensions,
     pub seed: u64,
     pub out: Option<PathBuf>,
 }

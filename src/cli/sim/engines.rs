@@ -20,8 +20,8 @@ use laconic_sim::directory::{self, Scratch, Tuned};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::real::{self, RealError, RealOptions, RealRun};
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run_extended};
-use laconic_tune::{Experiment, ExtendedExperiment, budget_table, thorough_seeds};
+use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run_observed};
+use laconic_tune::{Experiment, budget_table, thorough_seeds};
 use laconic_util::text_file::shell_word;
 use rustix::fs::{Access, access};
 use serde::Serialize;
@@ -70,7 +70,7 @@ pub struct Done {
 
 impl Done {
     fn new(job: &Job, outcome: RunOutcome, budget: Option<BudgetReport>) -> Done {
-        let clients = job.extensions.clients;
+        let clients = job.scenario.clients;
         let requests = clients.map(|_| directory::client_requests(&outcome.conclusion.history));
         let throughput = requests.and_then(|requests| Throughput::of(clients, &requests));
         Done { outcome, budget, throughput }
@@ -222,10 +222,8 @@ impl Engine {
         Ok(Done::new(job, outcome, Some(report)))
     }
 
-    /// Adds the scenario's other keys, the overrides and the applied `faults` to the content of
-    /// `run.json`.
+    /// Adds the overrides and the applied `faults` to the content of `run.json`.
     fn complete(&self, run: &mut Value, job: &Job, faults: &[AppliedFault]) {
-        job.extensions.add_to(&mut run["scenario"]);
         if !faults.is_empty() {
             run[APPLIED_FAULTS] = json!(faults);
         }
@@ -264,12 +262,11 @@ impl Engine {
                 precise: self.setup.timing == "precise",
                 seeds: places.map(|place| job.seed.wrapping_add(place)).collect(),
             };
-            let subject = ExtendedExperiment { experiment, extensions: job.extensions.clone() };
-            results = Plan::PAGE.run(report, subject, self.profile.budget);
+            results = Plan::PAGE.run(report, experiment, self.profile.budget);
             last = outages::document(report, &requests);
         }
 
-        let throughput = Throughput::of(job.extensions.clients, &requests);
+        let throughput = Throughput::of(job.scenario.clients, &requests);
         let additions = results.additions(report, throughput, last);
         let page = html_with(std::slice::from_ref(report), &[additions]);
         Ok((page.map_err(Failure::environment)?, results))
@@ -301,11 +298,12 @@ impl Engine {
                 None => Keep::Nothing,
             },
         };
-        let (run, faults) = match &self.open_metrics {
+        let mut run = match &self.open_metrics {
             Some(path) => self.run_measured(job, &options, path)?,
-            None => run_extended(&job.scenario, &job.extensions, &options, None, &mut ())
+            None => run_observed(&job.scenario, &options, None, &mut ())
                 .map_err(Failure::environment)?,
         };
+        let faults = std::mem::take(&mut run.applied_faults);
         Ok((RunMeasurements::of_virtual(run), faults))
     }
 
@@ -314,10 +312,10 @@ impl Engine {
         job: &Job,
         options: &VirtualOptions,
         path: &Path,
-    ) -> Result<(VirtualRun, Vec<AppliedFault>), Failure> {
+    ) -> Result<VirtualRun, Failure> {
         let began = ended_now(job.scenario.duration());
         let mut metrics = OpenMetrics::new(&job.scenario.name, self.profile.budget).begun_at(began);
-        let run = run_extended(&job.scenario, &job.extensions, options, None, &mut metrics);
+        let run = run_observed(&job.scenario, options, None, &mut metrics);
         write(path, &metrics.render())?;
         run.map_err(Failure::environment)
     }
@@ -364,7 +362,7 @@ pub(in crate::cli) fn whole_real_run(
 
 fn run_real(job: &Job, options: &RealOptions) -> Result<Ended, Failure> {
     let options = RealOptions { seed: job.seed, out: job.out.clone(), ..options.clone() };
-    let run = real::run_extended(&job.scenario, &job.extensions, &options).map_err(real_failure)?;
+    let run = real::run(&job.scenario, &options).map_err(real_failure)?;
     let RealRun { conclusion, fold, balances, by_type, records, .. } = run;
     let by_type = if options.foreign { by_type } else { Vec::new() };
     Ok((RunMeasurements { conclusion, fold, balances, invariants: None, by_type }, records))

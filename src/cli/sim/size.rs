@@ -69,8 +69,7 @@ mod tests {
 
     fn jobs(name: &str, count: usize) -> Vec<Job> {
         let scenario = Scenario::load(name).unwrap().into();
-        let job =
-            Job { scenario, extensions: Default::default(), seed: 1, out: Some("run".into()) };
+        let job = Job { scenario, seed: 1, out: Some("run".into()) };
         vec![job; count]
     }
 

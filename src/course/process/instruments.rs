@@ -48,12 +48,6 @@ pub(super) fn log_filter(filter: Option<&str>) -> Result<Targets, BadEnvironment
     if let Some(word) = words.find(|word| !is_ours(word)) {
         return Err(bad(format!("{word:?} is not a level or a module of laconic")));
     }
-    // Filters name modules by their paths in the `laconic` library, not by their crates.
-    let filter = filter
-        .replace("laconic::service", "laconic_process")
-        .replace("laconic_service", "laconic_process")
-        .replace("laconic::http", "laconic_util::http")
-        .replace("laconic_tools", "laconic_util");
     let targets: Targets = filter.parse().map_err(|reason: ParseError| bad(reason.to_string()))?;
     Ok(targets.with_target(TARGET, LevelFilter::OFF))
 }

@@ -105,7 +105,7 @@ fn try_run(
     log_to_stderr(environment.log.as_deref(), span_layer)?;
     let mut profile = tuning_file::load(environment.profile.as_deref().unwrap_or("course"))?;
 
-    // The course's simulator forwards through a default socket, and ends the receiver if that fails.
+    // The course's simulator forwards through a default socket, and ends the receiver on failure.
     let buffer =
         default_send_buffer_bytes().map_err(|source| ServiceError::Port { port, source })?;
     fit_appends(&mut profile.tuning, buffer as u64);

@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use laconic_instruments::RecordingCost;
 use laconic_instruments::metrics::exposition::Format;
+use laconic_instruments::metrics::family::SAVED_UPTIME;
 use laconic_instruments::metrics::{MetricsSink, ProcessGauges, status_json};
 use laconic_instruments::scrape::Endpoint;
 use laconic_model::tuning_file::Profile;
@@ -28,6 +29,8 @@ pub(super) struct Telemetry {
     /// The file for the last figures.
     file: Option<PathBuf>,
     pub cost: RecordingCost,
+    /// When the figures were last published.
+    published_at: Micros,
 }
 
 impl Telemetry {
@@ -69,7 +72,14 @@ impl Telemetry {
         }
         let file = out.map(|out| out.join(format!("{id}.prom")));
         let process = sink.process_gauges();
-        Some(Telemetry { sink, process, publish_signal, file, cost: RecordingCost::default() })
+        Some(Telemetry {
+            sink,
+            process,
+            publish_signal,
+            file,
+            cost: RecordingCost::default(),
+            published_at: Micros(0),
+        })
     }
 
     /// Whether a scrape has asked for fresh figures since the last call.
@@ -79,6 +89,7 @@ impl Telemetry {
 
     /// Sets the gauges to the state of `replica` at `now`, and wakes the waiting scrapes.
     pub fn publish(&mut self, now: Micros, replica: &Replica) {
+        self.published_at = now;
         self.sink.publish(now, replica);
         self.sink.publish_cost(self.cost.seconds());
         self.publish_signal.publish(status_json(now, replica).to_string());
@@ -93,7 +104,8 @@ impl Telemetry {
     pub fn write(&self) {
         if let Some(path) = &self.file {
             self.process.publish();
-            write(path, &self.sink.handle().render(Format::Text));
+            let metrics = self.sink.handle().render(Format::Text);
+            write(path, &format!("{metrics}{SAVED_UPTIME} {}\n", self.published_at));
         }
     }
 }

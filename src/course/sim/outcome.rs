@@ -3,8 +3,8 @@
 
 use laconic_raft::invariants::Broken;
 use laconic_raft::{Cause, Kind, Member, Micros, Why};
-use laconic_records::{Record, under_both};
-use serde::{Serialize, Serializer};
+use laconic_records::Record;
+use serde::Serialize;
 
 use super::accounting::Balance;
 use super::course::score::{Check, Conclusion, GENERATION_CHECK};
@@ -86,7 +86,6 @@ pub struct RunOutcome {
     pub passed: bool,
     /// Whether the run failed only because this seed generates too few gets. Even a store that
     /// answers at once would fail.
-    #[serde(flatten, serialize_with = "failed_by_chance_json")]
     pub failed_by_chance_alone: bool,
     /// The simulator's judgement.
     #[serde(flatten)]
@@ -97,10 +96,6 @@ pub struct RunOutcome {
     pub faults: Vec<String>,
     /// Observations that fail no check.
     pub remarks: Vec<String>,
-}
-
-fn failed_by_chance_json<S: Serializer>(failed: &bool, serializer: S) -> Result<S::Ok, S::Error> {
-    under_both(["failed_by_chance_alone", "failed_by_dice_alone"], failed, serializer)
 }
 
 /// What an engine hands over at the end of a run.

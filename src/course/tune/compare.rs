@@ -6,7 +6,7 @@ use laconic_util::blocks::{Block, Table};
 use rayon::prelude::*;
 use serde::Serialize;
 
-use super::experiment::{Experiment, ExperimentError, ExtendedExperiment};
+use super::experiment::{Experiment, ExperimentError};
 use super::figures::{Objective, Quantiles, RunFigures};
 
 /// A profile that is compared.
@@ -60,24 +60,12 @@ pub fn compare(
     experiments: &[Experiment],
     profiles: &[ComparedProfile],
 ) -> Result<Comparison, ExperimentError> {
-    let extended = experiments.iter().cloned().map(ExtendedExperiment::from);
-    compare_extended(&Vec::from_iter(extended), profiles)
-}
-
-/// Like [`compare`], with all keys of the scenarios.
-///
-/// # Errors
-/// If a run cannot be done.
-pub fn compare_extended(
-    experiments: &[ExtendedExperiment],
-    profiles: &[ComparedProfile],
-) -> Result<Comparison, ExperimentError> {
-    let seeds = experiments.first().map_or(&[][..], |first| &first.experiment.seeds);
+    let seeds = experiments.first().map_or(&[][..], |first| &first.seeds);
     let mut rows = Vec::new();
-    for ExtendedExperiment { experiment, extensions } in experiments {
+    for experiment in experiments {
         let mut runs = Vec::new();
         for ComparedProfile { name, tuning } in profiles {
-            let measure = |seed: &u64| experiment.measure_extended(extensions, tuning, None, *seed);
+            let measure = |seed: &u64| experiment.measure(tuning, None, *seed);
             let figures = experiment.seeds.par_iter().map(measure);
             runs.push((name.clone(), figures.collect::<Result<_, _>>()?));
         }

@@ -6,16 +6,14 @@ use laconic_model::run_info::RunInfo;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RecordFileError;
 use laconic_records::{ClientRequest, Record, Sink};
-use laconic_replica::Replica;
 use laconic_sim::delays::Delays;
 use laconic_sim::directory::{Tuned, client_requests, run_json};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
-use laconic_sim::scenario::{Extensions, Scenario};
+use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time;
 use laconic_sim::virtual_time::{
-    Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_extended,
+    Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_observed,
 };
-use rayon::prelude::*;
 
 use super::figures::RunFigures;
 
@@ -30,21 +28,6 @@ pub struct Experiment {
     pub precise: bool,
     /// The seeds.
     pub seeds: Vec<u64>,
-}
-
-/// An experiment, and the keys of its scenario that the released [`Scenario`] cannot hold.
-#[derive(Clone, Debug)]
-pub struct ExtendedExperiment {
-    /// What is repeated, and how.
-    pub experiment: Experiment,
-    /// The scenario's other keys.
-    pub extensions: Extensions,
-}
-
-impl From<Experiment> for ExtendedExperiment {
-    fn from(experiment: Experiment) -> ExtendedExperiment {
-        ExtendedExperiment { experiment, extensions: Extensions::default() }
-    }
 }
 
 /// Why an experiment failed.
@@ -96,55 +79,24 @@ impl Experiment {
         Ok(Examined { rerun, outcome, figures, requests })
     }
 
-    /// Does one run with `tuning`, and keeps of it only a few numbers. The run itself is that of
-    /// [`Experiment::run`].
+    /// Does one run with `tuning`, and keeps of it only a few numbers. A `retuning` gives it other
+    /// knobs from a moment on.
     ///
     /// # Errors
     /// If the run cannot be done.
-    pub fn measure(&self, tuning: &Tuning, seed: u64) -> Result<RunFigures, ExperimentError> {
-        self.measure_retuned(tuning, None, seed)
-    }
-
-    /// As [`Experiment::measure`], with other knobs from a moment on if there is a `retuning`.
-    ///
-    /// # Errors
-    /// If the run cannot be done.
-    pub fn measure_retuned(
+    pub fn measure(
         &self,
-        tuning: &Tuning,
-        retuning: Option<&Retuning>,
-        seed: u64,
-    ) -> Result<RunFigures, ExperimentError> {
-        self.measure_extended(&Extensions::default(), tuning, retuning, seed)
-    }
-
-    /// As [`Experiment::measure_retuned`], with all keys of the scenario.
-    ///
-    /// # Errors
-    /// If the run cannot be done.
-    #[doc(hidden)]
-    pub fn measure_extended(
-        &self,
-        extensions: &Extensions,
         tuning: &Tuning,
         retuning: Option<&Retuning>,
         seed: u64,
     ) -> Result<RunFigures, ExperimentError> {
         let mut leaders = Leaders(Phases::new(self.scenario.replicas));
         let options = self.options(tuning, seed, Keep::Nothing);
-        let (run, _) = run_extended(&self.scenario, extensions, &options, retuning, &mut leaders)?;
+        let run = run_observed(&self.scenario, &options, retuning, &mut leaders)?;
         let (evidence, _) = RunMeasurements::of_virtual(run);
         let outcome = self.judge(evidence);
         let (_, leaderless) = leaders.0.finish(outcome.conclusion.ended_at);
         Ok(figures(&outcome, leaderless))
-    }
-
-    /// As [`Experiment::run`], once for each of the experiment's seeds.
-    ///
-    /// # Errors
-    /// As [`Experiment::run`].
-    pub fn run_all(&self, tuning: &Tuning) -> Result<Vec<Rerun>, ExperimentError> {
-        self.seeds.par_iter().map(|seed| self.run(tuning, *seed)).collect()
     }
 
     /// How a run of this experiment is done.
@@ -206,10 +158,7 @@ impl Sink for Leaders {
     }
 }
 
-impl Observer for Leaders {
-    fn join(&mut self, _: &Replica) {}
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
-}
+impl Observer for Leaders {}
 
 /// One rerun.
 #[derive(Clone, Debug)]
@@ -231,13 +180,6 @@ pub struct Examined {
     pub figures: RunFigures,
     /// What the clients saw.
     pub requests: Vec<ClientRequest>,
-}
-
-impl Rerun {
-    /// Whether it passed all checks that a replica can pass.
-    pub fn passed(&self) -> bool {
-        self.failed.is_empty()
-    }
 }
 
 #[cfg(test)]
@@ -280,7 +222,7 @@ mod tests {
             let (precise, seeds) = (false, vec![3]);
             let experiment = Experiment { scenario, tuning: tuning.clone(), precise, seeds };
             let whole = experiment.run(&tuning, 3).unwrap();
-            let cheap = experiment.measure(&tuning, 3).unwrap();
+            let cheap = experiment.measure(&tuning, None, 3).unwrap();
             let run = &whole.report.run;
             let said = [run.messages, run.puts, run.leaderless_us, whole.failed.len() as u64];
             let measured = [cheap.messages, cheap.puts, cheap.leaderless_us, cheap.failed_checks];

@@ -7,9 +7,9 @@ use laconic_raft::tuning::Control;
 use laconic_raft::{Member, Micros};
 use laconic_records::Record;
 use laconic_records::archive::RecordFileError;
-use laconic_sim::virtual_time::{Keep, Retuning, run_extended};
+use laconic_sim::virtual_time::{Keep, Retuning, run_observed};
 
-use super::experiment::{Experiment, ExperimentError, ExtendedExperiment, Rerun};
+use super::experiment::{Experiment, ExperimentError, Rerun};
 
 /// Both runs.
 #[derive(Clone, Debug)]
@@ -55,28 +55,15 @@ pub fn fork(
     retuning: &Retuning,
     kept: impl Iterator<Item = Record>,
 ) -> Result<Forked, ForkError> {
-    fork_extended(&experiment.clone().into(), seed, retuning, kept)
-}
-
-/// Like [`fork`], with all keys of the scenario.
-///
-/// # Errors
-/// As [`fork`].
-pub fn fork_extended(
-    ExtendedExperiment { experiment, extensions }: &ExtendedExperiment,
-    seed: u64,
-    retuning: &Retuning,
-    kept: impl Iterator<Item = Record>,
-) -> Result<Forked, ForkError> {
     let Experiment { scenario, tuning, .. } = experiment;
     let options = experiment.options(tuning, seed, Keep::Memory);
-    let (without, _) = run_extended(scenario, extensions, &options, None, &mut ())?;
+    let without = run_observed(scenario, &options, None, &mut ())?;
     check_same(kept, &without.records, retuning.at)?;
 
     // Even a retuning that changes nothing costs each replica a turn, so skip it.
     let is_same = retuning.tuning == *tuning && tuning.control == Control::Static;
     let retuning = (!is_same).then_some(retuning);
-    let (with, _) = run_extended(scenario, extensions, &options, retuning, &mut ())?;
+    let with = run_observed(scenario, &options, retuning, &mut ())?;
     Ok(Forked {
         without: experiment.analyse(tuning, without)?,
         with: experiment.analyse(tuning, with)?,
@@ -121,7 +108,7 @@ mod tests {
     use laconic_raft::{Event, Tuning};
     use laconic_records::Fact;
     use laconic_sim::scenario::Scenario;
-    use laconic_sim::virtual_time::{run, run_retuned};
+    use laconic_sim::virtual_time::{run, run_observed};
 
     fn experiment() -> Experiment {
         let tuning = tuning_file::load("fast").unwrap().tuning;
@@ -133,7 +120,7 @@ mod tests {
         let options = experiment.options(&experiment.tuning, 4, Keep::Memory);
         let done = match retuning {
             None => run(&experiment.scenario, &options),
-            Some(retuning) => run_retuned(&experiment.scenario, &options, retuning),
+            Some(retuning) => run_observed(&experiment.scenario, &options, Some(retuning), &mut ()),
         };
         done.unwrap().records
     }

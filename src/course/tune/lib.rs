@@ -1,4 +1,4 @@
-//! Tuning by experiment in virtual time: verify findings, compare profiles, and search for better
+//! Tuning by experiment in virtual time: measure findings, compare profiles, and search for better
 //! ones.
 //!
 //! # How to read it
@@ -6,7 +6,6 @@
 //! - `experiment`: reruns a scenario; `figures`: the objectives and their weights;
 //! - `judge`: measures settings and their price, for every command that advises or compares;
 //! - `advice`: the advice and the curves of a report; `pick`: the judge's say on a search;
-//! - `verify`: compares each finding's estimate with reruns, for the library;
 //! - `compare`: profiles side by side;
 //! - `fork`: a kept run once more, with other knobs from a moment on;
 //! - `knobs`: the search space; `design`: chooses points in it; `select`: ranks trials; `search`:
@@ -32,23 +31,18 @@ mod profile;
 mod profile_lines;
 mod search;
 mod select;
-mod verify;
 
 pub use advice::{
     AcceptedPrice, Advice, Choice, Curve, Detail, advise, advised_profile, curves, first_screen,
     measure_findings, propose_findings, rebuilt_scenario, verification,
 };
-pub use compare::{
-    ComparedProfile, ComparedRow, Comparison, compare, compare_extended, side_by_side,
-};
+pub use compare::{ComparedProfile, ComparedRow, Comparison, compare, side_by_side};
 pub use error::TuneError;
-pub use experiment::{Examined, Experiment, ExperimentError, ExtendedExperiment, Rerun};
+pub use experiment::{Examined, Experiment, ExperimentError, Rerun};
 pub use figures::{Figures, OBJECTIVES, Objective, Quantiles, RunFigures, Weights};
 pub use files::{document, files_of_a_search, gather, leave_finalists, write_front};
-pub use fork::{ForkError, Forked, fork, fork_extended};
+pub use fork::{ForkError, Forked, fork};
 pub use found::{Finalist, Floors, Found, FrontMember, Verdict, conclude, finalists};
-#[doc(hidden)]
-pub use journal::SearchJournal as Journal;
 pub use journal::{JOURNAL, SearchJournal};
 pub use judge::{
     Harm, Judge, Measure, Price, Scorecard, USUAL_SEEDS, scorecard_table, thorough_seeds,
@@ -59,4 +53,3 @@ pub use pick::pick;
 pub use profile::profile_text;
 pub use profile_lines::budget_table;
 pub use search::{Progress, Runner, SEEDS, Search, SearchObserver, Trial};
-pub use verify::verify;

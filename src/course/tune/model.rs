@@ -5,7 +5,6 @@ use laconic_budget::report::{BudgetReport, Model, ModelRow};
 use laconic_model::tuning_file;
 use laconic_raft::{Cause, Micros, Tuning};
 use laconic_records::{ClientRequest, Fact, Record, Sink};
-use laconic_replica::Replica;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{Keep, Observer, run_given};
 
@@ -34,10 +33,7 @@ impl Sink for Counted {
     }
 }
 
-impl Observer for Counted {
-    fn join(&mut self, _: &Replica) {}
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
-}
+impl Observer for Counted {}
 
 /// The knobs that imitate etcd, with the observed timers of `seen`.
 fn knobs(seen: &Tuning) -> Result<Tuning, ExperimentError> {

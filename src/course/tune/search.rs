@@ -285,7 +285,8 @@ impl<'a> Runner<'a> {
                 let (done, planned) = (self.journal.runs_done(), self.planned);
                 return Err(TuneError::Interrupted { done, planned: planned.max(done) });
             }
-            let figures = self.experiments[key.scenario].measure(tunings[*place], key.seed)?;
+            let figures =
+                self.experiments[key.scenario].measure(tunings[*place], None, key.seed)?;
             self.journal.keep(*key, figures)?;
             self.report_progress(done.fetch_add(1, Ordering::Relaxed) + 1);
             Ok(())

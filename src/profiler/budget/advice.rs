@@ -5,9 +5,9 @@ use laconic_util::words::{counted, failed_check, number, percent, time};
 
 use super::findings::price;
 use super::foreign;
-use super::measured::{self, changes, is_measured};
 use super::report::{
-    BudgetReport, Finding, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
+    BudgetReport, Change, Finding, FindingVerdict, Recommendation, Spread, Verification,
+    VerifiedRow,
 };
 
 /// Why the savings of several findings cannot be added.
@@ -31,7 +31,7 @@ pub(super) fn findings_with(
 /// Whether several changes are suggested, and no rerun has measured them together.
 pub(super) fn savings_overlap(report: &BudgetReport) -> bool {
     let with_change = report.findings.iter().filter(|finding| !finding.changes.is_empty());
-    with_change.filter(|finding| !is_measured(finding)).count() > 1 && report.verification.is_none()
+    with_change.filter(|it| it.measured.is_none()).count() > 1 && report.verification.is_none()
 }
 
 /// What a finding has seen, and what to do about it.
@@ -49,18 +49,25 @@ pub(super) fn sentences(report: &BudgetReport, finding: &Finding) -> Vec<String>
 
 /// A finding's change, its expected saving, and its price.
 pub(super) fn expected_effect(report: &BudgetReport, finding: &Finding) -> String {
-    let changes = changes(&finding.changes);
+    let changes = Change::list(&finding.changes);
     let saving = number(finding.expected_saving, 0);
     let share = percent(finding.expected_saving / report.run.messages.max(1) as f64);
 
-    if !is_measured(finding) {
+    let Some(measured) = &finding.measured else {
         let price = price(finding);
         return format!(
             "Change {changes} to save an estimated {saving} messages ({share}). {price}"
         );
+    };
+
+    let mut price = String::new();
+    if !measured.prices.is_empty() {
+        price += &format!(" Price: {}.", measured.prices.join(", "));
     }
-    let price = measured::price(finding);
-    if measured::repairs(finding) {
+    if finding.changes.iter().any(|change| change.to == "lease") {
+        price += " Reads then rely on bounded clock drift.";
+    }
+    if measured.repairs {
         return format!("On its own, {changes} makes the run pass.{price}");
     }
     format!("On its own, {changes} saves a measured {saving} messages ({share}).{price}")
@@ -119,7 +126,7 @@ pub(super) fn verification(report: &BudgetReport) -> Vec<Block> {
     let failing = rows.iter().filter(|row| !row.failed_checks.is_empty());
     let fails = |row: &VerifiedRow| format!("{} fails: {}.", row.name, failures(row));
     blocks.extend(failing.map(fails).map(Block::Paragraph));
-    let turned = rows.iter().map(|row| format!("{}: {}", row.name, changes(&row.changes)));
+    let turned = rows.iter().map(|row| format!("{}: {}", row.name, Change::list(&row.changes)));
     blocks.push(Block::List(turned.collect()));
     let nothing = report.findings.iter().filter(|finding| finding.changes.is_empty()).count();
     blocks.push(Block::Paragraph(format!("The other {nothing} findings expect to save 0.")));
@@ -132,7 +139,7 @@ fn recommendation(verification: &Verification) -> String {
         return "Recommended: nothing. No change saves messages and passes as many runs."
             .to_owned();
     };
-    format!("Recommended: {}. {}", changes(&row.changes), measured_effect(verification, row))
+    format!("Recommended: {}. {}", Change::list(&row.changes), measured_effect(verification, row))
 }
 
 /// What the change in `row` has saved in the reruns, and what it has cost.

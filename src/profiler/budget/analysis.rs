@@ -94,7 +94,6 @@ impl Analysis {
     }
 
     /// Adds the run's `faults` that leave no record, in order of time.
-    #[doc(hidden)]
     pub fn with_faults(self, faults: &[AppliedFault]) -> Analysis {
         Analysis { coming: faults.iter().rev().map(event_of).collect(), ..self }
     }

@@ -24,6 +24,8 @@ pub struct Difference {
     /// Messages per commit, messages per read, idle messages per second, latency, and the time
     /// without a leader, of both runs.
     pub figures: Vec<DifferenceRow>,
+    /// The settings that differ, by name. It is empty unless both runs are of Laconic's replicas.
+    pub settings: Vec<SettingChange>,
 }
 
 /// One number in both runs.
@@ -83,7 +85,14 @@ pub fn diff(before: &BudgetReport, after: &BudgetReport) -> Difference {
     let leaderless = |report: &BudgetReport| leaderless_us(&report.run).map(|us| us as f64);
     figures.push(row("Without a leader, µs", leaderless(before), leaderless(after)));
     let words = words(before, after, &causes, &figures);
-    Difference { schema: SCHEMA, forked_at_us: None, words, causes, figures }
+    Difference {
+        schema: SCHEMA,
+        forked_at_us: None,
+        words,
+        causes,
+        figures,
+        settings: changed_settings([before, after]),
+    }
 }
 
 fn row(name: &str, before: Option<f64>, after: Option<f64>) -> DifferenceRow {
@@ -216,7 +225,7 @@ impl SettingChange {
 }
 
 /// The settings that differ between two runs of Laconic's replicas, by name.
-pub fn changed_settings(reports: &[BudgetReport; 2]) -> Vec<SettingChange> {
+fn changed_settings(reports: [&BudgetReport; 2]) -> Vec<SettingChange> {
     if reports.iter().any(|report| report.program.is_some()) {
         return Vec::new();
     }
@@ -227,7 +236,7 @@ pub fn changed_settings(reports: &[BudgetReport; 2]) -> Vec<SettingChange> {
         own.map_or(&listed.course, |it| &it.run).clone()
     };
     let change = |listed: &ChangedKnob| {
-        let [before, after] = reports.each_ref().map(|report| value_in(report, listed));
+        let [before, after] = reports.map(|report| value_in(report, listed));
         SettingChange { setting: listed.knob.clone(), before, after }
     };
     let mut all = Vec::from_iter(reports.iter().flat_map(|it| &it.run.knobs).map(change));

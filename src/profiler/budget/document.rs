@@ -10,7 +10,6 @@ use laconic_util::words::{
 use super::advice::{OVERLAP, expected_effect, findings, savings_overlap, sentences, verification};
 use super::external::{self, is_external};
 use super::foreign;
-use super::measured;
 use super::report::{
     Accounting, BudgetReport, ChangedKnob, Figure, FindingVerdict, Reference, RunSummary,
     RunVerdict,
@@ -247,7 +246,7 @@ pub(super) fn next_step(report: &BudgetReport) -> Option<String> {
         Some(foreign::advice(report, program))
     } else if external::has_gaps(&report.run) {
         Some("advice needs all records".to_owned())
-    } else if report.findings.iter().any(measured::is_measured) {
+    } else if report.findings.iter().any(|finding| finding.measured.is_some()) {
         None
     } else {
         let savings = report.findings.iter().map(|finding| finding.expected_saving);

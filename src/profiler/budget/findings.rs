@@ -243,5 +243,6 @@ pub fn exceeded(limits: &[LimitRow]) -> Finding {
         advice: None,
         expected_saving: 0.0,
         too_quiet: false,
+        measured: None,
     }
 }

@@ -72,6 +72,7 @@ fn finding(symptom: &Symptom) -> Finding {
         advice: None,
         expected_saving: *saving as f64,
         too_quiet: false,
+        measured: None,
     }
 }
 

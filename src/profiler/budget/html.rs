@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
 use super::charts::{self, Chart, chart};
-use super::diff::{Difference, changed_settings, table_of_settings};
+use super::diff::{Difference, table_of_settings};
 use super::document::{
     is_simulated_here, judged, knobs, lost_credit, next_step, opening, partial, parts, setup,
     spent, title, verdict,
@@ -125,7 +125,7 @@ fn page(
 /// The first screen of a difference, and its tables.
 fn above_both(reports: &[BudgetReport; 2], difference: &Difference) -> String {
     let mut blocks = difference.document();
-    blocks.extend(table_of_settings(&changed_settings(reports)));
+    blocks.extend(table_of_settings(&difference.settings));
     overview::of_difference(reports, difference).html() + &section("changes", &elements(&blocks))
 }
 

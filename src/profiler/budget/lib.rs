@@ -22,7 +22,7 @@
 //!   differs if another simulator has started them;
 //! - `figures`: the published figures beside their floors, and the tables; `findings`: what could
 //!   be saved, and by which knob; `space_time`: messages one by one;
-//! - [`measured`]: what reruns have shown of a finding; [`outages`]: pauses, and the cause of each
+//! - [`outages`]: pauses, and the cause of each
 //!   election; `excerpt`: which messages of a long run are drawn;
 //! - [`report`]: the report, as types and as JSON; `diff`: what changed between two reports;
 //! - `document`, `advice`, `tables`, `terms`: a report as headings, sentences and tables;
@@ -59,7 +59,6 @@ mod leaderships;
 mod ledger;
 mod markdown;
 mod markup;
-pub mod measured;
 mod message;
 pub mod outages;
 pub mod overview;
@@ -79,16 +78,15 @@ pub use charts::{
     Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, bar_chart, chart, drawing,
     names as chart_names, scale, spreads, waterfall,
 };
-pub use diff::{
-    Difference, DifferenceRow, SettingChange, changed_settings, diff, table_of_settings,
-};
+pub use diff::{Difference, DifferenceRow, SettingChange, diff, table_of_settings};
 pub use document::{document, summary};
+pub use findings::subject;
 pub use html::{html, html_of_difference};
 pub use knobs::written;
 pub use knobs::{apply, turn};
 pub use markdown::markdown;
 pub use markup::escaped;
-pub use page::{elements, page, page_with_first_screen};
+pub use page::{elements, page};
 pub use phases::Phases;
 pub use report::BudgetReport;
 pub use throughput::answers_per_second;

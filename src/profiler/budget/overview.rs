@@ -4,7 +4,7 @@
 use laconic_util::words::{capital, counted, failed_check, limit, number, percent, spaced, time};
 
 use super::charts::waterfall::{Step, StepGroup, Total, Waterfall};
-use super::diff::{Difference, caveat, changed_settings};
+use super::diff::{Difference, SettingChange, caveat};
 use super::document::{CONDITION, floor_means, latency_name, lost_credit, next_step, verdict};
 use super::external::leaderless_us;
 use super::first_screen::{BigFigure, FirstScreen, PriceTile, Tone};
@@ -134,9 +134,9 @@ pub fn of_difference(reports: &[BudgetReport; 2], difference: &Difference) -> Fi
     };
     let prices = Vec::from_iter(waits(before).into_iter().zip(waits(after)).filter_map(tile));
 
-    let (verdict, tone) = verdict_on_difference(reports, &prices);
-    let mut notes = vec![settings_in_words(reports)];
-    notes.extend(caveat(&changed_settings(reports)).map(str::to_owned));
+    let (verdict, tone) = verdict_on_difference(reports, &difference.settings, &prices);
+    let mut notes = vec![settings_in_words(&difference.settings)];
+    notes.extend(caveat(&difference.settings).map(str::to_owned));
     notes.extend(difference.words.iter().filter(|it| it.starts_with("The runs differ")).cloned());
     FirstScreen {
         verdict,
@@ -149,7 +149,11 @@ pub fn of_difference(reports: &[BudgetReport; 2], difference: &Difference) -> Fi
     }
 }
 
-fn verdict_on_difference(reports: &[BudgetReport; 2], prices: &[PriceTile]) -> (String, Tone) {
+fn verdict_on_difference(
+    reports: &[BudgetReport; 2],
+    settings: &[SettingChange],
+    prices: &[PriceTile],
+) -> (String, Tone) {
     let [old, new] = reports.each_ref().map(|report| report.run.messages as f64);
     let share = percent((new - old).abs() / old.max(1.0));
     let change = match new.total_cmp(&old) {
@@ -171,7 +175,7 @@ fn verdict_on_difference(reports: &[BudgetReport; 2], prices: &[PriceTile]) -> (
             let after = after.as_deref().unwrap_or_default();
             (format!("{change}, but the {title} rises from {before} to {after}."), Tone::Fair)
         }
-        _ if caveat(&changed_settings(reports)).is_some() => {
+        _ if caveat(settings).is_some() => {
             let verdict = "at no cost in latency; its price in failover is not measured";
             (format!("{change}, {verdict}."), Tone::Neutral)
         }
@@ -182,8 +186,7 @@ fn verdict_on_difference(reports: &[BudgetReport; 2], prices: &[PriceTile]) -> (
     }
 }
 
-fn settings_in_words(reports: &[BudgetReport; 2]) -> String {
-    let changes = changed_settings(reports);
+fn settings_in_words(changes: &[SettingChange]) -> String {
     let listed = changes.iter().take(MAX_SETTINGS);
     let listed = listed.map(|it| format!("`{}` {} → {}", it.setting, it.shown()[0], it.shown()[1]));
     let listed = Vec::from_iter(listed).join(", ");

@@ -4,7 +4,6 @@
 use laconic_util::blocks::{Block, Table};
 
 use super::charts::{self, Chart};
-use super::first_screen::FirstScreen;
 use super::markup::escaped;
 
 const STYLE: &str = include_str!("assets/page.css");
@@ -25,20 +24,6 @@ const HEAD: &str = "<!doctype html>
 
 /// One HTML file with these charts first and these blocks below them.
 pub fn page(title: &str, charts: &[Chart], blocks: &[Block]) -> String {
-    page_below(title, "", charts, blocks)
-}
-
-/// Like [`page`], but the page begins with `first`.
-pub fn page_with_first_screen(
-    title: &str,
-    first: &FirstScreen,
-    charts: &[Chart],
-    blocks: &[Block],
-) -> String {
-    page_below(title, &first.html(), charts, blocks)
-}
-
-fn page_below(title: &str, top: &str, charts: &[Chart], blocks: &[Block]) -> String {
     let colours = charts::colours();
     let heading = escaped(title);
     let charts: String = charts.iter().map(section_of_chart).collect();
@@ -48,7 +33,7 @@ fn page_below(title: &str, top: &str, charts: &[Chart], blocks: &[Block]) -> Str
     let style = [colours.as_str(), STYLE, charts::STYLE].concat();
     HEAD.replace("{{title}}", &heading).replace("{{style}}", &style)
         + &format!("<header><div><h1>{heading}</h1></div></header>\n")
-        + &format!("<main>\n{top}{charts}{blocks}</main>\n</body>\n</html>\n")
+        + &format!("<main>\n{charts}{blocks}</main>\n</body>\n</html>\n")
 }
 
 /// The blocks as elements, one after the other.

@@ -11,14 +11,13 @@ pub use laconic_model::limits::LimitRow;
 use laconic_model::limits::Spent;
 pub use laconic_model::run_info::{ChangedKnob, RunVerdict};
 use laconic_records::archive::Program;
-use laconic_records::under_both;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use serde_json::Value;
 
 pub use change::Change;
 pub use message_row::MessageRow;
 pub use model::{Model, ModelRow};
-pub use rerun::{FailedCheck, Recommendation, Spread, Verification, VerifiedRow};
+pub use rerun::{FailedCheck, Measured, Recommendation, Spread, Verification, VerifiedRow};
 
 /// Version of the schema. It rises when a field changes its meaning or is removed.
 pub const SCHEMA: u32 = 4;
@@ -181,7 +180,6 @@ pub struct Reference {
     /// Messages in the whole run.
     pub messages: f64,
     /// Messages for each committed put; none without puts.
-    #[serde(flatten, serialize_with = "per_put_json")]
     pub per_put: Option<f64>,
     /// The run's messages divided by these; none if these are 0.
     pub ratio: Option<f64>,
@@ -201,7 +199,6 @@ pub struct TableRow {
     /// How they serve the cause: `own`, `relay`, `ack` or `reject`.
     pub form: &'static str,
     /// The cause that they are charged to. An answer is charged to the cause of what it answers.
-    #[serde(flatten, serialize_with = "cause_json")]
     pub cause: &'static str,
     /// Number of messages.
     pub count: u64,
@@ -210,16 +207,7 @@ pub struct TableRow {
     /// Their share of all messages, 0 to 1.
     pub share: f64,
     /// Messages for each committed put; none without puts.
-    #[serde(flatten, serialize_with = "per_put_json")]
     pub per_put: Option<f64>,
-}
-
-fn cause_json<S: Serializer>(cause: &str, serializer: S) -> Result<S::Ok, S::Error> {
-    under_both(["cause", "charged_to"], cause, serializer)
-}
-
-fn per_put_json<S: Serializer>(number: &Option<f64>, serializer: S) -> Result<S::Ok, S::Error> {
-    under_both(["per_put", "a_put"], number, serializer)
 }
 
 /// The balance: sent = counted + unread + lost.
@@ -434,11 +422,14 @@ pub struct Finding {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
     /// Messages that this change alone is expected to save in this run; 0 if nothing can be saved.
-    /// It is measured if `numbers` has `reruns`, and otherwise an estimate.
+    /// It is an estimate unless there is `measured`, and `numbers` then has `reruns`.
     pub expected_saving: f64,
     /// Whether the run would then send fewer messages than the course's simulator demands, and so
     /// fail.
     pub too_quiet: bool,
+    /// What reruns have shown of the change, if they have confirmed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub measured: Option<Measured>,
 }
 
 /// A number behind a finding.
@@ -484,7 +475,6 @@ pub fn spent(figures: &[Figure], latency: &[LatencyRow], leaderless_us: u64) -> 
 
 impl BudgetReport {
     /// The proven minimum of messages, at the run's batch wait and timers.
-    #[doc(hidden)]
     pub fn minimum(&self) -> Option<f64> {
         self.references.iter().find(|it| it.name == "floor_wait").map(|it| it.messages)
     }

@@ -41,9 +41,6 @@ pub struct SeenMessage {
     pub ended_at: Option<Micros>,
 }
 
-#[doc(hidden)]
-pub type Message = SeenMessage;
-
 impl SeenMessage {
     /// A message with only a time, a sender and a receiver.
     pub const fn new(at: Micros, from: Member, to: Member) -> SeenMessage {

@@ -35,9 +35,6 @@ pub struct LogExporter {
     triggers: Vec<Trigger<Handled>>,
 }
 
-#[doc(hidden)]
-pub type Observer = LogExporter;
-
 impl LogExporter {
     /// For a run of `replicas` replicas.
     pub fn new(replicas: usize) -> LogExporter {

@@ -217,7 +217,6 @@ impl RunInfo {
     }
 
     /// The command line that repeats the run, without its profile.
-    #[doc(hidden)]
     pub fn command_without_profile(&self) -> String {
         let scenario = self.scenario_argument();
         let mut command = format!("laconic sim {} --seed {}", shell_word(&scenario), self.seed);

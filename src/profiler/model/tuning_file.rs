@@ -130,12 +130,6 @@ pub fn parse(file: &str, text: &str) -> Result<Profile, TuningFileError> {
     Layers::of(Text::of(file, text))?.profile()
 }
 
-/// The name or path of the base of the profile `text`; `None` if it has none, or is not TOML.
-pub fn base_of(text: &str) -> Option<String> {
-    let table = DeTable::parse(text).ok()?;
-    table.get_ref().get(BASE).and_then(|base| base.get_ref().as_str()).map(str::to_owned)
-}
-
 /// A file's name and its content.
 #[derive(Clone)]
 struct Text {

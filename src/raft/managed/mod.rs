@@ -4,6 +4,9 @@
 //!
 //! Such a member never sends a compacted entry. A follower that needs such an entry gets the
 //! caller's snapshot. Its cluster may have a single voter, and ranks that no member uses.
+//!
+//! The methods that only Laconic's store can use are `doc(hidden)`, so that the page of `Raft`
+//! shows what a user of the core needs.
 
 mod early_commit;
 

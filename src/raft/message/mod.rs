@@ -12,9 +12,6 @@ use strum::{EnumString, IntoStaticStr, VariantArray};
 
 use crate::types::{Entry, Index, Member, MemberSet, Micros, Round, Term};
 pub use pre_vote_kind::PreVoteKind;
-// `Question` is the released name of `PreVoteKind`.
-#[doc(hidden)]
-pub use pre_vote_kind::PreVoteKind as Question;
 pub use route::{MAX_HOPS, Route};
 
 /// The reason for a message. Replies and relays inherit the cause of the original message.

@@ -70,8 +70,7 @@ impl PreVoteKind {
 }
 
 /// A follower's report that its log has lost entries, so that the leader must forget the follower's
-/// acknowledgements (rule R67). This is not a [`PreVoteKind`], because that type is released and
-/// must not get new variants.
+/// acknowledgements (rule R67).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LossReport {
     /// The incarnation (numbered start) in which the sender joined the cluster with its present

@@ -96,7 +96,8 @@ pub fn load(directory: &Path) -> (Vec<Observation>, Vec<String>) {
 }
 
 fn read(path: &Path) -> Result<Observation, String> {
-    let text = text_file::read(path).map_err(|error| error.to_string())?;
+    let text =
+        text_file::read_up_to(path, text_file::MAX_SAVED_MB).map_err(|error| error.to_string())?;
     let observation: Observation = serde_json::from_str(&text).map_err(|it| it.to_string())?;
     // Every field has a default, so any JSON object would parse. Require at least the cluster's ID.
     if observation.cluster.is_empty() {

@@ -320,19 +320,16 @@ impl RebuiltLog {
 
 impl<F: Files> Store<F> {
     /// The position that the log must reach, while it lacks entries.
-    #[doc(hidden)]
     pub fn lost_through(&self) -> Option<Position> {
         self.extension?.lost_through
     }
 
     /// Sets the position that the log must reach to recover. The next write stores it.
-    #[doc(hidden)]
     pub const fn set_lost_through(&mut self, lost_through: Option<Position>) {
         self.extension = Some(Extension { lost_through });
     }
 
     /// The entries that the log has lost, with the fragments that its repair has saved.
-    #[doc(hidden)]
     pub fn read_loss(&mut self) -> Option<Loss> {
         let through = self.lost_through()?;
         Some(Loss { through, fragments: read_fragments(&mut self.files, self.header.id) })

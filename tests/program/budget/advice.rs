@@ -63,7 +63,7 @@ fn slow_the_advice_widens_a_lease_margin_that_the_clocks_exceed() {
     assert!(report.contains("which every Raft has: no change"), "{report}");
 
     let path = case.workdir.path().join("mine.toml");
-    let tuning = laconic::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
+    let tuning = laconic_model::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
     let margin = tuning.lease_margin_us as f64 / tuning.promise_us as f64;
     assert!(margin > 1.0 - 0.85 / 1.15, "{}", case.read("mine.toml"));
 }
@@ -78,7 +78,7 @@ fn slow_without_advice_the_saved_profile_has_the_runs_settings_and_limits() {
     let saved = workdir.run("budget run --format json --save-profile same.toml --seeds 2");
     assert!(saved.err.contains("same.toml, with unchanged settings"), "{saved:?}");
     serde_json::from_str::<Value>(&saved.out).expect("only the report is on stdout");
-    let load = |name| laconic::tuning_file::load(workdir.path().join(name).to_str().unwrap());
+    let load = |name| laconic_model::tuning_file::load(workdir.path().join(name).to_str().unwrap());
     assert_eq!(load("same.toml").unwrap(), load("own.toml").unwrap());
 }
 

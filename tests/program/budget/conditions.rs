@@ -42,7 +42,9 @@ fn a_comparison_shows_that_a_quiet_cluster_overlooks_a_silent_leader() {
     let flags = "--scenario simple-2 --set requests=20 --repeat 1 --set quiet=true --json";
     let compared = case.json(&format!("compare profiles course course {flags}"));
     let figures = &compared["variants"][0]["figures"];
-    assert!(figures["silent_failover_us"].as_f64().unwrap() > 10e6, "{figures}");
+    assert!(figures["silent_failover_us"].is_null(), "{figures}");
+    let note = "In 20 of 20 reruns, no leader followed a silent one.";
+    assert_eq!(compared["variants"][0]["notes"][0], note);
     assert!(figures["failover_us"].as_f64().unwrap() < 1e6, "{figures}");
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use laconic::record::VERSION;
+use laconic_records::VERSION;
 
 fn laconic(words: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_laconic")).args(words).output().unwrap()

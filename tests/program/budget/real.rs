@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use laconic::raft::Micros;
-use laconic::sim::scenario::{Event, EventKind, Scenario};
+use laconic_raft::Micros;
+use laconic_sim::scenario::{Event, EventKind, Scenario};
 
 /// A run of eight seconds on five replicas.
 fn short(drops: f64, events: &[(EventKind, u64)]) -> Scenario {

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::read::GzDecoder;
-use laconic::archive::{FileHeader, RecordFile, RecordReader, datagram};
-use laconic::raft::{Cause, To, Why};
-use laconic::record::{Fact, SIMULATOR};
 use laconic_import::symptoms::SymptomKind;
+use laconic_raft::{Cause, To, Why};
+use laconic_records::archive::{FileHeader, RecordFile, RecordReader, datagram};
+use laconic_records::{Fact, SIMULATOR};
 use serde_json::{Value, json};
 
 use super::flaws::PROGRAMS;

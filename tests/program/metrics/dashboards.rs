@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use laconic::metrics::family::{FAMILIES, FamilyKind};
-use laconic::raft::Cause;
-use laconic_instruments::metrics::family::SERVED;
+use laconic_instruments::metrics::family::{FAMILIES, FamilyKind, SERVED};
+use laconic_raft::Cause;
 use serde_json::Value;
 
 use super::rules::{ALERTS, RECORDED, rules};

@@ -9,8 +9,8 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use laconic::metrics::exposition::samples;
-use laconic::metrics::family::{FAMILIES, Occurs};
+use laconic_instruments::metrics::exposition::samples;
+use laconic_instruments::metrics::family::{FAMILIES, Occurs};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use laconic::raft::Micros;
-use laconic::sim::real::{RealOptions, run};
-use laconic::sim::scenario::{Event, EventKind};
+use laconic_raft::Micros;
+use laconic_sim::real::{RealOptions, run};
+use laconic_sim::scenario::{Event, EventKind};
 use tempfile::TempDir;
 
 use super::dashboards::{Board, boards};

@@ -5,10 +5,10 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use laconic::raft::{Cause, Micros};
-use laconic::record::{Fact, Record};
-use laconic::sim::real::{RealOptions, RealRun, run};
-use laconic::sim::scenario::Scenario;
+use laconic_raft::{Cause, Micros};
+use laconic_records::{Fact, Record};
+use laconic_sim::real::{RealOptions, RealRun, run};
+use laconic_sim::scenario::Scenario;
 use serde_json::Value;
 use tempfile::TempDir;
 

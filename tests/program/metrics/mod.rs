@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use laconic::metrics::exposition::{Series, by_series};
-use laconic::metrics::family::{FAMILIES, FORMER, Family, FamilyKind, Occurs, REPLICA_LABEL};
-use laconic::raft::{Member, To, Why};
-use laconic::record::{Fact, Record};
-use laconic::sim::scenario::Scenario;
+use laconic_instruments::metrics::exposition::{Series, by_series};
+use laconic_instruments::metrics::family::{FAMILIES, Family, FamilyKind, Occurs, REPLICA_LABEL};
+use laconic_raft::{Member, To, Why};
+use laconic_records::{Fact, Record};
+use laconic_sim::scenario::Scenario;
 
 use crate::workdir::PATIENCE;
 
@@ -76,7 +76,7 @@ fn exposed(samples: &BTreeMap<Series, f64>, replica: Option<&str>) -> BTreeMap<P
 /// The family of a sample, by its name.
 fn family_of(sample: &str) -> &'static Family {
     let stem = ["_bucket", "_sum", "_count"].iter().find_map(|end| sample.strip_suffix(end));
-    let all = || FAMILIES.iter().chain(FORMER);
+    let all = || FAMILIES.iter();
     let named = |name| all().find(move |family| family.name == name);
     let histogram = stem.and_then(named).filter(|family| family.kind == FamilyKind::Histogram);
     histogram.or_else(|| named(sample)).unwrap_or_else(|| panic!("{sample}: not in the registry"))
@@ -95,7 +95,7 @@ fn assert_as_registered(text: &str) {
         let wanted = [&[REPLICA_LABEL], family.labels].concat();
         assert_eq!(labels, wanted, "{series:?}");
     }
-    for family in FAMILIES.iter().chain(FORMER) {
+    for family in FAMILIES.iter() {
         let name = family.name;
         let due = !matches!(family.occurs, Occurs::WithBudget | Occurs::WithDisk);
         assert!(!due || seen.contains(name), "{name} is missing");
@@ -160,9 +160,9 @@ fn get(address: &str, path: &str) -> Option<String> {
 fn short_scenario() -> Scenario {
     let mut scenario = Scenario::load("simple-2").unwrap();
     scenario.name = "short".into();
-    scenario.lifetime = laconic::raft::Micros::from_seconds(5);
-    scenario.start_wait = laconic::raft::Micros::from_seconds(2);
-    scenario.end_wait = laconic::raft::Micros::from_seconds(1);
+    scenario.lifetime = laconic_raft::Micros::from_seconds(5);
+    scenario.start_wait = laconic_raft::Micros::from_seconds(2);
+    scenario.end_wait = laconic_raft::Micros::from_seconds(1);
     scenario.requests = 60;
     scenario.tests.maximum_get_generation_fail_fraction = 1.0;
     scenario

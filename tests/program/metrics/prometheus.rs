@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use laconic::raft::Member;
-use laconic::record::{Fact, RequestId, request_id};
-use laconic::sim::real::{RealOptions, run};
+use laconic_raft::Member;
+use laconic_records::{Fact, RequestId, request_id};
+use laconic_sim::real::{RealOptions, run};
 use serde_json::Value;
 use tempfile::TempDir;
 

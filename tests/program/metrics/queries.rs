@@ -5,10 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use laconic::raft::Micros;
-use laconic::sim::real::{RealOptions, run};
-use laconic::sim::scenario::{Event, EventKind, Scenario};
 use laconic_instruments::metrics::family::SERVED;
+use laconic_raft::Micros;
+use laconic_sim::real::{RealOptions, run};
+use laconic_sim::scenario::{Event, EventKind, Scenario};
 use tempfile::TempDir;
 
 use super::dashboards::{Asked, Board, boards, is_of_server, names};

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use laconic::metrics::exposition::by_series;
-use laconic::raft::{Member, Micros};
-use laconic::sim::real::{RealOptions, RealRun, run};
-use laconic::sim::scenario::{Event, EventKind};
+use laconic_instruments::metrics::exposition::by_series;
+use laconic_instruments::metrics::family::SAVED_UPTIME;
+use laconic_raft::{Member, Micros};
+use laconic_sim::real::{RealOptions, RealRun, run};
+use laconic_sim::scenario::{Event, EventKind};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -54,7 +55,10 @@ fn scrape(discovery: &Path, over: impl Fn() -> bool) -> BTreeMap<String, String>
 }
 
 fn last_figures(out: &Path, member: Member) -> String {
-    std::fs::read_to_string(out.join(format!("{member}.prom"))).unwrap()
+    let text = std::fs::read_to_string(out.join(format!("{member}.prom"))).unwrap();
+    let (served, uptime) = text.split_once(SAVED_UPTIME).unwrap();
+    assert!(uptime.trim().parse::<f64>().unwrap() > 1.0, "{uptime}");
+    served.to_owned()
 }
 
 /// The figures match the records exactly, by kind, cause, peer and direction. With the balance,

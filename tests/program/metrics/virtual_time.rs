@@ -3,19 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic::budget::Limits;
-use laconic::interface::Address;
-use laconic::metrics::exposition::{Format, Series, by_series};
-use laconic::metrics::family::{FAMILIES, Family, FamilyKind, LEADERLESS, Occurs};
-use laconic::metrics::{EPOCH_SECONDS, MetricsSink, OpenMetrics};
-use laconic::raft::tuning::FanOut;
-use laconic::raft::{Member, Tuning};
-use laconic::record::{Fact, Record, Sink};
-use laconic::sim::delays::Delays;
-use laconic::sim::scenario::Scenario;
-use laconic::sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run, run_observed};
-use laconic::tuning_file;
-use laconic::wire::Membership;
+use laconic_instruments::metrics::exposition::{Format, Series, by_series};
+use laconic_instruments::metrics::family::{FAMILIES, Family, FamilyKind, LEADERLESS, Occurs};
+use laconic_instruments::metrics::{EPOCH_SECONDS, MetricsSink, OpenMetrics};
+use laconic_model::limits::Limits;
+use laconic_model::tuning_file;
+use laconic_raft::tuning::FanOut;
+use laconic_raft::{Member, Tuning};
+use laconic_records::{Address, Fact, Membership, Record, Sink};
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run, run_observed};
 
 use super::{counted_place, exposed, family_of, ledger};
 
@@ -24,19 +21,12 @@ fn tuning(profile: &str) -> Tuning {
 }
 
 fn options(seed: u64, tuning: Tuning) -> VirtualOptions {
-    VirtualOptions {
-        seed,
-        tuning,
-        precise: false,
-        through_codec: false,
-        delays: Delays::embedded(),
-        records: Keep::Memory,
-    }
+    VirtualOptions { tuning, records: Keep::Memory, ..crate::virtual_runs::options(seed) }
 }
 
 fn observed(scenario: &Scenario, options: &VirtualOptions) -> (VirtualRun, String) {
     let mut metrics = OpenMetrics::new(&scenario.name, Limits::default());
-    let run = run_observed(scenario, options, &mut metrics).unwrap();
+    let run = run_observed(scenario, options, None, &mut metrics).unwrap();
     (run, metrics.render())
 }
 
@@ -140,7 +130,7 @@ fn assert_totals(run: &VirtualRun, timed: &BTreeMap<Series, f64>) {
     let sent: u64 = run.fold.sent_by.iter().sum();
     assert_eq!(sum("laconic_messages_sent_total", ""), sent);
     let bytes = run.records.iter().map(|record| match record.fact {
-        Fact::Sent { to: laconic::raft::To::Everyone, bytes, .. } => {
+        Fact::Sent { to: laconic_raft::To::Everyone, bytes, .. } => {
             u64::from(bytes) * (run.balances.len() as u64 - 1)
         }
         Fact::Sent { bytes, .. } => bytes.into(),
@@ -277,7 +267,7 @@ fn a_received_message_has_the_cause_that_its_sender_recorded() {
             if let Fact::Received { from, number, kind, why, .. } = record.fact {
                 assert_eq!(sent.get(&(from, number)), Some(&(kind, why)), "{record:?}");
                 received += 1;
-                relays += u64::from(matches!(why, laconic::raft::Why::Relay(_)));
+                relays += u64::from(matches!(why, laconic_raft::Why::Relay(_)));
             }
         }
         assert!(received > 500, "{received}");
@@ -295,7 +285,7 @@ fn slow_a_stated_budget_is_exposed_in_base_units() {
         ..Limits::default()
     };
     let mut metrics = OpenMetrics::new("a \"b\"", limits);
-    run_observed(&scenario, &options(1, tuning("course")), &mut metrics).unwrap();
+    run_observed(&scenario, &options(1, tuning("course")), None, &mut metrics).unwrap();
     let text = metrics.render();
     for (limit, allowed) in [("messages_per_commit", "3.5"), ("p99_latency_seconds", "0.002")] {
         let labels = format!(r#"job="laconic",cluster="a \"b\"",replica="0000",limit="{limit}""#);

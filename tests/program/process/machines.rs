@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::process::Command;
 
-use laconic::archive::read_records;
+use laconic_records::archive::read_records;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

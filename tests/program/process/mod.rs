@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use laconic::archive::read_records;
-use laconic::interface::Address;
-use laconic::raft::Disposition;
-use laconic::record::{AnswerKind, Fact, Record};
-use laconic::recorder::read_box;
+use laconic_instruments::recorder::read_box;
+use laconic_raft::Disposition;
+use laconic_records::archive::read_records;
+use laconic_records::{Address, AnswerKind, Fact, Record};
 use laconic_util::udp::allow_long_datagrams;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

@@ -7,9 +7,7 @@ use laconic_raft::{MemberSet, Micros, Tuning};
 
 use crate::delays::Delays;
 use crate::scenario::{Event, EventKind, Fault, FaultKind, FaultTarget, Found, Scenario};
-use crate::virtual_time::{
-    Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_retuned_observed,
-};
+use crate::virtual_time::{Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_observed};
 
 /// What every run of a campaign needs, read once.
 #[derive(Clone, Debug)]
@@ -211,7 +209,7 @@ impl Case {
             delays: options.delays.clone(),
             records,
         };
-        run_retuned_observed(&self.scenario, &how, self.retuning.as_ref(), observer)
+        run_observed(&self.scenario, &how, self.retuning.as_ref(), observer)
             .unwrap_or_else(|_| unreachable!("a run that writes no file has no file that fails"))
     }
 }

@@ -73,8 +73,6 @@ impl Sink for MarkCollector {
 }
 
 impl Observer for MarkCollector {
-    fn join(&mut self, _: &Replica) {}
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
     fn acted(&mut self, now: Micros, _: Micros, replica: &Replica) {
         self.changes.acted(now, replica.raft());
     }

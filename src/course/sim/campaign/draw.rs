@@ -95,6 +95,7 @@ fn scenario(random: &mut RandomStream, seed: u64, replicas: usize, tuning: &Tuni
             maximum_appends_batched_fraction: 1.0,
         },
         shared_keys: !one_in(random, 4),
+        clients: None,
         burst: among(random, &[0, 0, 1, 1, 4, 16, 60]),
         value_bytes,
         network: Network { faults: faults(random, replicas), ..Network::default() },

@@ -18,7 +18,6 @@ mod draw_knobs;
 mod draw_troubles;
 pub mod driver;
 pub mod judge;
-pub mod library;
 mod members;
 pub mod shrink;
 pub mod story;

@@ -111,7 +111,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub fn new(scenario: &Scenario, is_closed_loop: bool, seed: u64) -> Clients {
+    pub fn new(scenario: &Scenario, seed: u64) -> Clients {
         let client = |number| Client {
             leader: None,
             acknowledged: Vec::new(),
@@ -128,7 +128,7 @@ impl Clients {
             kind_random: RandomStream::new(seed, "gets", 0),
             client_random: RandomStream::new(seed, "clients", 0),
             shared: scenario.shared_keys.then(shared),
-            overlaps: scenario.shared_keys || is_closed_loop,
+            overlaps: scenario.shared_keys || scenario.clients.is_some(),
             value_bytes: scenario.value_bytes,
             length_random: RandomStream::new(seed, "lengths of values", 0),
             first_mid: scramble(seed),

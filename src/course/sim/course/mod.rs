@@ -35,7 +35,7 @@ mod tests;
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::{Address, OperationKind};
 
-use crate::scenario::{Extensions, Scenario};
+use crate::scenario::Scenario;
 use clients::{Answered, Clients, Outgoing};
 use faults::Cluster;
 use incoming::{Content, Incoming, Incorrect, Unreadable, address_of, client_at, replica_at};
@@ -65,16 +65,11 @@ impl Course {
     /// A run that has not begun. Its random numbers are drawn from `seed`. Replicas have the IDs
     /// from `0000` upwards, so a member's rank is its ID.
     pub fn new(scenario: &Scenario, seed: u64) -> Course {
-        Course::extended(scenario, &Extensions::default(), seed)
-    }
-
-    /// Like [`Course::new`], with all keys of the scenario.
-    pub(crate) fn extended(scenario: &Scenario, extensions: &Extensions, seed: u64) -> Course {
         Course {
             scenario: scenario.clone(),
             seed,
-            schedule: Schedule::new(scenario, extensions.clients),
-            clients: Clients::new(scenario, extensions.clients.is_some(), seed),
+            schedule: Schedule::new(scenario),
+            clients: Clients::new(scenario, seed),
             cluster: Cluster::new(scenario, seed),
             incidents: Vec::new(),
         }

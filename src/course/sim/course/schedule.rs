@@ -38,7 +38,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    pub fn new(scenario: &Scenario, clients: Option<u64>) -> Schedule {
+    pub fn new(scenario: &Scenario) -> Schedule {
         let mut events = scenario.events.clone();
         events.sort_by_key(|event| event.at);
         Schedule {
@@ -51,7 +51,7 @@ impl Schedule {
             },
             next_request: 0,
             given: None,
-            closed_loop: clients.map(|clients| ClosedLoop::new(clients, scenario.start_wait)),
+            closed_loop: scenario.clients.map(|count| ClosedLoop::new(count, scenario.start_wait)),
             events,
             next_event: 0,
         }

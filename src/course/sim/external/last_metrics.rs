@@ -7,7 +7,7 @@ use std::path::Path;
 
 use laconic_instruments::metrics::exposition::{Series, by_series};
 use laconic_instruments::metrics::family::{
-    BUDGET_ALLOWED, BUILD_INFO, FORMER_UPTIME, Family, MESSAGES_SENT, REPLICAS, TUNING,
+    BUDGET_ALLOWED, BUILD_INFO, Family, MESSAGES_SENT, REPLICAS, SAVED_UPTIME, TUNING,
     TUNING_CHOICE,
 };
 use laconic_raft::{Micros, Tuning};
@@ -33,7 +33,7 @@ impl LastMetrics {
             _ => failed(&error.to_string()),
         })?;
         let metrics = LastMetrics(by_series(&text));
-        if metrics.first_tuning(&[]).is_none() || metrics.of(&FORMER_UPTIME).next().is_none() {
+        if metrics.first_tuning(&[]).is_none() || metrics.uptime() == Micros(0) {
             return Err(failed("does not have all the metrics of a replica"));
         }
         Ok(metrics)
@@ -50,7 +50,8 @@ impl LastMetrics {
 
     /// For how long the replica ran.
     pub fn uptime(&self) -> Micros {
-        Micros((self.sum(&FORMER_UPTIME) * 1e6).round() as u64)
+        let sample = self.0.iter().find(|(series, _)| series.name == SAVED_UPTIME);
+        Micros(sample.map_or(0, |(_, seconds)| (seconds * 1e6).round() as u64))
     }
 
     /// How many replicas its cluster had.

@@ -27,7 +27,7 @@ use crate::course::score::Conclusion;
 use crate::course::{Course, Effect};
 use crate::delays::Delays;
 use crate::pace::Pacing;
-use crate::scenario::{Extensions, Scenario};
+use crate::scenario::Scenario;
 
 /// The longest wait for a datagram, in microseconds.
 const POLL: Micros = Micros::from_millis(100);
@@ -79,7 +79,6 @@ impl<'a> Engine<'a> {
     /// Opens a socket for each replica and launches them all.
     pub fn launch(
         scenario: &Scenario,
-        extensions: &Extensions,
         options: &'a RealOptions,
         launcher: &'a Launcher,
         directory: &Path,
@@ -96,7 +95,7 @@ impl<'a> Engine<'a> {
             launcher,
             outages: Outages::new(scenario),
             replicas,
-            course: Course::extended(scenario, extensions, options.seed),
+            course: Course::new(scenario, options.seed),
             nodes,
             clients: membership(replicas)?,
             clock: MonotonicClock::start(),

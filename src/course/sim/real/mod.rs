@@ -36,7 +36,7 @@ use laconic_records::{Record, Sink};
 use super::accounting::Balance;
 use super::course::score::Conclusion;
 use super::fold::RunFold;
-use super::scenario::{Extensions, Scenario};
+use super::scenario::Scenario;
 use engine::Engine;
 use process::Launcher;
 use recordings::Recordings;
@@ -69,18 +69,6 @@ pub struct RealRun {
 /// If a socket, a child process or a file cannot be had, or if the user interrupts before the run's
 /// clock has begun. No child process is left behind.
 pub fn run(scenario: &Scenario, options: &RealOptions) -> Result<RealRun, RealError> {
-    run_extended(scenario, &Extensions::default(), options)
-}
-
-/// Like [`run`], with all keys of the scenario that a real run supports.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_extended(
-    scenario: &Scenario,
-    extensions: &Extensions,
-    options: &RealOptions,
-) -> Result<RealRun, RealError> {
     laconic_util::interrupt::watch().map_err(RealError::Wait)?;
     let recordings = Recordings::prepare(options.out.as_deref())?;
     let launcher = Launcher::new(options, recordings.directory())?;
@@ -91,8 +79,7 @@ pub fn run_extended(
         }
         _ => Vec::new(),
     };
-    let mut engine =
-        Engine::launch(scenario, extensions, options, &launcher, recordings.directory())?;
+    let mut engine = Engine::launch(scenario, options, &launcher, recordings.directory())?;
     engine.start(&recordings)?;
     if let Some(path) = &options.discovery {
         // A replica has another port if some process has taken the announced one meanwhile.

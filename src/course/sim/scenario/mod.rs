@@ -2,10 +2,10 @@
 
 mod course_files;
 mod distinct_keys;
-mod extensions;
 mod fault;
 mod fault_json;
 mod fields;
+mod network;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -21,8 +21,8 @@ use laconic_util::text_file;
 use strum::{EnumString, IntoStaticStr, VariantNames};
 
 pub use course_files::{COURSE, names};
-pub use extensions::Extensions;
 pub use fault::{Fault, FaultKind, FaultTarget, Found};
+pub use network::{Links, Network};
 
 /// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
 pub const USUAL_BATCHED_FRACTION: f64 = 0.5;
@@ -107,22 +107,6 @@ impl Tests {
     };
 }
 
-/// What the virtual network does besides losing messages (our own keys, under `network`).
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Network {
-    /// Probability that a delivery between replicas arrives twice.
-    pub duplicates: f64,
-    /// How long each delivery between replicas is under way at least: half a round trip.
-    pub one_way: Micros,
-    /// Probability that a delivery is held back by a random part of `delay_max`. Later ones may
-    /// then overtake it.
-    pub delayed: f64,
-    /// The longest such delay.
-    pub delay_max: Micros,
-    /// Faults with a beginning and an end.
-    pub faults: Vec<Fault>,
-}
-
 /// A scenario: what a run asks of a cluster and what it must show.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
@@ -153,6 +137,9 @@ pub struct Scenario {
     /// Our own key: clients share keys, each client has several requests in flight, and only the
     /// linearizability check judges the answers.
     pub shared_keys: bool,
+    /// Our own key: the number of closed-loop clients, each of which sends its next request when it
+    /// has its answer. `None`: requests are due at fixed times, however slow the answers are.
+    pub clients: Option<u64>,
     /// Our own key: how many requests are due together. 0: as the course has it, one by one; 16
     /// where clients share keys.
     pub burst: u64,
@@ -168,21 +155,6 @@ pub struct Scenario {
     pub clock_drift_ppm: Vec<i32>,
     /// Our own key: what the run may spend. If it spends more, the exit status is 3.
     pub budget: Limits,
-}
-
-/// A scenario with all keys that a file can have.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ExtendedScenario {
-    /// The keys that the library knows.
-    pub scenario: Scenario,
-    /// The other keys.
-    pub extensions: Extensions,
-}
-
-impl From<Scenario> for ExtendedScenario {
-    fn from(scenario: Scenario) -> ExtendedScenario {
-        ExtendedScenario { scenario, extensions: Extensions::default() }
-    }
 }
 
 /// Why a scenario cannot be loaded. Each prints as one line.
@@ -329,20 +301,6 @@ fn read_file(path: &str) -> Result<(String, String), ScenarioError> {
     Ok((name.into_owned(), text))
 }
 
-impl ExtendedScenario {
-    /// Like [`Scenario::load_noting`], with all keys.
-    ///
-    /// # Errors
-    /// As [`Scenario::load`].
-    pub fn load(name_or_path: &str) -> Result<(ExtendedScenario, Vec<Warning>), ScenarioError> {
-        if let Some(scenario) = Scenario::embedded(name_or_path) {
-            return scenario.map(|scenario| (scenario.into(), Vec::new()));
-        }
-        let (name, text) = read_file(name_or_path)?;
-        ExtendedScenario::parse(&name, name_or_path, &text)
-    }
-}
-
 impl Scenario {
     /// The scenario `name_or_path`: the built-in one of this name, or else the file.
     ///
@@ -383,10 +341,11 @@ impl Scenario {
     /// The first key that only the virtual engine supports. Real clocks and networks cannot be
     /// disturbed.
     pub fn virtual_key(&self) -> Option<&'static str> {
-        let Network { duplicates, one_way, delayed, delay_max: _, faults } = &self.network;
+        let Network { duplicates, one_way, links, delayed, delay_max: _, faults } = &self.network;
         let asked = [
             ("network.duplicates", *duplicates > 0.0),
             ("network.one_way_ms", *one_way > Micros(0)),
+            ("network.links", !links.is_empty()),
             ("network.delayed", *delayed > 0.0),
             ("network.faults", faults.iter().any(|fault| fault.kind.is_virtual())),
             ("clock_drift_ppm", self.clock_drift_ppm.iter().any(|drift| *drift != 0)),
@@ -395,7 +354,6 @@ impl Scenario {
     }
 
     /// Whether the scenario has the course's `tests`.
-    #[doc(hidden)]
     pub fn has_tests(&self) -> bool {
         self.tests != Tests::UNGRADED
     }

@@ -9,12 +9,12 @@ use serde_json::Value;
 use strum::VariantNames;
 
 use super::distinct_keys::DistinctKeys;
-use super::extensions::Links;
 use super::fault_json::{LONGEST_DELAY_MS, faults, members, milliseconds};
 use super::fields::{Asked, Fields, not};
+use super::network::Links;
 use super::{
-    Event, EventKind, ExtendedScenario, Extensions, Fault, Network, Scenario, ScenarioError, Tests,
-    Thresholds, USUAL_BATCHED_FRACTION, Warning,
+    Event, EventKind, Fault, Network, Scenario, ScenarioError, Tests, Thresholds,
+    USUAL_BATCHED_FRACTION, Warning,
 };
 
 /// The largest `max_packets`.
@@ -50,7 +50,16 @@ impl Scenario {
         file: &str,
         text: &str,
     ) -> Result<(Scenario, Vec<Warning>), ScenarioError> {
-        read(file, text, |top| Scenario::of(name, top), |scenario| scenario)
+        let DistinctKeys(value) = serde_json::from_str(text)
+            .map_err(|reason| ScenarioError::NotJson { file: file.to_owned(), reason })?;
+        let asked = Asked::default();
+        let scenario = Scenario::of(name, &Fields::of_file(file, &value, &asked)?)?;
+
+        let mut warnings = asked.unknown_keys(file, &value);
+        warnings.extend(flat_thresholds(file, &scenario.tests));
+        warnings.extend(late_events(file, &scenario));
+        warnings.extend(idle_faults(file, &scenario));
+        Ok((scenario, warnings))
     }
 
     fn of(name: &str, top: &Fields) -> Result<Scenario, ScenarioError> {
@@ -58,7 +67,8 @@ impl Scenario {
         let replicas = top.integer("replicas", 3..=21)? as usize;
         let requests = top.integer("requests", 0..=MAX_PACKETS)?;
         let waits = 0.0..=lifetime_seconds as f64;
-        let scenario = Scenario {
+        let clients = top.value("clients").map(|_| top.integer("clients", 1..=MAX_CLIENTS));
+        let mut scenario = Scenario {
             name: name.to_owned(),
             lifetime: Micros::from_seconds(lifetime_seconds),
             replicas,
@@ -72,6 +82,7 @@ impl Scenario {
             events: events(top)?,
             tests: tests(top)?,
             shared_keys: top.flag_or("shared_keys", false)?,
+            clients: clients.transpose()?,
             burst: integer_or_0(top, "burst", MAX_PACKETS)?,
             value_bytes: integer_or_0(top, "value_bytes", LONGEST_VALUE)?,
             pace: top.flag_or("pace", true)?,
@@ -80,6 +91,11 @@ impl Scenario {
             budget: budget(top)?,
         };
         scenario.check_size(top)?;
+
+        // The course's grades and its minimum of messages are meant for the course's clients.
+        if scenario.clients.is_some() {
+            scenario.tests = Tests::UNGRADED;
+        }
         Ok(scenario)
     }
 
@@ -100,40 +116,6 @@ impl Scenario {
     }
 }
 
-impl ExtendedScenario {
-    /// Like [`Scenario::parse_noting`], with all keys.
-    ///
-    /// # Errors
-    /// As [`Scenario::parse`].
-    pub fn parse(
-        name: &str,
-        file: &str,
-        text: &str,
-    ) -> Result<(ExtendedScenario, Vec<Warning>), ScenarioError> {
-        read(file, text, |top| ExtendedScenario::of(name, top), |extended| &extended.scenario)
-    }
-
-    fn of(name: &str, top: &Fields) -> Result<ExtendedScenario, ScenarioError> {
-        let mut scenario = Scenario::of(name, top)?;
-        let extensions = Extensions::parse(top, scenario.replicas)?;
-
-        // The course's grades and its minimum of messages are meant for the course's clients.
-        if extensions.clients.is_some() {
-            scenario.tests = Tests::UNGRADED;
-        }
-        Ok(ExtendedScenario { scenario, extensions })
-    }
-}
-
-impl Extensions {
-    fn parse(top: &Fields, replicas: usize) -> Result<Extensions, ScenarioError> {
-        let clients = top.value("clients").map(|_| top.integer("clients", 1..=MAX_CLIENTS));
-        let links = top.optional_object("network")?.objects("links")?;
-        let links = links.iter().map(|fields| Links::parse(fields, replicas));
-        Ok(Extensions { clients: clients.transpose()?, links: links.collect::<Result<_, _>>()? })
-    }
-}
-
 impl Links {
     fn parse(fields: &Fields, replicas: usize) -> Result<Links, ScenarioError> {
         let side = |key| {
@@ -143,27 +125,6 @@ impl Links {
         let (between, and) = (side("between")?, side("and")?);
         Ok(Links { between, and, one_way: milliseconds(fields, "one_way_ms")? })
     }
-}
-
-/// Reads `text` with `parse`, and warns of the keys that `parse` has not asked for, and of likely
-/// mistakes in the result's `scenario`.
-fn read<T>(
-    file: &str,
-    text: &str,
-    parse: impl FnOnce(&Fields) -> Result<T, ScenarioError>,
-    scenario: fn(&T) -> &Scenario,
-) -> Result<(T, Vec<Warning>), ScenarioError> {
-    let DistinctKeys(value) = serde_json::from_str(text)
-        .map_err(|reason| ScenarioError::NotJson { file: file.to_owned(), reason })?;
-    let asked = Asked::default();
-    let parsed = parse(&Fields::of_file(file, &value, &asked)?)?;
-
-    let scenario = scenario(&parsed);
-    let mut warnings = asked.unknown_keys(file, &value);
-    warnings.extend(flat_thresholds(file, &scenario.tests));
-    warnings.extend(late_events(file, scenario));
-    warnings.extend(idle_faults(file, scenario));
-    Ok((parsed, warnings))
 }
 
 /// `seconds` in whole microseconds. The caller has checked that they are not negative and not too
@@ -298,9 +259,11 @@ fn network(fields: &Fields, replicas: usize) -> Result<Network, ScenarioError> {
         let read = fields.number_or(key, 0.0..=LONGEST_DELAY_MS, 0.0);
         read.map(|milliseconds| seconds(milliseconds / 1e3))
     };
+    let links = fields.objects("links")?;
     Ok(Network {
         duplicates: fields.number_or("duplicates", 0.0..=1.0, 0.0)?,
         one_way: milliseconds("one_way_ms")?,
+        links: links.iter().map(|links| Links::parse(links, replicas)).collect::<Result<_, _>>()?,
         delayed: fields.number_or("delayed", 0.0..=1.0, 0.0)?,
         delay_max: milliseconds("delay_max_ms")?,
         faults: faults(fields, replicas)?,
@@ -342,9 +305,9 @@ mod tests {
 
     use super::*;
 
-    fn parse(keys: &str) -> Result<ExtendedScenario, ScenarioError> {
+    fn parse(keys: &str) -> Result<Scenario, ScenarioError> {
         let text = format!(r#"{{"lifetime": 5, "replicas": 3, "requests": 9, {keys}}}"#);
-        let (scenario, warnings) = ExtendedScenario::parse("own", "own.json", &text)?;
+        let (scenario, warnings) = Scenario::parse_noting("own", "own.json", &text)?;
         assert_eq!(warnings, []);
         Ok(scenario)
     }
@@ -354,12 +317,12 @@ mod tests {
         let links = r#"[{"between": [0, 1], "and": [2], "one_way_ms": 40},
             {"between": [2], "and": [1], "one_way_ms": 0.5}]"#;
         let parsed = parse(&format!(r#""clients": 4, "network": {{"links": {links}}}"#)).unwrap();
-        let delay = |from, to| parsed.extensions.one_way(Member(from), Member(to)).map(|it| it.0);
+        let delay = |from, to| parsed.network.one_way_between(Member(from), Member(to)).0;
         let delays = [delay(0, 2), delay(2, 0), delay(1, 2), delay(0, 1)];
-        assert_eq!(delays, [Some(40_000), Some(40_000), Some(500), None]);
+        assert_eq!(delays, [40_000, 40_000, 500, 0]);
 
-        let again = ExtendedScenario::parse("own", "own.json", &parsed.to_json().to_string());
-        assert_eq!(again.unwrap().0, parsed);
+        let again = Scenario::parse("own", "own.json", &parsed.to_json().to_string());
+        assert_eq!(again.unwrap(), parsed);
     }
 
     #[test]
@@ -395,12 +358,5 @@ mod tests {
             refusal(25_000, &faults(1)).unwrap().contains("12000 for 25000 requests and 5 disks")
         );
         assert!(refusal(1, &faults(10_001)).unwrap().ends_with("at most 10000 entries, not 10001"));
-    }
-
-    #[test]
-    fn the_librarys_scenario_warns_of_the_keys_that_it_cannot_hold() {
-        let text = r#"{"lifetime": 5, "replicas": 3, "requests": 9, "clients": 2}"#;
-        let (_, warnings) = Scenario::parse_noting("own", "own.json", text).unwrap();
-        assert_eq!(warnings[0].to_string(), "own.json: clients: unknown scenario key");
     }
 }

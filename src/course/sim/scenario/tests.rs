@@ -72,6 +72,7 @@ fn keys_given_are_read() {
     let network = Network {
         duplicates: 0.01,
         one_way: Micros(50_000),
+        links: Vec::new(),
         delayed: 0.02,
         delay_max: Micros(2_500),
         faults: Vec::new(),

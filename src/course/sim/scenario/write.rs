@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 
-use super::extensions::Links;
 use super::fault_json::{as_ms, ranks};
-use super::{Event, ExtendedScenario, Extensions, Scenario, Tests, fault_json};
+use super::network::Links;
+use super::{Event, Scenario, Tests, fault_json};
 
 impl Scenario {
     /// The scenario as a scenario file with every key.
@@ -55,28 +55,14 @@ impl Scenario {
         if let Some(seed) = self.seed {
             scenario["seed"] = json!(seed);
         }
-        scenario
-    }
-}
-
-impl ExtendedScenario {
-    /// The scenario as a file with every key.
-    pub fn to_json(&self) -> Value {
-        let mut file = self.scenario.to_json();
-        self.extensions.add_to(&mut file);
-        file
-    }
-}
-
-impl Extensions {
-    /// Adds the keys that are in use to the content of a scenario `file`.
-    pub fn add_to(&self, file: &mut Value) {
         if let Some(clients) = self.clients {
-            file["clients"] = json!(clients);
+            scenario["clients"] = json!(clients);
         }
-        if !self.links.is_empty() {
-            file["network"]["links"] = self.links.iter().map(|links| links.to_json()).collect();
+        if !self.network.links.is_empty() {
+            let links = self.network.links.iter().map(|links| links.to_json());
+            scenario["network"]["links"] = links.collect();
         }
+        scenario
     }
 }
 

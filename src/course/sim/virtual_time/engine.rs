@@ -5,7 +5,6 @@ mod deliveries;
 mod outages;
 
 use laconic_campaign::random_stream::{Probability, RandomStream};
-use laconic_model::faults::AppliedFault;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
 use laconic_raft::safety_checks::SafetyChecks;
 use laconic_raft::{Member, MemberSet, Micros, Raft};
@@ -27,7 +26,7 @@ use crate::course::{Course, Effect};
 use crate::fold::RunFold;
 use crate::pace::Pacing;
 use crate::recorder::Recorder;
-use crate::scenario::{Extensions, FaultKind, Found, Scenario};
+use crate::scenario::{FaultKind, Found, Scenario};
 
 /// The longest that the course's simulator waits for a datagram (interface §4).
 const POLL: Micros = Micros::from_millis(100);
@@ -47,7 +46,6 @@ struct Handed {
 /// A virtual run under way.
 pub(super) struct Engine<'a> {
     scenario: &'a Scenario,
-    extensions: &'a Extensions,
     options: &'a VirtualOptions,
     course: Course,
     nodes: Vec<Node>,
@@ -84,7 +82,6 @@ pub(super) struct Engine<'a> {
 impl<'a> Engine<'a> {
     pub fn new(
         scenario: &'a Scenario,
-        extensions: &'a Extensions,
         options: &'a VirtualOptions,
         retuning: Option<&'a Retuning>,
         observer: &'a mut dyn Observer,
@@ -115,9 +112,8 @@ impl<'a> Engine<'a> {
         let fold = RunFold::new(replicas);
         Ok(Engine {
             scenario,
-            extensions,
             options,
-            course: Course::extended(scenario, extensions, options.seed),
+            course: Course::new(scenario, options.seed),
             nodes,
             accounts: vec![IncarnationAccounts::default(); replicas],
             splitter: RecordSplitter {
@@ -154,15 +150,13 @@ impl<'a> Engine<'a> {
         self.course.give(requests);
     }
 
-    /// Runs the scenario to its end. Also returns the faults that have left no record.
-    pub fn run(mut self) -> Result<(VirtualRun, Vec<AppliedFault>), RecordFileError> {
+    /// Runs the scenario to its end.
+    pub fn run(mut self) -> Result<VirtualRun, RecordFileError> {
         self.launch();
         while !self.over && self.splitter.observer.goes_on() {
             self.advance();
         }
-
-        let faults = std::mem::take(&mut self.disturbance.applied);
-        Ok((self.finish()?, faults))
+        self.finish()
     }
 
     /// Launches all replicas, which say hello before the clock starts.
@@ -489,6 +483,7 @@ impl<'a> Engine<'a> {
             },
             fold: self.splitter.fold,
             outages: self.outages,
+            applied_faults: self.disturbance.applied,
             repeated: self.repeated,
         })
     }

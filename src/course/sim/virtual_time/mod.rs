@@ -22,11 +22,10 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
-use laconic_model::faults::AppliedFault;
 use laconic_records::ClientRequest;
 use laconic_records::archive::RecordFileError;
 
-use super::scenario::{Extensions, Scenario};
+use super::scenario::Scenario;
 use engine::Engine;
 
 pub use node::true_time;
@@ -58,32 +57,21 @@ pub use options::{Keep, Retuning, VirtualOptions};
 /// # Errors
 /// If records are to be written and cannot be.
 pub fn run(scenario: &Scenario, options: &VirtualOptions) -> Result<VirtualRun, RecordFileError> {
-    run_observed(scenario, options, &mut ())
+    run_observed(scenario, options, None, &mut ())
 }
 
-/// Runs `scenario`; `observer` sees it.
+/// Like [`run`], but `observer` sees the run. A `retuning` changes all replicas that live at its
+/// moment.
 ///
 /// # Errors
 /// As [`run`].
 pub fn run_observed(
     scenario: &Scenario,
     options: &VirtualOptions,
+    retuning: Option<&Retuning>,
     observer: &mut dyn Observer,
 ) -> Result<VirtualRun, RecordFileError> {
-    run_retuned_observed(scenario, options, None, observer)
-}
-
-/// Runs `scenario`, and retunes all replicas that live at the moment of `retuning`. Up to there it
-/// is the run that [`run`] does.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_retuned(
-    scenario: &Scenario,
-    options: &VirtualOptions,
-    retuning: &Retuning,
-) -> Result<VirtualRun, RecordFileError> {
-    run_retuned_observed(scenario, options, Some(retuning), &mut ())
+    Engine::new(scenario, options, retuning, observer)?.run()
 }
 
 /// Runs `scenario` with the requests of another run, shifted by `start_wait`.
@@ -93,30 +81,7 @@ pub fn run_given(
     requests: &[ClientRequest],
     observer: &mut dyn Observer,
 ) -> Result<VirtualRun, RecordFileError> {
-    let extensions = Extensions::default();
-    let mut engine = Engine::new(scenario, &extensions, options, None, observer)?;
+    let mut engine = Engine::new(scenario, options, None, observer)?;
     engine.give(requests.iter().map(|asked| (asked.invoked_at(), asked.operation)).collect());
-    engine.run().map(|(run, _)| run)
-}
-
-/// Runs `scenario` with an `observer` and an optional `retuning`.
-pub fn run_retuned_observed(
-    scenario: &Scenario,
-    options: &VirtualOptions,
-    retuning: Option<&Retuning>,
-    observer: &mut dyn Observer,
-) -> Result<VirtualRun, RecordFileError> {
-    run_extended(scenario, &Extensions::default(), options, retuning, observer).map(|(run, _)| run)
-}
-
-/// Like [`run_retuned_observed`], with all keys of the scenario. Also returns the faults that have
-/// left no record.
-pub fn run_extended(
-    scenario: &Scenario,
-    extensions: &Extensions,
-    options: &VirtualOptions,
-    retuning: Option<&Retuning>,
-    observer: &mut dyn Observer,
-) -> Result<(VirtualRun, Vec<AppliedFault>), RecordFileError> {
-    Engine::new(scenario, extensions, options, retuning, observer)?.run()
+    engine.run()
 }

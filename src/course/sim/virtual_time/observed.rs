@@ -1,5 +1,6 @@
 //! The result of a virtual run.
 
+use laconic_model::faults::AppliedFault;
 use laconic_raft::invariants::Broken;
 use laconic_raft::{Entry, Member, Micros};
 use laconic_records::{Record, Text};
@@ -32,6 +33,8 @@ pub struct VirtualRun {
     pub records: Vec<Record>,
     /// The periods in which replicas were down because of `network.faults`.
     pub outages: Vec<Outage>,
+    /// The other `network.faults` that have begun. They leave no record.
+    pub applied_faults: Vec<AppliedFault>,
     /// MIDs of requests that came twice to their replica.
     pub repeated: Vec<Text>,
 }

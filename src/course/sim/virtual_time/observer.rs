@@ -8,11 +8,11 @@ use laconic_replica::Replica;
 /// Sees a run as it happens: all records, and each living replica once a second, when it is killed,
 /// and at the end. It changes nothing.
 pub trait Observer: Sink {
-    /// `replica` takes part in the run. Called in order of ranks.
-    fn join(&mut self, replica: &Replica);
+    /// A replica takes part in the run. Called in order of ranks.
+    fn join(&mut self, _replica: &Replica) {}
 
-    /// The state of `replica` at `now`, when its own clock shows `local`.
-    fn sample(&mut self, now: Micros, local: Micros, replica: &Replica);
+    /// The state of a replica at the time `now`, and the time on its own clock.
+    fn sample(&mut self, _now: Micros, _local: Micros, _replica: &Replica) {}
 
     /// `replica` has just acted. Called after each of its turns, with times as in
     /// [`Observer::sample`].
@@ -25,10 +25,7 @@ pub trait Observer: Sink {
 }
 
 /// Ignores everything.
-impl Observer for () {
-    fn join(&mut self, _: &Replica) {}
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
-}
+impl Observer for () {}
 
 impl Observer for OpenMetrics {
     fn join(&mut self, replica: &Replica) {

@@ -2,21 +2,25 @@
 //! which no formula exists.
 
 use laconic_budget::report::{
-    BudgetReport, Finding, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
+    BudgetReport, Change, FailedCheck, Finding, FindingVerdict, Measured, Number, Recommendation,
+    Spread, Verification, VerifiedRow,
 };
-use laconic_budget::{apply, measured};
+use laconic_budget::{apply, subject};
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Control;
-use laconic_util::words::{bytes, time};
+use laconic_util::words::{bytes, measured, time};
 
 use super::candidates::{changed, changes, scale_timers};
 use crate::judge::{Harm, Judge, Sample};
-use crate::verify::{TOGETHER, count_failures};
 
 /// A finding must save this share of the messages.
 const MIN_SAVING: f64 = 0.01;
 /// An election timeout should last this many round trips.
 const MIN_ROUND_TRIPS: u64 = 3;
+/// These findings report what has happened, which stays true if no setting helps.
+const ABOUT_FAULTS: [&str; 2] = ["dead_letters", "disrupted_leaders"];
+/// The name of the row that has the changes of several findings.
+const TOGETHER: &str = "together";
 
 /// Adds changes that may help. [`measure_findings`] decides whether they do.
 pub fn propose_findings(report: &mut BudgetReport, base: &Tuning) {
@@ -68,6 +72,7 @@ fn found(name: &'static str, title: &'static str, summary: String) -> Finding {
         advice: None,
         expected_saving: 0.0,
         too_quiet: false,
+        measured: None,
     }
 }
 
@@ -85,23 +90,43 @@ pub fn measure_findings(report: &mut BudgetReport, judge: &Judge) {
         let repairs = judge.repairs(&tuning);
 
         if let Some(harm) = judge.harm(base, &tuning) {
-            measured::withdraw(finding, &harm.to_string());
+            withdraw(finding, &harm.to_string());
             finding.too_quiet = harm == Harm::TooQuiet;
         } else if saving < MIN_SAVING && !repairs {
-            measured::withdraw(finding, "less than 1 % of the messages are saved");
+            withdraw(finding, "less than 1 % of the messages are saved");
         } else {
             let messages = saving.max(0.0) * report.run.messages as f64;
-            measured::confirm(finding, messages.round(), judge.seeds().len(), repairs);
-            for price in judge.prices(base, &tuning) {
-                measured::add_price(finding, price.figure.title(), price.after, price.to_string());
-            }
+            finding.expected_saving = messages.round();
+            let prices = judge.prices(base, &tuning).map(|price| price.to_string()).collect();
+            finding.measured = Some(Measured { repairs, prices });
+
+            let (value, unit) = (judge.seeds().len() as f64, "runs");
+            finding.numbers.push(Number {
+                name: "reruns",
+                value,
+                unit,
+                text: measured(value, unit),
+            });
         }
     }
 
     // What makes the run work comes first, and then the largest saving.
     report.findings.sort_by_key(|finding| {
-        std::cmp::Reverse((measured::repairs(finding), finding.expected_saving as u64))
+        let repairs = finding.measured.as_ref().is_some_and(|it| it.repairs);
+        std::cmp::Reverse((repairs, finding.expected_saving as u64))
     });
+}
+
+/// Takes back the change of `finding`. `result` is what the reruns have shown, as a clause.
+fn withdraw(finding: &mut Finding, result: &str) {
+    let changes = Change::list(&finding.changes);
+    finding.summary += &format!(" But in reruns with {changes}, {result}.");
+    if !ABOUT_FAULTS.contains(&finding.name) {
+        finding.title = subject(finding);
+        finding.verdict = FindingVerdict::Nothing;
+    }
+    finding.changes.clear();
+    finding.expected_saving = 0.0;
 }
 
 /// The estimate of each of `findings` beside its reruns, and the reruns of the `advised` settings.
@@ -154,6 +179,18 @@ fn row(judge: &Judge, name: &'static str, tuning: &Tuning, expected: f64) -> Ver
         passed: (runs.len() - judge.failures(tuning)) as u64,
         failed_checks,
     }
+}
+
+/// How often each check is among the failed `names`, in the order of their first failure.
+fn count_failures<'a>(names: impl Iterator<Item = &'a &'static str>) -> Vec<FailedCheck> {
+    let mut failed: Vec<FailedCheck> = Vec::new();
+    for name in names {
+        match failed.iter_mut().find(|check| check.name == *name) {
+            Some(check) => check.runs += 1,
+            None => failed.push(FailedCheck { name, runs: 1 }),
+        }
+    }
+    failed
 }
 
 fn spread(judge: &Judge, tuning: &Tuning, value: fn(&Sample) -> f64) -> Spread {

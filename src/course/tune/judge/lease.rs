@@ -4,7 +4,7 @@
 use laconic_raft::tuning::{Control, Reads};
 use laconic_raft::{Micros, Tuning};
 use laconic_replica::control::heartbeats::least_timeout;
-use laconic_sim::scenario::{Extensions, FaultKind, Scenario};
+use laconic_sim::scenario::{FaultKind, Scenario};
 
 /// A raised margin has this share of the promise to spare, for the longest step of a replica (R10).
 const SPARE_SHARE: f64 = 0.02;
@@ -21,7 +21,7 @@ pub struct ClockError {
 }
 
 impl ClockError {
-    pub fn of(scenario: &Scenario, extensions: &Extensions) -> ClockError {
+    pub fn of(scenario: &Scenario) -> ClockError {
         let ppm = |rank| scenario.clock_drift_ppm.get(rank).copied().unwrap_or(0);
         let rates = || (0..scenario.replicas).map(|rank| 1.0 + f64::from(ppm(rank)) / 1e6);
         let drift = 1.0 - rates().fold(f64::MAX, f64::min) / rates().fold(0.0, f64::max);
@@ -30,7 +30,7 @@ impl ClockError {
             FaultKind::ClockJump { by, .. } => Some(by.0),
             _ => None,
         });
-        let one_way = scenario.network.one_way.max(extensions.longest_one_way());
+        let one_way = scenario.network.longest_one_way();
         ClockError { drift, jump_us: jumps.max().unwrap_or(0), round_trip: one_way + one_way }
     }
 
@@ -79,10 +79,7 @@ pub fn tolerated_drift(tuning: &Tuning) -> Option<f64> {
 fn a_margin_covers_the_difference_between_the_fastest_and_the_slowest_clock() {
     let drifting = |ppm: &[i32]| {
         let scenario = Scenario::load("simple-1").unwrap();
-        ClockError::of(
-            &Scenario { clock_drift_ppm: ppm.to_vec(), ..scenario },
-            &Extensions::default(),
-        )
+        ClockError::of(&Scenario { clock_drift_ppm: ppm.to_vec(), ..scenario })
     };
     let usual = Tuning::course();
     assert!(!drifting(&[60_000]).breaks(&usual));
@@ -100,7 +97,7 @@ fn a_margin_covers_the_longer_promise_of_a_controller_on_long_links() {
         let mut scenario = Scenario::load("simple-1").unwrap();
         scenario.clock_drift_ppm = vec![30_000];
         scenario.network.one_way = Micros::from_millis(one_way_ms);
-        ClockError::of(&scenario, &Extensions::default()).breaks(&adaptive)
+        ClockError::of(&scenario).breaks(&adaptive)
     };
     assert_eq!([0, 500].map(breaks), [false, true]);
 }

@@ -26,7 +26,7 @@ use laconic_sim::scenario::Scenario;
 use rayon::prelude::*;
 use rustc_hash::FxHashMap;
 
-use super::experiment::ExtendedExperiment;
+use super::experiment::Experiment;
 use harm::{harm, loses_failover};
 use latency::{is_steady, latency};
 use lease::ClockError;
@@ -87,7 +87,7 @@ pub fn thorough_seeds(scenario: &Scenario) -> u64 {
 /// Judges settings on one scenario. Its clones share their runs.
 #[derive(Clone)]
 pub struct Judge {
-    subject: Arc<ExtendedExperiment>,
+    subject: Arc<Experiment>,
     limits: Limits,
     seeds: usize,
     memory: Arc<Mutex<Memory>>,
@@ -97,11 +97,10 @@ pub struct Judge {
 impl Judge {
     /// A judge for `subject`, whose seeds must follow each other. `limits` are those that the
     /// user's profile states.
-    pub fn new(subject: impl Into<ExtendedExperiment>, limits: Limits) -> Judge {
-        let subject = Arc::new(subject.into());
+    pub fn new(subject: Experiment, limits: Limits) -> Judge {
         Judge {
-            seeds: subject.experiment.seeds.len().max(1),
-            subject,
+            seeds: subject.seeds.len().max(1),
+            subject: Arc::new(subject),
             limits,
             memory: Arc::default(),
             on_run: Arc::new(|| ()),
@@ -109,11 +108,11 @@ impl Judge {
     }
 
     fn scenario(&self) -> &Scenario {
-        &self.subject.experiment.scenario
+        &self.subject.scenario
     }
 
     fn clock_error(&self) -> ClockError {
-        ClockError::of(self.scenario(), &self.subject.extensions)
+        ClockError::of(self.scenario())
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -148,7 +147,7 @@ impl Judge {
 
     /// The user's present settings.
     pub fn base(&self) -> &Tuning {
-        &self.subject.experiment.tuning
+        &self.subject.tuning
     }
 
     /// The seeds on which the scenario is run.
@@ -162,7 +161,7 @@ impl Judge {
     }
 
     fn first_seeds(&self, count: usize) -> Vec<u64> {
-        let first = self.subject.experiment.seeds.first().copied().unwrap_or_default();
+        let first = self.subject.seeds.first().copied().unwrap_or_default();
         (0..count as u64).map(|place| first.wrapping_add(place)).collect()
     }
 
@@ -212,7 +211,7 @@ impl Judge {
     /// clumps, so advice for any other scenario must not rely on them.
     fn checks_exact_times(&self) -> bool {
         let scenario = self.scenario();
-        !self.subject.experiment.precise && !scenario.has_tests() && scenario.requests > 0
+        !self.subject.precise && !scenario.has_tests() && scenario.requests > 0
     }
 
     /// The user's scenario with each timing that is checked.
@@ -223,7 +222,7 @@ impl Judge {
     /// Whether the scenario has this figure.
     pub(super) fn has(&self, figure: Measure) -> bool {
         match figure {
-            Measure::AnswersPerSecond => self.subject.extensions.clients.is_some(),
+            Measure::AnswersPerSecond => self.scenario().clients.is_some(),
             _ => source(figure).0 != Variant::Exact || self.checks_exact_times(),
         }
     }

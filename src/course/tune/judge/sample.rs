@@ -9,11 +9,11 @@ use laconic_raft::{Cause, Micros, Tuning};
 use laconic_sim::directory::client_requests;
 use laconic_sim::history::ClientOperation;
 use laconic_sim::outcome::RunMeasurements;
-use laconic_sim::virtual_time::{Keep, VirtualRun, run_extended};
+use laconic_sim::virtual_time::{Keep, VirtualRun, run_observed};
 
 use super::tally::Tally;
 use super::variants::{Variant, election_times, shortening};
-use crate::experiment::{Experiment, ExtendedExperiment, failed_checks};
+use crate::experiment::{Experiment, failed_checks};
 
 /// A figure above this share of its limit is close to that limit.
 const CLOSE: f64 = 0.95;
@@ -57,7 +57,7 @@ pub struct Sample {
 impl Sample {
     /// Runs `variant` of the scenario of `whole`. `limits` are those of the user's profile.
     pub fn of(
-        whole: &ExtendedExperiment,
+        whole: &Experiment,
         limits: &Limits,
         variant: Variant,
         tuning: &Tuning,
@@ -69,18 +69,17 @@ impl Sample {
 
     /// `None` if the variant needs a leader, and had none after the time `election`.
     fn attempt(
-        whole: &ExtendedExperiment,
+        whole: &Experiment,
         limits: &Limits,
         variant: Variant,
         tuning: &Tuning,
         seed: u64,
         election: Micros,
     ) -> Option<Sample> {
-        let varied = variant.of(whole, tuning, seed, election);
-        let ExtendedExperiment { experiment, extensions } = varied;
+        let experiment = variant.of(whole, tuning, seed, election);
         let scenario = &experiment.scenario;
         let is_shortened = variant.is_checked() && variant != Variant::Whole;
-        let factor = if is_shortened { shortening(&whole.experiment.scenario) } else { 1.0 };
+        let factor = if is_shortened { shortening(&whole.scenario) } else { 1.0 };
 
         // The full analysis takes longer than the run.
         let has_limits = !limits.is_empty() || !scenario.budget.is_empty();
@@ -89,9 +88,9 @@ impl Sample {
 
         let mut tally = Tally::new(scenario, variant, factor);
         let options = experiment.options(tuning, seed, keep);
-        let run = run_extended(scenario, &extensions, &options, None, &mut tally);
-        let (run, applied) = run.expect("only a run that writes files can fail");
-        if !tally.counts(&applied) {
+        let run = run_observed(scenario, &options, None, &mut tally);
+        let run = run.expect("only a run that writes files can fail");
+        if !tally.counts(&run.applied_faults) {
             return None;
         }
 
@@ -101,11 +100,11 @@ impl Sample {
         }
         let mut waits = run.conclusion.waits.clone();
         waits.sort_unstable();
-        let requests = extensions.clients.map(|_| client_requests(&run.conclusion.history));
+        let requests = scenario.clients.map(|_| client_requests(&run.conclusion.history));
         let omitted = tally.messages as f64 * (factor - 1.0);
         // Slow settings must not save messages by leaving closed-loop clients less time to ask.
         let sent = run.conclusion.counts.gets + run.conclusion.counts.puts;
-        let is_paced_by_answers = extensions.clients.is_some() && !waits.is_empty();
+        let is_paced_by_answers = scenario.clients.is_some() && !waits.is_empty();
         let work = if is_paced_by_answers { scenario.requests as f64 / sent as f64 } else { 1.0 };
         let sample = Sample {
             messages: (run.fold.table.total() as f64 + omitted) * work,

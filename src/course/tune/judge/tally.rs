@@ -5,7 +5,6 @@ use std::ops::Range;
 use laconic_model::faults::AppliedFault;
 use laconic_raft::{Event, Member, Micros};
 use laconic_records::{AnswerKind, Fact, Record, Sink};
-use laconic_replica::Replica;
 use laconic_sim::scenario::{EventKind, Fault, FaultKind, FaultTarget, Scenario};
 use laconic_sim::virtual_time::Observer;
 
@@ -162,9 +161,6 @@ impl Sink for Tally {
 }
 
 impl Observer for Tally {
-    fn join(&mut self, _: &Replica) {}
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
-
     fn goes_on(&self) -> bool {
         let is_spoilt = self.variant.needs_leader() && self.missed_leaders > 0;
         self.failover.is_none() && !is_spoilt

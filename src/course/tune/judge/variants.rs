@@ -6,7 +6,7 @@ use laconic_campaign::random_stream::scramble;
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::{Event, EventKind, Fault, FaultKind, FaultTarget, Scenario};
 
-use crate::experiment::ExtendedExperiment;
+use crate::experiment::Experiment;
 
 /// A scenario with more requests is shortened.
 const MAX_REQUESTS: u64 = 2_000;
@@ -49,13 +49,13 @@ impl Variant {
     /// [needs a leader](Variant::needs_leader) allows the time `election` for the first election.
     pub fn of(
         self,
-        whole: &ExtendedExperiment,
+        whole: &Experiment,
         tuning: &Tuning,
         seed: u64,
         election: Micros,
-    ) -> ExtendedExperiment {
+    ) -> Experiment {
         let mut varied = whole.clone();
-        let scenario = &mut varied.experiment.scenario;
+        let scenario = &mut varied.scenario;
         scenario.max_packets = MAX_PACKETS;
 
         match self {
@@ -63,7 +63,7 @@ impl Variant {
             Variant::Own | Variant::Analysed => shorten(scenario),
             Variant::Exact => {
                 shorten(scenario);
-                varied.experiment.precise = true;
+                varied.precise = true;
             }
             Variant::Loss => {
                 shorten(scenario);
@@ -95,7 +95,7 @@ impl Variant {
 
         if self.needs_leader() {
             scenario.start_wait = Micros(tuning.startup_silence_us) + election;
-            varied.extensions.clients = None;
+            scenario.clients = None;
         }
         varied
     }
@@ -141,9 +141,8 @@ fn remove_faults(scenario: &mut Scenario) {
 
 /// Ever longer times to allow for the first election. The first is enough for short timers, and the
 /// last is as long as a failover may take.
-pub fn election_times(whole: &ExtendedExperiment, tuning: &Tuning) -> impl Iterator<Item = Micros> {
-    let one_way = whole.experiment.scenario.network.one_way;
-    let one_way = one_way.max(whole.extensions.longest_one_way());
+pub fn election_times(whole: &Experiment, tuning: &Tuning) -> impl Iterator<Item = Micros> {
+    let one_way = whole.scenario.network.longest_one_way();
     let shortest = Micros::from_seconds(1) + Micros(20 * one_way.0);
     let longest = patience(tuning);
     successors(Some(shortest), move |time| (*time < longest).then(|| *time + *time))

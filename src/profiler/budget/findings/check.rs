@@ -127,7 +127,18 @@ pub(super) fn make(run: &RunData, check: &Check) -> Finding {
     let Found { verdict, summary, numbers, changes, advice, expected_saving, too_quiet } = found;
     let name = check.name;
     let title = if verdict == FindingVerdict::Found { check.title } else { check.subject };
-    Finding { name, title, verdict, summary, numbers, changes, advice, expected_saving, too_quiet }
+    Finding {
+        name,
+        title,
+        verdict,
+        summary,
+        numbers,
+        changes,
+        advice,
+        expected_saving,
+        too_quiet,
+        measured: None,
+    }
 }
 
 /// Why `changes` cannot be made, as a sentence; `None` if they can.

@@ -1,5 +1,6 @@
 //! A knob to turn: part of the report's schema.
 
+use laconic_util::words::value;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -12,4 +13,12 @@ pub struct Change {
     pub from: Value,
     /// The value to try.
     pub to: Value,
+}
+
+impl Change {
+    /// All `changes` as text: `fan_out thrifty → chain`.
+    pub fn list(changes: &[Change]) -> String {
+        let one = |it: &Change| format!("{} {} → {}", it.knob, value(&it.from), value(&it.to));
+        Vec::from_iter(changes.iter().map(one)).join(", ")
+    }
 }

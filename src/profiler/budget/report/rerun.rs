@@ -4,6 +4,15 @@ use serde::Serialize;
 
 use super::change::Change;
 
+/// What reruns showed about the change of one finding, apart from its saving.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Measured {
+    /// Whether the change makes the failed run pass.
+    pub repairs: bool,
+    /// The figures that get noticeably worse, in words.
+    pub prices: Vec<String>,
+}
+
 /// What reruns in virtual time showed about the findings' expectations.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Verification {

@@ -100,7 +100,6 @@ impl TimeReader {
     }
 
     /// If `other` reads a log with more complete dates, takes the missing parts from its start.
-    #[doc(hidden)]
     pub fn align(&mut self, other: &TimeReader) {
         if other.first.map(|first| first.date) > self.first.map(|first| first.date) {
             (self.first, self.last_us) = (other.first, other.last_us);

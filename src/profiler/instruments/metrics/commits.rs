@@ -216,8 +216,6 @@ impl Waiting {
 /// A batch that is not committed yet.
 struct Batch {
     last: Index,
-    /// When its oldest entry was appended.
-    begun: Micros,
     sent: Micros,
 }
 
@@ -225,9 +223,6 @@ struct Batch {
 pub(super) struct Commits {
     batched: Observations,
     quorum: Observations,
-    /// The sum of both stages. It is undocumented and kept for compatibility
-    /// (`docs/reference/promises.md`).
-    total: Observations,
     entries: Observations,
     floor: Counter,
     /// The fewest messages that a batch can cost.
@@ -247,7 +242,6 @@ impl Commits {
         Commits {
             batched: stage("batched"),
             quorum: stage("quorum"),
-            total: stage("total"),
             entries: exporter.histogram(&BATCH_ENTRIES, &[]),
             floor: exporter.counter(&COMMIT_FLOOR, &[]),
             floor_of_batch: 0,
@@ -292,7 +286,7 @@ impl Commits {
         self.entries.observe((last + 1).saturating_sub(first));
         self.floor.increment(self.floor_of_batch);
         self.floor_sum += self.floor_of_batch;
-        self.under_way.push_back(Batch { last, begun: oldest, sent: now });
+        self.under_way.push_back(Batch { last, sent: now });
     }
 
     fn drop_taken(&mut self, through: Index) {
@@ -305,7 +299,6 @@ impl Commits {
     pub fn on_committed(&mut self, now: Micros, through: Index) {
         while let Some(batch) = self.under_way.front().filter(|batch| batch.last <= through) {
             self.quorum.observe_duration(now.since(batch.sent));
-            self.total.observe_duration(now.since(batch.begun));
             self.under_way.pop_front();
         }
     }
@@ -374,7 +367,6 @@ mod tests {
             // 40 µs and 50 µs until sent, then 20 µs and 10 µs until committed.
             "laconic_commit_latency_seconds_sum{replica=\"0001\",stage=\"batched\"} 0.00009\n",
             "laconic_commit_latency_seconds_sum{replica=\"0001\",stage=\"quorum\"} 0.00003\n",
-            "laconic_commit_latency_seconds_sum{replica=\"0001\",stage=\"total\"} 0.00012\n",
             "laconic_batch_entries_sum{replica=\"0001\"} 5\n",
         ] {
             assert!(text.contains(sum), "{sum} in {text}");

@@ -136,7 +136,6 @@ impl MetricsHandle {
     }
 
     /// The text of several recorders, each family once.
-    #[doc(hidden)]
     pub fn render_all(handles: &[MetricsHandle], format: Format) -> String {
         let mut page = Page::new(format);
         handles.iter().for_each(|handle| handle.add_to(&mut page));
@@ -144,7 +143,6 @@ impl MetricsHandle {
     }
 
     /// Adds all series to `page`.
-    #[doc(hidden)]
     pub fn add_to(&self, page: &mut Page) {
         // The replica's own thread needs these locks too, so nothing is rendered under them.
         let names = lock(&self.shared.names).clone();
@@ -160,8 +158,7 @@ impl MetricsHandle {
 mod tests {
     use super::*;
     use crate::metrics::family::{
-        ELECTIONS, FORMER_LEADERLESS, LEADERLESS, PEER_LAG, PROCESS_CPU, STEPPED_DOWN,
-        STORED_BYTES, SYNC_DURATION, TERM,
+        ELECTIONS, PEER_LAG, PROCESS_CPU, STEPPED_DOWN, STORED_BYTES, SYNC_DURATION, TERM,
     };
 
     fn rendered(exporter: &Exporter) -> [String; 2] {
@@ -185,21 +182,6 @@ mod tests {
             assert_eq!(text.matches("# TYPE ").count(), 2, "{text}");
             assert_eq!(text.matches("# HELP ").count(), 2, "{text}");
             assert!(!text.contains("\n\n"), "{text}");
-        }
-    }
-
-    /// In OpenMetrics the former gauge has the name that the counter's family would have.
-    #[test]
-    fn a_counter_and_the_gauge_that_it_was_are_two_families() {
-        let exporter = Exporter::new("0001");
-        exporter.gauge(&LEADERLESS, &[]).set(0.25);
-        exporter.gauge(&FORMER_LEADERLESS, &[]).set(0.25);
-        let [text, open_metrics] = rendered(&exporter);
-        for (text, kind) in [(&text, "counter"), (&open_metrics, "unknown")] {
-            let name = "laconic_leaderless_seconds";
-            assert!(text.contains(&format!("# TYPE {name}_total {kind}\n")), "{text}");
-            assert!(text.contains(&format!("# TYPE {name} gauge\n")), "{text}");
-            assert_eq!(text.matches("{replica=\"0001\"} 0.25\n").count(), 2, "{text}");
         }
     }
 

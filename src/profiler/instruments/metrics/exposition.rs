@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::family::{FORMER, FamilyKind};
+use super::family::FamilyKind;
 
 /// The format in which metrics are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,9 +34,8 @@ impl Format {
         let mut kind = of_family.name();
         if self == Format::OpenMetrics && of_family == FamilyKind::Counter {
             // In OpenMetrics a counter's samples end in `_total`, and its family's name does not.
-            // Some of etcd's counters lack the suffix, and deprecated gauges have taken some stems.
-            let is_free = |stem: &&str| FORMER.iter().all(|former| former.name != *stem);
-            match name.strip_suffix("_total").filter(is_free) {
+            // Some of etcd's counters lack the suffix.
+            match name.strip_suffix("_total") {
                 Some(stem) => name = stem,
                 None => kind = "unknown",
             }

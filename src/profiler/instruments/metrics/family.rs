@@ -235,19 +235,9 @@ families! {
         Always &[], "Damaged values of which no other member has sent a good copy.";
 }
 
-families! {
-    /// Deprecated families. They are undocumented and kept for compatibility
-    /// (`docs/reference/promises.md`).
-    #[doc(hidden)]
-    FORMER;
-    FORMER_LEADERLESS: Gauge "laconic_leaderless_seconds" ["seconds"] {}
-        Always &[], "Former name of laconic_leaderless_seconds_total.";
-    FORMER_UPTIME: Gauge "laconic_uptime_seconds" ["seconds"] {}
-        Always &[], "Time since start; process_start_time_seconds says when that was.";
-    FORMER_READ_FLOOR: Gauge "laconic_messages_per_read_floor" [""] {}
-        Always &[], "Fewest messages that a read can cost: none, under a lease that other messages \
-                     renew.";
-}
+/// A sample that only a replica's saved last metrics have: for how long the replica ran. A run of
+/// another simulator has no other record of its end.
+pub const SAVED_UPTIME: &str = "laconic_uptime_seconds";
 
 /// The registry as a Markdown table, for `docs/reference/metrics.md`.
 pub fn markdown_table() -> String {

@@ -10,7 +10,7 @@ use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::{Membership, Observable, Record, Sink};
 
 use super::exposition::{Format, Series, escaped, samples};
-use super::family::{FAMILIES, FORMER, Family, FamilyKind};
+use super::family::{FAMILIES, Family, FamilyKind};
 use super::sink::MetricsSink;
 use crate::recorder::KnownState;
 
@@ -114,7 +114,7 @@ impl OpenMetrics {
     }
 
     fn keep(&mut self, now: Micros, rank: usize, include: impl Fn(&Family) -> bool) {
-        let included = FAMILIES.iter().chain(FORMER).filter(|family| include(family));
+        let included = FAMILIES.iter().filter(|family| include(family));
         let included: BTreeSet<String> = included.flat_map(names_of_samples).collect();
         let text = self.replicas[rank].handle().render(Format::Text);
         for (mut series, value) in samples(&text) {
@@ -132,7 +132,7 @@ impl OpenMetrics {
     /// All samples as text.
     pub fn render(&self) -> String {
         let mut text = String::new();
-        for family in FAMILIES.iter().chain(FORMER) {
+        for family in FAMILIES.iter() {
             self.render_family(family, &mut text);
         }
         Format::OpenMetrics.write_end(&mut text);

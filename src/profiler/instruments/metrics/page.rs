@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::exposition::{Format, escaped};
-use super::family::{FAMILIES, FORMER, Family, FamilyKind, SERVED};
+use super::family::{FAMILIES, Family, FamilyKind, SERVED};
 use super::histogram::ObservationsReader;
 
 /// The labels that hold a member's ID. Each has one with the suffix `_name` beside it.
@@ -27,7 +27,7 @@ pub struct Page {
 }
 
 fn listed(name: &str) -> Option<(usize, &'static Family)> {
-    FAMILIES.iter().chain(SERVED).chain(FORMER).enumerate().find(|(_, family)| family.name == name)
+    FAMILIES.iter().chain(SERVED).enumerate().find(|(_, family)| family.name == name)
 }
 
 /// The library cannot change the labels of a series, but a member learns the names of the others

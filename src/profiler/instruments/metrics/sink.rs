@@ -12,10 +12,9 @@ use super::commits::{Commits, Requests};
 use super::elections::Elections;
 use super::exporter::{Exporter, MetricsHandle};
 use super::family::{
-    BUDGET_SPENT, DISK_FREE, DISK_SIZE, FORMER_LEADERLESS, FORMER_READ_FLOOR, FORMER_UPTIME,
-    Family, LEADERLESS, MESSAGES_PER_COMMIT, MESSAGES_PER_COMMIT_FLOOR, MESSAGES_PER_READ,
-    RESEND_TIMEOUTS, START_TIME, STORED_BYTES, STORED_ENTRIES, SYNC_DURATION, TELEMETRY_COST,
-    TRUNCATED_ENTRIES,
+    BUDGET_SPENT, DISK_FREE, DISK_SIZE, Family, LEADERLESS, MESSAGES_PER_COMMIT,
+    MESSAGES_PER_COMMIT_FLOOR, MESSAGES_PER_READ, RESEND_TIMEOUTS, START_TIME, STORED_BYTES,
+    STORED_ENTRIES, SYNC_DURATION, TELEMETRY_COST, TRUNCATED_ENTRIES,
 };
 use super::gauges::{ProcessGauges, StateGauges, TuningGauges, publish_limits, ratio};
 use super::histogram::Observations;
@@ -47,32 +46,24 @@ impl MetricsSink {
     /// states `limits`.
     pub fn new(members: &Membership, tuning: &Tuning, limits: &Limits) -> MetricsSink {
         let exporter = Exporter::new(&members.address(members.me()).to_string());
-        let mut sink = MetricsSink::on(exporter, members, limits, false, None);
+        let mut sink = MetricsSink::on(exporter, members, limits, None);
         sink.commits.retune(tuning, members.count());
         sink
     }
 
-    /// Makes the sink of the member of `laconic serve` that is called `name`.
-    pub fn of_store(members: &Membership, name: &str, limits: &Limits) -> MetricsSink {
-        let exporter =
-            Exporter::default().of_member(&members.address(members.me()).to_string(), name);
-        MetricsSink::on(exporter, members, limits, true, None)
-    }
-
-    /// Like [`MetricsSink::of_store`], for a server that counts its answers in `calls`. It
+    /// Makes the sink of a member of `laconic serve`, which counts its answers in `calls`. The sink
     /// continues the counters in their recorder.
-    #[doc(hidden)]
     pub fn of_server(members: &Membership, limits: &Limits, calls: Arc<Calls>) -> MetricsSink {
-        MetricsSink::on(calls.exporter().clone(), members, limits, true, Some(calls))
+        MetricsSink::on(calls.exporter().clone(), members, limits, Some(calls))
     }
 
     fn on(
         exporter: Exporter,
         members: &Membership,
         limits: &Limits,
-        is_store: bool,
         calls: Option<Arc<Calls>>,
     ) -> MetricsSink {
+        let is_store = calls.is_some();
         publish_limits(limits, &exporter);
         let timeouts = |member: Member| {
             let peer = members.address(member).to_string();
@@ -141,7 +132,6 @@ impl MetricsSink {
     }
 
     /// Sets the names of a store's members. They label the series about these members.
-    #[doc(hidden)]
     pub fn publish_names(&self, names: impl Iterator<Item = (Member, String)>) {
         self.exporter.set_names(names.map(|(member, name)| (member.to_string(), name)).collect());
     }
@@ -186,14 +176,6 @@ impl MetricsSink {
         spent("messages_per_read", per_read);
         spent("idle_messages_per_second", seen.idle_messages_per_second());
         spent("leaderless_seconds", leaderless);
-
-        // Deprecated names, kept for compatibility (`docs/reference/promises.md`).
-        set(&FORMER_LEADERLESS, leaderless);
-        set(&FORMER_UPTIME, now.as_seconds());
-        set(&FORMER_READ_FLOOR, 0.0);
-        spent("messages_a_commit", per_commit);
-        spent("messages_a_read", per_read);
-        spent("idle_messages_a_second", seen.idle_messages_per_second());
     }
 
     /// Publishes the time that recording has taken since the start, in seconds.

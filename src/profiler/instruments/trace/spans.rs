@@ -121,7 +121,6 @@ impl SpanFile {
     }
 
     /// One track with `spans` of the member with this `rank`.
-    #[doc(hidden)]
     pub fn of(rank: u8, spans: Vec<ClosedSpan>) -> SpanFile {
         SpanFile { rank, spans: Box::new(spans.into_iter()) }
     }
@@ -132,7 +131,6 @@ impl SpanFile {
     }
 
     /// Adds the times of the replica's messages to `samples`.
-    #[doc(hidden)]
     pub fn time_messages(self, samples: &mut TimeSamples) {
         // Only the step within a `receive` says what has arrived.
         let mut arrived = None;

@@ -68,8 +68,6 @@ fn a_profile_has_its_bases_values_where_it_says_nothing() {
     assert_eq!(profile.tuning.linger_us, 2_000);
     let budget = profile.budget;
     assert_eq!((budget.leaderless_us, budget.messages_per_commit), (Some(9.0), Some(4.0)));
-    assert_eq!(base_of(upper).as_deref(), Some("mine.toml"));
-    assert_eq!(base_of("linger_us = 0"), None);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use laconic::foreign::etcd::tap::Sighting;
+use laconic_import::etcd::tap::Sighting;
 use serde_json::Value;
 
 use super::forms::{ETHERNET, Packet, encrypted, heard, kept, packets, pcap, read};

@@ -13,7 +13,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use forms::{ETHERNET, kept, packets, pcap, read};
-use laconic::metrics::exposition::samples;
+use laconic_instruments::metrics::exposition::samples;
 use serde_json::Value;
 
 fn import(capture: &Path, out: &Path, more: &[&str]) -> Output {

@@ -38,7 +38,7 @@ impl Engine<'_> {
             return;
         };
         let named = named_by(self.nodes[to.rank()].replica.members(), datagram);
-        let one_way = self.extensions.one_way(*from, to).unwrap_or(self.scenario.network.one_way);
+        let one_way = self.scenario.network.one_way_between(*from, to);
         let arrives = now + one_way + passage.delay;
         let arrival = || Arrival::Peer { from: *from, number: *number, message: message.clone() };
         let copies = if self.random.chance(self.duplicated) { 2 } else { 1 };

@@ -63,7 +63,6 @@ impl SealedSurvey {
 
     /// Whether a member has the shorter messages of etcd 3.7, whose lengths we cannot classify.
     /// The message stream between two followers shows that, because it has little but keep-alives.
-    #[doc(hidden)]
     pub fn has_short_messages(&self) -> bool {
         let has_idle_stream = |keep_alive: u32, overhead: u32| {
             self.streams.values().any(|seen| {
