@@ -73,10 +73,10 @@ impl Failure {
     /// A journal cannot be used. This counts as bad input, unless another process has locked it or
     /// an I/O error occurred.
     pub fn journal(error: &JournalError) -> Failure {
-        use io::ErrorKind::{InvalidData, NotFound};
+        use io::ErrorKind::{FileTooLarge, InvalidData, NotFound};
         match error {
             JournalError::Io { source, .. }
-                if ![InvalidData, NotFound].contains(&source.kind()) =>
+                if ![FileTooLarge, InvalidData, NotFound].contains(&source.kind()) =>
             {
                 Failure::environment(error)
             }

@@ -205,6 +205,10 @@ impl Evidence {
         const NOT_AN_EVIDENCE_FILE: &str = "not a file of `laconic doctor --out`";
 
         let is_packed = input.fill_buf().map_err(|it| it.to_string())?.starts_with(&GZIP_MAGIC);
+        // Another file may be very large, and JSON has no zero bytes.
+        if !is_packed && input.fill_buf().map_err(|it| it.to_string())?.contains(&0) {
+            return Err(NOT_AN_EVIDENCE_FILE.to_owned());
+        }
         let input: Box<dyn Read> =
             if is_packed { Box::new(MultiGzDecoder::new(input)) } else { Box::new(input) };
         let mut json = Vec::new();

@@ -67,8 +67,8 @@ pub enum Over {
     TimeIsUp,
     /// The count of messages has reached `max_packets`: a warning, no failure.
     MaxPackets,
-    /// The clients have sent as many requests and retries as a run can keep: no failure either.
-    MaxAttempts,
+    /// The clients have sent as many requests or retries as a run can keep: no failure either.
+    MaxRequests,
     /// No replica lives any more.
     NobodyLives,
 }

@@ -47,13 +47,14 @@ pub use faults::Liveness;
 
 /// How many incorrect messages are kept for the report. All are counted.
 const INCIDENTS_KEPT: usize = 20;
-/// Clients retry at once, so their attempts have no end while a cluster refuses them. A run keeps
-/// them all, and this many take about 1 GB of memory.
-const MAX_ATTEMPTS: usize = 1_500_000;
+/// Clients retry at once, so their retries have no end while a cluster refuses them. A run keeps
+/// them all, and this many take about 500 MB of memory.
+const MAX_RETRIES: u64 = 1_000_000;
 
 /// A run of a scenario: its clients, faults and counts.
 pub struct Course {
     scenario: Scenario,
+    max_requests: u64,
     seed: u64,
     schedule: Schedule,
     clients: Clients,
@@ -67,6 +68,7 @@ impl Course {
     pub fn new(scenario: &Scenario, seed: u64) -> Course {
         Course {
             scenario: scenario.clone(),
+            max_requests: scenario.max_requests(),
             seed,
             schedule: Schedule::new(scenario),
             clients: Clients::new(scenario, seed),
@@ -176,11 +178,18 @@ impl Course {
             Some(Over::NobodyLives)
         } else if self.clients.counts.messages >= self.scenario.max_packets {
             Some(Over::MaxPackets)
-        } else if self.clients.attempts.len() >= MAX_ATTEMPTS {
-            Some(Over::MaxAttempts)
+        } else if self.is_full() {
+            Some(Over::MaxRequests)
         } else {
             (now >= self.ends_at()).then_some(Over::TimeIsUp)
         }
+    }
+
+    /// Whether the clients' requests and retries have filled the memory of a run.
+    fn is_full(&self) -> bool {
+        let counts = &self.clients.counts;
+        let retries = counts.redirects;
+        counts.gets + counts.puts > self.max_requests || retries >= MAX_RETRIES
     }
 
     /// When the run's time is up: `start_wait + lifetime + end_wait`.

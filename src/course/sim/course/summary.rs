@@ -26,7 +26,7 @@ impl Display for Summary<'_> {
         let (before, why) = match run.over {
             Some(Over::TimeIsUp) => ("", ""),
             Some(Over::MaxPackets) => ("", ", stopped early: max_packets was reached (no failure)"),
-            Some(Over::MaxAttempts) => ("", ", stopped early: clients have retried too often"),
+            Some(Over::MaxRequests) => ("", ", stopped early: a run keeps no more requests"),
             Some(Over::NobodyLives) => ("", ", ended early: no replica is alive"),
             None => ("interrupted at ", ""),
         };

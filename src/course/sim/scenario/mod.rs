@@ -27,6 +27,9 @@ pub use network::{Links, Network};
 /// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
 pub const USUAL_BATCHED_FRACTION: f64 = 0.5;
 
+/// The memory that a run's requests may take. A run keeps them all, for its checks and its report.
+const MAX_REQUEST_BYTES: u64 = 800_000_000;
+
 /// A fault, or the end of one (interface §3, "Events").
 #[derive(Clone, Copy, Debug, PartialEq, Eq, VariantNames, IntoStaticStr, EnumString)]
 #[strum(serialize_all = "snake_case")]
@@ -361,6 +364,16 @@ impl Scenario {
     /// Whether any fault needs replicas with disks.
     pub fn has_disks(&self) -> bool {
         self.network.faults.iter().any(|fault| fault.kind.needs_disks())
+    }
+
+    /// How many requests fit into the memory of a run. The sizes are measured, with puts only.
+    pub(crate) fn max_requests(&self) -> u64 {
+        let replicas = self.replicas as u64;
+        // The history has each value, and so have all logs together, and each disk. Values have a
+        // quarter of `value_bytes` on average.
+        let copies = 2 + if self.has_disks() { replicas } else { 0 };
+        let values = copies * self.value_bytes * 5 / 16;
+        MAX_REQUEST_BYTES / (1_500 + 100 * replicas + values)
     }
 
     /// How long the whole run lasts: `start_wait`, `lifetime` and `end_wait`.

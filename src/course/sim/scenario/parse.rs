@@ -24,9 +24,6 @@ const MAX_PACKETS: u64 = 900_000;
 const LONGEST_LIFETIME_SECONDS: u64 = 1_000_000;
 /// Our own limit: a put that is longer fits into no append.
 const LONGEST_VALUE: u64 = 60_000;
-/// Our own limit on `requests` times `value_bytes`. A run keeps all values, and then takes about
-/// 1 GB of memory.
-const MAX_VALUE_BYTES_IN_ALL: u64 = 1_500_000_000;
 /// Our own limit: a replica refuses more waiting requests than this, by default.
 const MAX_CLIENTS: u64 = 1_024;
 /// Our own limit: a clock must not stand still or run backwards.
@@ -99,20 +96,20 @@ impl Scenario {
         Ok(scenario)
     }
 
+    /// Closed-loop clients may send far fewer than `requests`, so only their run can tell its size.
     fn check_size(&self, top: &Fields) -> Result<(), ScenarioError> {
-        // The simulated replicas share their values in memory, but not on their disks.
-        let disks = self.has_disks().then_some(self.replicas as u64);
-        let copies = self.requests * disks.unwrap_or(1);
-        if copies * self.value_bytes <= MAX_VALUE_BYTES_IN_ALL {
+        let Scenario { requests, replicas, value_bytes, .. } = *self;
+        let most = self.max_requests();
+        if requests <= most || self.clients.is_some() {
             return Ok(());
         }
 
-        let Scenario { requests, value_bytes, .. } = self;
-        let most = MAX_VALUE_BYTES_IN_ALL / copies;
-        let disks = disks.map_or(String::new(), |disks| format!(" and {disks} disks"));
-        let rule =
-            format!("must be at most {most} for {requests} requests{disks}, not {value_bytes}");
-        Err(top.refuse("value_bytes", rule))
+        let disks = if self.has_disks() { " with disks" } else { "" };
+        let rule = format!(
+            "the memory of a run holds at most {most} for {replicas} replicas{disks} and \
+             value_bytes {value_bytes}, not {requests}"
+        );
+        Err(top.refuse("requests", rule))
     }
 }
 
@@ -345,18 +342,18 @@ mod tests {
             let text = format!(r#"{{"lifetime": 5, "replicas": 5, {load}, {keys}}}"#);
             Scenario::parse("own", "own.json", &text).err().map(|error| error.to_string())
         };
-        assert_eq!(refusal(25_000, r#""mix": 0"#), None);
+        assert_eq!(refusal(20_000, r#""mix": 0"#), None);
+        assert_eq!(refusal(50_000, r#""clients": 8"#), None);
         assert_eq!(
-            refusal(50_000, r#""clients": 8"#).unwrap(),
-            "own.json: value_bytes: must be at most 30000 for 50000 requests, not 60000"
+            refusal(50_000, r#""mix": 0"#).unwrap(),
+            "own.json: requests: the memory of a run holds at most 20253 for 5 replicas and \
+             value_bytes 60000, not 50000"
         );
 
         let restart = r#"{"type": "restart_all", "time": 1, "lasts": 1}"#;
         let faults =
             |count| format!(r#""network": {{"faults": [{}]}}"#, vec![restart; count].join(","));
-        assert!(
-            refusal(25_000, &faults(1)).unwrap().contains("12000 for 25000 requests and 5 disks")
-        );
+        assert!(refusal(20_000, &faults(1)).unwrap().contains("6003 for 5 replicas with disks"));
         assert!(refusal(1, &faults(10_001)).unwrap().ends_with("at most 10000 entries, not 10001"));
     }
 }

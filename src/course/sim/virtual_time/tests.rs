@@ -110,5 +110,5 @@ fn slow_clients_that_retry_without_end_stop_the_run() {
         "events": [{"type": "kill_leader", "time": 1}, {"type": "kill_leader", "time": 5}]}"#;
     let scenario = Scenario::parse("own", "own.json", text).unwrap();
     let run = run_of(&scenario, Tuning::course(), Keep::Nothing);
-    assert_eq!(run.conclusion.over, Some(Over::MaxAttempts));
+    assert_eq!(run.conclusion.over, Some(Over::MaxRequests));
 }

@@ -337,3 +337,14 @@ fn a_replica_that_was_killed_and_then_exits_has_not_ended_by_itself() {
     let counts = run.conclude().counts;
     assert_eq!((counts.killed, counts.died), (1, 0));
 }
+
+#[test]
+fn the_run_ends_early_when_its_requests_fill_the_memory() {
+    let mut run = Run::plain();
+    run.serve_all();
+    let requests = run.course.clients.counts.gets + run.course.clients.counts.puts;
+    for (most, over) in [(requests, None), (requests - 1, Some(Over::MaxRequests))] {
+        run.course.max_requests = most;
+        assert_eq!(run.course.is_over(run.now), over);
+    }
+}
