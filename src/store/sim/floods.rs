@@ -45,8 +45,15 @@ struct Put {
 struct Frontend {
     host: usize,
     gate: AdmissionGate<Put>,
-    /// The admitted puts that the node has not answered yet, each with the time of its admission.
-    admitted: BTreeMap<RequestId, (Put, Micros)>,
+    /// The admitted puts that the node has not answered yet.
+    admitted: BTreeMap<RequestId, AdmittedPut>,
+}
+
+#[derive(Clone, Copy)]
+struct AdmittedPut {
+    put: Put,
+    at: Micros,
+    concurrent_cost: u64,
 }
 
 impl Frontend {
@@ -62,23 +69,25 @@ impl Frontend {
 
     fn submit(&mut self, cluster: &mut Cluster, put: Put) {
         let id = cluster.ask_now(self.host, put_of(put.bytes), Sender::Member);
-        self.admitted.insert(id, (put, cluster.now));
+        let concurrent_cost = self.gate.cost_in_progress();
+        self.admitted.insert(id, AdmittedPut { put, at: cluster.now, concurrent_cost });
     }
 
     /// Returns the puts that were answered, and admits others in their place.
     fn take_answered(&mut self, cluster: &mut Cluster) -> Vec<Put> {
         let mut answered = Vec::new();
         let mut next = Vec::new();
-        self.admitted.retain(|id, &mut (put, since)| {
+        self.admitted.retain(|id, &mut AdmittedPut { put, at, concurrent_cost }| {
             let waits = cluster.process(self.host).pending_calls.contains_key(id);
             if !waits {
-                let took = cluster.now.since(since);
+                let cost = cost_of(put.bytes);
+                let latency = cluster.now.since(at);
                 let batch_time = cluster.node(self.host).batch_time();
                 self.gate.on_write_completed(
                     cluster.now,
-                    CompletedWrite { cost: cost_of(put.bytes), latency: took, batch_time },
+                    CompletedWrite { cost, concurrent_cost, latency, batch_time },
                 );
-                self.gate.release(cost_of(put.bytes), |put| next.push(put));
+                self.gate.release(cost, |put| next.push(put));
                 answered.push(put);
             }
             waits
@@ -285,4 +294,72 @@ fn r52_one_sync_carries_all_large_writes_that_wait() {
     (0..64).for_each(|_| cluster.ask(leader, put_of(64 << 10)));
     // With 16 appends for each sync, this took four syncs in a row or more.
     assert!(cluster.run_until(Micros(3 * sync.0), |it| it.count_of("requests answered") == 64));
+}
+
+/// A cluster with this `round_trip`, whose links carry 2.5 MB a second, and a follower's gate.
+#[cfg(test)]
+fn follower_behind_thin_links(round_trip: Micros) -> (Cluster, Frontend) {
+    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };
+    setup.set_delays(Micros(round_trip.0 / 2), Micros(1_000));
+    setup.bandwidth = 2_500_000;
+    let cluster = Cluster::for_load(1, setup);
+    let host = (cluster.leader().unwrap() + 1) % 3;
+    let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(2));
+    (cluster, Frontend { host, gate, admitted: BTreeMap::new() })
+}
+
+/// Sends puts of these `bytes` that fill 60 % of a link, and small ones of another client. Returns
+/// the longest latency.
+#[cfg(test)]
+fn longest_latency_beside_large_puts(round_trip: Micros, bytes: u64, large_puts: u64) -> Micros {
+    let (mut cluster, mut front) = follower_behind_thin_links(round_trip);
+    let steps_per_put = bytes / 15_000;
+    let mut longest = Micros(0);
+    let mut step = 0;
+    while step < large_puts * steps_per_put || !front.admitted.is_empty() {
+        if step < large_puts * steps_per_put {
+            if step % steps_per_put == 0 {
+                front.send(&mut cluster, GREEDY_FLOW, bytes);
+            }
+            if step % 10 == 0 {
+                front.send(&mut cluster, Flow { client: 2, subflow: 0 }, 0);
+            }
+        }
+        cluster.run_for(STEP);
+        for put in front.take_answered(&mut cluster) {
+            longest = longest.max(cluster.now.since(put.sent_at));
+        }
+        step += 1;
+    }
+    longest
+}
+
+#[test]
+fn r87_large_puts_overlap_on_long_links() {
+    let longest = longest_latency_beside_large_puts(Micros::from_millis(60), 500_000, 15);
+    assert!(longest < Micros::from_seconds(1), "{longest:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r87_large_puts_overlap_at_any_distance() {
+    for round_trip in [2, 20, 150, 300].map(Micros::from_millis) {
+        for bytes in [100_000, 500_000, 1_400_000] {
+            // A put crosses two links, and needs two round trips at most.
+            let alone = Micros(2 * (round_trip.0 + bytes * 2 / 5));
+            let longest = longest_latency_beside_large_puts(round_trip, bytes, 40);
+            assert!(longest.0 < 3 * alone.0, "{round_trip:?}, {bytes}: {longest:?}");
+        }
+    }
+}
+
+#[test]
+fn r87_a_flood_of_large_puts_delays_no_quiet_client_and_expires_no_lease() {
+    let (mut cluster, mut front) = follower_behind_thin_links(Micros::from_millis(60));
+    cluster.call(front.host, Call::Write(Write::Grant(LEASE))).unwrap();
+    for _ in 0..20 {
+        front.send(&mut cluster, GREEDY_FLOW, 500_000);
+    }
+    write_quietly(&mut cluster, &mut front, Flow { client: 2, subflow: 0 });
 }

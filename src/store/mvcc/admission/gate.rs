@@ -39,6 +39,11 @@ impl<T> AdmissionGate<T> {
         self.queue.count()
     }
 
+    /// The total cost of the admitted requests that have not finished.
+    pub const fn cost_in_progress(&self) -> u64 {
+        self.cost_in_progress
+    }
+
     /// Admits a request of this `cost`, unless it must wait.
     pub fn try_admit(&mut self, cost: u64) -> bool {
         assert!(cost > 0, "a request costs nothing");
@@ -65,8 +70,12 @@ impl<T> AdmissionGate<T> {
         self.waiting_bytes -= self.queue.remove(place).map_or(0, |waiting| waiting.bytes);
     }
 
-    /// Reports the latency of a finished write to the adaptive concurrency limit.
-    pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite) {
+    /// Reports the latency of a finished write to the adaptive concurrency limit. Its
+    /// `concurrent_cost` is [`AdmissionGate::cost_in_progress`] just after its admission.
+    pub fn on_write_completed(&mut self, now: Micros, mut ended: CompletedWrite) {
+        // Later writes delay this write too, if they share its batch.
+        ended.concurrent_cost = ended.concurrent_cost.max(self.cost_in_progress);
+
         // The member counts as overloaded only if more work waits than the concurrency limit. With
         // a shorter queue, a higher limit still helps, by making batches larger.
         let waiting_cost = self.queue_length() as u64 + cost_of(self.waiting_bytes);

@@ -7,6 +7,7 @@
 
 mod cost;
 mod gate;
+mod own_latency;
 mod queue;
 mod rates;
 mod window;

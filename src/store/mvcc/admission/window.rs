@@ -2,6 +2,8 @@
 
 use laconic_raft::Micros;
 
+use super::own_latency::OwnLatencies;
+
 /// The smallest window is large enough for a cluster whose quickest request takes at most this
 /// long.
 const MAX_BASE_LATENCY: Micros = Micros::from_millis(10);
@@ -30,10 +32,66 @@ const MAX_SLOWDOWN: u64 = 4;
 pub struct CompletedWrite {
     /// The cost of the write.
     pub cost: u64,
+    /// The cost of all writes that were in progress together with this one, including its own.
+    pub concurrent_cost: u64,
     /// The write's time since its admission.
     pub latency: Micros,
     /// How long a batch can now wait for more writes, plus the usual time of its sync.
     pub batch_time: Micros,
+}
+
+/// The writes that have finished since the window's size was last computed.
+#[derive(Debug)]
+struct Period {
+    began: Micros,
+    min_latency: Micros,
+    cost: u64,
+    /// The part of `cost` that exceeds the cost of small writes.
+    excess_cost: u64,
+    /// The sum of each write's cost times its own latency.
+    weighted_own_latency: u64,
+    /// For how long a write was in progress. Idle time says nothing about the cluster's capacity.
+    busy_time: Micros,
+    last_completed_at: Micros,
+}
+
+impl Period {
+    const fn starting_at(began: Micros) -> Period {
+        Period {
+            began,
+            min_latency: Micros::NEVER,
+            cost: 0,
+            excess_cost: 0,
+            weighted_own_latency: 0,
+            busy_time: Micros(0),
+            last_completed_at: began,
+        }
+    }
+
+    fn add(&mut self, now: Micros, write: CompletedWrite, own_latency: Micros) {
+        self.min_latency = self.min_latency.min(write.latency);
+        self.cost += write.cost;
+        self.excess_cost += write.cost - 1;
+        self.weighted_own_latency += write.cost * own_latency.0;
+        self.busy_time += write.latency.min(now.since(self.last_completed_at));
+        self.last_completed_at = now;
+    }
+
+    /// Whether the period is long enough. Writes finish in batches, so the throughput must be
+    /// measured over at least one write's latency.
+    fn has_ended(&self, now: Micros) -> bool {
+        now.since(self.began) >= RESIZE_PERIOD.max(self.min_latency)
+    }
+
+    /// The own latency of the writes that have made up most of the cost.
+    const fn own_latency(&self) -> Micros {
+        Micros(self.weighted_own_latency / self.cost)
+    }
+
+    /// The cost that the cluster finishes in `time`, at this period's throughput.
+    fn cost_in(&self, time: Micros) -> u64 {
+        self.cost * time.0 / self.busy_time.0.max(1)
+    }
 }
 
 /// An adaptive limit on the total cost of the requests in progress. The limit keeps the CPUs busy,
@@ -49,8 +107,8 @@ pub struct ConcurrencyLimit {
     max: u64,
     max_excess_cost: u64,
     size: u64,
-    /// The lowest latency of a request that has finished in this period.
-    min_latency: Micros,
+    period: Period,
+    own_latencies: OwnLatencies,
     /// How long a write takes when it waits behind no other, and its [`CompletedWrite::batch_time`]
     /// then.
     base_latency: Micros,
@@ -58,11 +116,6 @@ pub struct ConcurrencyLimit {
     /// The estimated latency of a write of the present overload if the window had its smallest
     /// size.
     overloaded_base_latency: Micros,
-    /// The total cost of the requests that have finished in this period, and the part of it that
-    /// exceeds the cost of small writes.
-    completed_cost: u64,
-    completed_excess_cost: u64,
-    period_began: Micros,
 }
 
 impl ConcurrencyLimit {
@@ -73,13 +126,11 @@ impl ConcurrencyLimit {
             max,
             max_excess_cost: max,
             size: min,
-            min_latency: Micros::NEVER,
+            period: Period::starting_at(Micros(0)),
+            own_latencies: OwnLatencies::UNKNOWN,
             base_latency: Micros(0),
             batch_time: Micros(0),
             overloaded_base_latency: Micros(0),
-            completed_cost: 0,
-            completed_excess_cost: 0,
-            period_began: Micros(0),
         }
     }
 
@@ -105,42 +156,56 @@ impl ConcurrencyLimit {
     /// Adapts the window to a write that has finished at `now`. `is_flooded` is set if more writes
     /// wait than the window can hold.
     pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite, is_flooded: bool) {
-        let CompletedWrite { cost, latency: took, batch_time } = ended;
-        self.min_latency = self.min_latency.min(took);
-        self.completed_cost += cost;
-        self.completed_excess_cost += cost.saturating_sub(1);
-        let period = now.since(self.period_began);
-        // Requests finish in batches, so the throughput must be measured over at least one
-        // request's latency.
-        if period < RESIZE_PERIOD.max(self.min_latency) {
+        let own_latency = self.own_latencies.update(ended);
+        self.period.add(now, ended, own_latency);
+        if !self.period.has_ended(now) {
             return;
         }
-        self.update_estimates(batch_time, is_flooded);
-        let path = self.base_latency.0.max(self.overloaded_base_latency.0 / MAX_SLOWDOWN);
-        // Cap the fsync time. Larger windows make fsyncs slower, which would otherwise make the
-        // window grow without end.
-        let for_syncs = MAX_BACKLOG_SYNCS * self.batch_time.min(MAX_BACKLOG_TIME).0;
-        let wanted = self.min.saturating_mul(path + for_syncs) / MAX_BASE_LATENCY.0;
-        let mut backlog = self.completed_cost * MAX_BACKLOG_TIME.0.max(for_syncs) / period.0;
-        if self.min_latency.0 <= for_syncs {
-            // The writes wait only for fsyncs, so their throughput is limited by the window and
-            // says nothing about the cluster's capacity. Assume that the cluster can finish the
-            // smallest window in each period.
-            backlog = backlog.max(self.max_excess_cost.min(self.min * for_syncs / RESIZE_PERIOD.0));
-        }
+        self.update_estimates(ended.batch_time, is_flooded);
+
         // The window size at which the excess cost of large writes reaches `max_excess_cost`, if
         // future writes resemble those of this period.
-        let for_excess_cost = (self.max_excess_cost * self.completed_cost)
-            .checked_div(self.completed_excess_cost)
+        let for_excess_cost = (self.max_excess_cost * self.period.cost)
+            .checked_div(self.period.excess_cost)
             .unwrap_or(self.max);
         // At most double the size per period, so that a single stall cannot cause a whole overload
-        // to be admitted.
-        self.size =
-            wanted.min(backlog).min(for_excess_cost).min(2 * self.size).clamp(self.min, self.max);
-        self.min_latency = Micros::NEVER;
-        self.completed_cost = 0;
-        self.completed_excess_cost = 0;
-        self.period_began = now;
+        // to be admitted. One write can be larger than the whole window.
+        let doubled = 2 * self.size.max(ended.cost);
+        let wanted = self.size_for_latency().min(self.max_backlog());
+        self.size = wanted.min(for_excess_cost).min(doubled).clamp(self.min, self.max);
+        self.period = Period::starting_at(now);
+    }
+
+    /// For how long a write may wait for fsyncs. The time of one fsync is capped, because larger
+    /// windows make fsyncs slower, which would otherwise make the window grow without end.
+    fn time_for_syncs(&self) -> Micros {
+        Micros(MAX_BACKLOG_SYNCS * self.batch_time.min(MAX_BACKLOG_TIME).0)
+    }
+
+    /// The size that keeps the CPUs busy, given how long a write is under way.
+    fn size_for_latency(&self) -> u64 {
+        let loaded_latency = self.overloaded_base_latency.max(self.period.own_latency());
+        let path = self.base_latency.0.max(loaded_latency.0 / MAX_SLOWDOWN);
+        self.min.saturating_mul(path + self.time_for_syncs().0) / MAX_BASE_LATENCY.0
+    }
+
+    /// The most cost that may be in progress, so that a quiet client's write is not delayed for
+    /// long.
+    fn max_backlog(&self) -> u64 {
+        // A large write on a long link can take longer than `MAX_BACKLOG_TIME` by itself. The
+        // backlog must last longer than one write, or a second write would never join the first.
+        let own_latency = self.period.own_latency();
+        let for_overlap = own_latency + Micros(own_latency.0 / 2).min(MAX_BACKLOG_TIME);
+        let for_syncs = self.time_for_syncs();
+        let backlog = self.period.cost_in(MAX_BACKLOG_TIME.max(for_syncs).max(for_overlap));
+        if self.period.min_latency > for_syncs {
+            return backlog;
+        }
+
+        // The writes wait only for fsyncs, so their throughput is limited by the window and says
+        // nothing about the cluster's capacity. Assume that the cluster can finish the smallest
+        // window in each period.
+        backlog.max(self.max_excess_cost.min(self.min * for_syncs.0 / RESIZE_PERIOD.0))
     }
 
     /// Updates the estimated latencies. Under overload, a window of twice the smallest size may
@@ -149,12 +214,13 @@ impl ConcurrencyLimit {
     fn update_estimates(&mut self, batch_time: Micros, is_flooded: bool) {
         let follow =
             |known: Micros, new: Micros| known.clamp(Micros(new.0 * self.min / self.size), new);
+        let min_latency = self.period.min_latency;
         if is_flooded {
-            self.base_latency = self.base_latency.min(self.min_latency);
-            self.overloaded_base_latency = follow(self.overloaded_base_latency, self.min_latency);
+            self.base_latency = self.base_latency.min(min_latency);
+            self.overloaded_base_latency = follow(self.overloaded_base_latency, min_latency);
             self.batch_time = follow(self.batch_time, batch_time);
         } else {
-            self.base_latency = self.min_latency;
+            self.base_latency = min_latency;
             self.overloaded_base_latency = Micros(0);
             self.batch_time = batch_time;
         }

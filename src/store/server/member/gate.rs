@@ -36,8 +36,15 @@ pub struct AdmissionTicket {
 
 enum TicketState {
     Waiting(QueuePosition, oneshot::Receiver<()>),
-    Admitted { at: Instant },
+    Admitted { at: Instant, concurrent_cost: u64 },
     Ended,
+}
+
+impl TicketState {
+    /// The state of a request that `gate` has just admitted.
+    fn admitted_by<T>(gate: &admission::AdmissionGate<T>) -> TicketState {
+        TicketState::Admitted { at: Instant::now(), concurrent_cost: gate.cost_in_progress() }
+    }
 }
 
 impl Gate {
@@ -59,29 +66,29 @@ impl Gate {
     ) -> AdmissionTicket {
         let mut state = locked(&self.0);
         let stage = if state.try_admit(cost) {
-            TicketState::Admitted { at: Instant::now() }
+            TicketState::admitted_by(&state)
         } else {
             let (flow, bytes) = sender();
             let (sender, receiver) = oneshot::channel();
             TicketState::Waiting(state.enqueue(flow, cost, bytes, sender), receiver)
         };
-        AdmissionTicket { gate: self.clone(), cost, state: stage }
+        self.ticket(cost, stage)
     }
 
     /// The ticket for a request of this `cost`, unless that request would have to wait.
     pub fn try_admit(&self, cost: u64) -> Option<AdmissionTicket> {
-        let is_admitted = locked(&self.0).try_admit(cost);
-        is_admitted.then(|| self.admitted(cost))
+        let mut gate = locked(&self.0);
+        gate.try_admit(cost).then(|| self.ticket(cost, TicketState::admitted_by(&gate)))
     }
 
     /// Admits a request of this `cost` at once, even if the concurrency limit is reached.
     pub fn force_admit(&self, cost: u64) -> AdmissionTicket {
-        locked(&self.0).charge(cost);
-        self.admitted(cost)
+        let mut gate = locked(&self.0);
+        gate.charge(cost);
+        self.ticket(cost, TicketState::admitted_by(&gate))
     }
 
-    fn admitted(&self, cost: u64) -> AdmissionTicket {
-        let state = TicketState::Admitted { at: Instant::now() };
+    fn ticket(&self, cost: u64, state: TicketState) -> AdmissionTicket {
         AdmissionTicket { gate: self.clone(), cost, state }
     }
 }
@@ -100,7 +107,7 @@ impl AdmissionTicket {
     pub fn poll_admission(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
         if let TicketState::Waiting(_, receiver) = &mut self.state {
             self.state = match ready!(Pin::new(receiver).poll(context)) {
-                Ok(()) => TicketState::Admitted { at: Instant::now() },
+                Ok(()) => TicketState::admitted_by(&locked(&self.gate.0)),
                 Err(_) => TicketState::Ended,
             };
         }
@@ -122,7 +129,8 @@ impl AdmissionTicket {
     /// Reports that the request's write has succeeded. The gate adapts its concurrency limit to the
     /// write's latency and the node's `batch_time`.
     pub fn finish(mut self, batch_time: Micros) {
-        let TicketState::Admitted { at } = std::mem::replace(&mut self.state, TicketState::Ended)
+        let TicketState::Admitted { at, concurrent_cost } =
+            std::mem::replace(&mut self.state, TicketState::Ended)
         else {
             unreachable!("a request has run before its turn")
         };
@@ -132,7 +140,7 @@ impl AdmissionTicket {
         let mut state = locked(&self.gate.0);
         state.on_write_completed(
             micros(now - *CLOCK_ORIGIN),
-            CompletedWrite { cost: self.cost, latency: took, batch_time },
+            CompletedWrite { cost: self.cost, concurrent_cost, latency: took, batch_time },
         );
         state.release(self.cost, wake);
     }

@@ -48,9 +48,11 @@ fn r87_clients_get_equal_shares_whatever_their_sizes_and_connections() {
     assert!(shares(&flows)[20].abs_diff(5_000) <= 20);
 }
 
-/// A write of this `cost` that took this many `millis`, on a disk whose syncs take no time.
-const fn write(cost: u64, millis: u64) -> CompletedWrite {
-    CompletedWrite { cost, latency: Micros::from_millis(millis), batch_time: Micros(0) }
+/// A write of this `cost` that took this many `millis` in the full `window`, on a disk whose syncs
+/// take no time.
+fn write(window: &ConcurrencyLimit, cost: u64, millis: u64) -> CompletedWrite {
+    let latency = Micros::from_millis(millis);
+    CompletedWrite { cost, concurrent_cost: window.size(), latency, batch_time: Micros(0) }
 }
 
 #[test]
@@ -60,7 +62,7 @@ fn a_window_follows_the_quickest_request() {
     let mut size_after = |millis: &[u64]| {
         for took in millis.iter().cycle().take(5_000) {
             now += Micros::from_millis(1);
-            window.on_write_completed(now, write(20, *took), false);
+            window.on_write_completed(now, write(&window, 20, *took), false);
         }
         window.size()
     };
@@ -75,7 +77,7 @@ fn r87_a_window_does_not_grow_on_its_own_backlog() {
     let mut window = ConcurrencyLimit::new(100, 4_000);
     // A link carries one request in a millisecond.
     for now in 1..=60_000 {
-        window.on_write_completed(Micros::from_millis(now), write(1, window.size()), true);
+        window.on_write_completed(Micros::from_millis(now), write(&window, 1, window.size()), true);
         assert!(window.size() <= 400);
     }
 }
@@ -86,7 +88,7 @@ fn r87_a_window_grows_on_a_disk_whose_syncs_are_longer_than_the_usual_backlog() 
     let sync = Micros::from_millis(300);
     // Each sync carries half of the window, however large that is.
     for round in 1..=100 {
-        let ended = CompletedWrite { batch_time: sync, ..write(window.size() / 2, 600) };
+        let ended = CompletedWrite { batch_time: sync, ..write(&window, window.size() / 2, 600) };
         window.on_write_completed(Micros(round * sync.0), ended, true);
     }
     assert_eq!(window.size(), 4_000);
@@ -100,7 +102,7 @@ fn r87_a_window_admits_no_more_bytes_than_a_follower_can_take() {
         let mut window = ConcurrencyLimit::for_writes(2);
         for round in 1..=100 {
             for _ in 0..window.size().div_ceil(2 * cost) {
-                let ended = CompletedWrite { batch_time: sync, ..write(cost, 600) };
+                let ended = CompletedWrite { batch_time: sync, ..write(&window, cost, 600) };
                 window.on_write_completed(Micros(round * sync.0), ended, true);
             }
         }
@@ -111,13 +113,17 @@ fn r87_a_window_admits_no_more_bytes_than_a_follower_can_take() {
 #[test]
 fn r87_a_flood_keeps_its_window_until_the_path_becomes_slower() {
     let mut window = ConcurrencyLimit::new(100, 4_000);
-    window.on_write_completed(Micros::from_millis(100), write(1, 3), false);
+    window.on_write_completed(Micros::from_millis(100), write(&window, 1, 3), false);
     let mut now = Micros::from_millis(100);
     // The cluster finishes a cost of 5 in a millisecond, so the window alone adds 20 ms.
     let mut size_after = |path_millis: u64| {
         for _ in 0..60_000 {
             now += Micros::from_millis(1);
-            window.on_write_completed(now, write(5, path_millis.max(window.size() / 5)), true);
+            window.on_write_completed(
+                now,
+                write(&window, 5, path_millis.max(window.size() / 5)),
+                true,
+            );
         }
         window.size()
     };
@@ -137,7 +143,7 @@ fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
             let batch_time = Micros::from_millis(delay_millis + took / 8);
             window.on_write_completed(
                 now,
-                CompletedWrite { batch_time, ..write(16, delay_millis + took) },
+                CompletedWrite { batch_time, ..write(&window, 16, delay_millis + took) },
                 true,
             );
         }
@@ -145,4 +151,22 @@ fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
     };
     assert_eq!(size_after(0), 128);
     assert!(size_after(100) > 500, "the disk itself has become slow");
+}
+
+#[test]
+fn r87_a_window_lets_writes_overlap_that_each_take_longer_than_the_usual_backlog() {
+    // A cost of 84 is a put of 500 kB. A link needs 200 ms for it, and the put crosses two links.
+    for (cost, own_millis, link_millis, writes) in [(84, 520, 200, 4), (1, 600, 1, 900)] {
+        let mut window = ConcurrencyLimit::for_writes(2);
+        let mut now = Micros(0);
+        while now < Micros::from_seconds(60) {
+            let in_progress = window.size().div_ceil(cost);
+            let latency = Micros::from_millis(own_millis.max(in_progress * link_millis));
+            now += Micros(latency.0 / in_progress);
+            let concurrent_cost = in_progress * cost;
+            let ended = CompletedWrite { cost, concurrent_cost, latency, batch_time: Micros(0) };
+            window.on_write_completed(now, ended, true);
+        }
+        assert_eq!(window.size().div_ceil(cost), writes);
+    }
 }
