@@ -2,7 +2,10 @@
 
 import os
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 from disks import frozen, mount_own_disk
 from members import (
@@ -78,3 +81,19 @@ def test_leader_moves_to_its_target_under_load(lab: Lab) -> None:
             stopped.set()
     for writer in writers:
         writer.result()
+
+
+@pytest.mark.extended
+@pytest.mark.long
+def test_r87_large_puts_at_a_follower_overlap_on_long_links(lab: Lab) -> None:
+    network = Network(lab)
+    network.spread(0.06)
+    network.rate = 1_000_000
+    _, follower, _ = found(network.members)
+    # These fill 60 % of a link. One at a time, they would fill 40 %, and the last would time out.
+    calls = []
+    for number in range(45):
+        request = {"key": b"%d" % number, "value": bytes(400_000)}
+        calls.append(follower.client.method("Put").future(request))
+        time.sleep(2 / 3)
+    assert [call.exception() for call in calls if call.exception()] == []

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use laconic_raft::{Index, Input, Micros, Term};
+use laconic_raft::{Index, Input, Member, Micros, Term};
 use laconic_records::{AnswerKind, Fact, OperationKind};
 use prost::Message;
 
@@ -174,11 +174,27 @@ impl Node {
             return;
         }
 
-        if !outgoing.commands.is_empty() {
-            self.send(leader, Body::Forward(outgoing.commands));
-        }
+        self.forward(leader, outgoing.commands);
         for ask in outgoing.read_index_requests {
             self.send(leader, Body::ReadIndexRequest(ask));
+        }
+    }
+
+    /// Sends `commands` to the `leader`, in messages of about one batch. The leader takes a message
+    /// only as a whole, so it could not replicate one large write while the next one arrives.
+    fn forward(&mut self, leader: Member, commands: Vec<Arc<[u8]>>) {
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        for command in commands {
+            bytes += command.len() as u64;
+            batch.push(command);
+            if bytes >= self.settings.tuning.batch_most_bytes {
+                self.send(leader, Body::Forward(std::mem::take(&mut batch)));
+                bytes = 0;
+            }
+        }
+        if !batch.is_empty() {
+            self.send(leader, Body::Forward(batch));
         }
     }
 
