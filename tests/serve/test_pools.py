@@ -3,6 +3,7 @@
 import http.client
 import socket
 import time
+from collections.abc import Iterator
 
 import pytest
 
@@ -57,6 +58,8 @@ def test_only_new_connections_and_begun_headers_have_a_deadline(lab: Lab) -> Non
     member = lab.single()
     pooled, unfinished = ask(connect(member)), ask(connect(member))
     events = watch(connect(member))
+    # An empty line begins no request.
+    pooled.sock.sendall(b"\r\n")
     # The deadline of 30 s must begin with the headers, and not with the last response.
     time.sleep(5)
 
@@ -83,3 +86,26 @@ def test_idle_connections_keep_little_of_their_large_requests(lab: Lab) -> None:
         connection.request("POST", "/v3/kv/range", KEY + " " * 500_000)
         assert connection.getresponse().read()
     until(lambda: member.process.memory() - before < 100_000 * len(connections))
+
+
+@pytest.mark.parametrize("path", ["/v3alpha/kv/range", "/v3/kv/typo", "/metrics", "/v3/kv/range"])
+@pytest.mark.parametrize("is_chunked", [False, True])
+def test_an_early_answer_keeps_the_connection(lab: Lab, path: str, is_chunked: bool) -> None:
+    def parts() -> Iterator[bytes]:
+        for part in KEY, " " * 300_000:
+            time.sleep(0.05)
+            yield part.encode()
+
+    connection = connect(lab.single())
+    headers = {} if is_chunked else {"Content-Length": str(len(KEY) + 300_000)}
+    connection.request("POST", path, parts(), headers)
+    response = connection.getresponse()
+    assert response.read() and not response.will_close
+    ask(connection)
+
+
+def test_an_answer_to_an_unfinished_request_says_that_it_closes(lab: Lab) -> None:
+    connection = connect(lab.single())
+    connection.request("POST", "/v3alpha/kv/range", KEY, {"Content-Length": "1000"})
+    response = connection.getresponse()
+    assert (response.status, response.will_close) == (404, True)

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
+use hyper::http::request::Parts;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Request, StatusCode};
@@ -36,6 +37,7 @@ use crate::connections::limit::IdleConnections;
 use crate::connections::listen::{
     Connection, ConnectionHandler, ConnectionInfo, HANDSHAKE_TIMEOUT, Stream, reject,
 };
+use crate::connections::unread_body;
 use crate::member::contact::Availability;
 use crate::member::view::View;
 use crate::security::unauthenticated::{CountedStream, Protocol};
@@ -228,11 +230,14 @@ async fn until_closed(mut stream: impl AsyncRead + Unpin) -> io::Result<()> {
 impl Session {
     async fn serve_http1(self: &Arc<Self>, stream: impl Stream) -> io::Result<()> {
         let keep_alive = KeepAlive::new();
-        let service = service_fn(|request| {
+        let service = service_fn(|request: Request<Incoming>| {
             let serving = keep_alive.on_request();
-            let answer = self.clone().answer(request);
+            let (head, body) = request.into_parts();
+            let (body, unread) = unread_body::lend(body);
+            let answer = self.clone().answer(Request::from_parts(head, Body::new(body)));
             async move {
                 let Ok(mut answer) = answer.await;
+                unread.discard(answer.headers_mut()).await;
                 answer.body_mut().keep_active(serving);
                 Ok::<_, Infallible>(answer)
             }
@@ -279,7 +284,9 @@ impl Session {
             .max_pending_accept_reset_streams(MAX_RESETS)
             .max_local_error_reset_streams(MAX_RESETS);
         // hyper and tokio would copy this large future several times.
-        let service = service_fn(|request| Box::pin(self.clone().answer(request)));
+        let service = service_fn(|request: Request<Incoming>| {
+            Box::pin(self.clone().answer(request.map(Body::new)))
+        });
         let corked = Corked::new(stream);
         let serve = async {
             let mut served = pin!(builder.serve_connection(TokioIo::new(&corked), service));
@@ -306,10 +313,7 @@ impl Session {
         timeout(LEADERLESS_DELAY, refuse).await?
     }
 
-    async fn answer(
-        self: Arc<Self>,
-        request: Request<Incoming>,
-    ) -> Result<HttpResponse, Infallible> {
+    async fn answer(self: Arc<Self>, request: Request<Body>) -> Result<HttpResponse, Infallible> {
         let memory_account = &self.client.memory_account;
         let unauthenticated_call =
             memory_account.is_unauthenticated().then(|| memory_account.open_call());
@@ -324,7 +328,7 @@ impl Session {
         Ok(answer)
     }
 
-    async fn dispatch(&self, request: Request<Incoming>) -> HttpResponse {
+    async fn dispatch(&self, request: Request<Body>) -> HttpResponse {
         let api = &self.service.api;
         let kind = request.headers().get(CONTENT_TYPE);
         let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
@@ -348,19 +352,20 @@ impl Session {
         answer
     }
 
-    async fn call(&self, request: Request<Incoming>) -> HttpResponse {
+    async fn call(&self, request: Request<Body>) -> HttpResponse {
         let api = &self.service.api;
         let route = Route::of(request.uri().path());
         let method = &route.method;
         if let Some(leaving) = self.refusal(method, request.headers()) {
-            return Box::pin(self.redirect_client(method, &request, leaving)).await;
+            let (head, _body) = request.into_parts();
+            return Box::pin(self.redirect_client(method, &head, leaving)).await;
         }
         if method.operation == Operation::Backup {
             self.has_backup.store(true, Ordering::Relaxed);
         }
 
         let call = Call::open(api.clone(), &self.client, method, request.headers()).await;
-        let answer = route.answer(call, &self.backlog, request.map(Body::new)).await;
+        let answer = route.answer(call, &self.backlog, request).await;
         if api.node.cannot_serve() && grpc::was_redirected(&answer) {
             self.graceful_close.cancel();
         }
@@ -399,7 +404,7 @@ impl Session {
         }
     }
 
-    async fn answer_http(&self, request: Request<Incoming>) -> HttpResponse {
+    async fn answer_http(&self, request: Request<Body>) -> HttpResponse {
         self.count_if_unserved(request.uri().path());
         let api = &self.service.api;
         let has_grpc = self.service.has_grpc();
@@ -409,7 +414,8 @@ impl Session {
         // without TLS.
         let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && evidence::PATHS.contains(&path) {
-            return self.serve_diagnostics(&request).await.map(ResponseBody::from);
+            let (head, _body) = request.into_parts();
+            return self.serve_diagnostics(&head).await.map(ResponseBody::from);
         }
         if may_read_keys && path == evidence::QUORUM_PATH {
             return evidence::quorum(api).map(ResponseBody::from);
@@ -430,9 +436,9 @@ impl Session {
     }
 
     /// Answers a request for the live budget, the history or the latest records.
-    async fn serve_diagnostics(&self, request: &Request<Incoming>) -> hyper::Response<Body> {
+    async fn serve_diagnostics(&self, request: &Parts) -> hyper::Response<Body> {
         let api = &self.service.api;
-        let credentials = self.client.credentials.with(request.headers());
+        let credentials = self.client.credentials.with(&request.headers);
         match CREDENTIALS
             .scope(credentials, access::require_with_current_users(api, RequiredPermission::Root))
             .await
@@ -441,7 +447,7 @@ impl Session {
                 if api.node.is_auth_enabled() {
                     self.client.memory_account.on_authenticated();
                 }
-                evidence::answer(api, request.uri()).await
+                evidence::answer(api, &request.uri).await
             }
             Err(error @ (Error::CutOff | Error::Timeout)) => {
                 pages::text(StatusCode::SERVICE_UNAVAILABLE, error)
@@ -456,15 +462,15 @@ impl Session {
     async fn redirect_client(
         &self,
         method: &Method,
-        request: &Request<Incoming>,
+        request: &Parts,
         leaving: GoAwayState,
     ) -> HttpResponse {
         let error = RequestError::new(ErrorKind::Unavailable, "this member cannot serve now");
         self.service.api.profiler.count_error(&self.client.name, method.operation, &[], error);
-        let is_http2 = request.version() == hyper::Version::HTTP_2;
+        let is_http2 = request.version == hyper::Version::HTTP_2;
         // etcd's Go client retries the gRPC status below more often than it retries after a closed
         // connection, so it always gets the status.
-        let prefers_status = grpc::is_go_client(request.headers());
+        let prefers_status = grpc::is_go_client(&request.headers);
         let has_backup = self.has_backup.load(Ordering::Relaxed);
         if leaving == GoAwayState::NothingStarted && is_http2 && !prefers_status && !has_backup {
             self.immediate_close.cancel();

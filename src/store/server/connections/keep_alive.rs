@@ -100,8 +100,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
         context: &mut Context,
         buffer: &mut ReadBuf,
     ) -> Poll<io::Result<()>> {
+        let start = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        self.connection.advance(&[Phase::Sending, Phase::Idle], Phase::Headers);
+        // Some clients send an empty line after a body, which begins no request (RFC 9112, §2.2).
+        if !buffer.filled()[start..].trim_ascii_start().is_empty() {
+            self.connection.advance(&[Phase::Sending, Phase::Idle], Phase::Headers);
+        }
         Poll::Ready(Ok(()))
     }
 }

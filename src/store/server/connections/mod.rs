@@ -9,3 +9,4 @@ pub mod cork;
 pub mod keep_alive;
 pub mod limit;
 pub mod listen;
+pub mod unread_body;

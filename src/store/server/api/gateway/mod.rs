@@ -12,7 +12,7 @@ mod tests;
 use std::sync::Arc;
 
 use http_body_util::{Full, StreamBody};
-use hyper::body::{Frame, Incoming};
+use hyper::body::Frame;
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -121,7 +121,7 @@ fn grpc_headers(headers: &HeaderMap) -> HeaderMap {
 
 /// Answers a request. `open` starts a gRPC call, from its method and its headers.
 pub async fn answer<F: Future<Output = Result<Call, Status>>>(
-    request: Request<Incoming>,
+    request: Request<Body>,
     backlog: &Arc<ConnectionBacklog>,
     open: impl FnOnce(&'static grpc::Method, HeaderMap) -> F,
 ) -> HttpResponse {
@@ -154,11 +154,10 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
 }
 
 /// The body of the gRPC request for a `body` in JSON.
-async fn json_to_grpc_body(method: &Method, body: Incoming, call: &Call) -> Result<Body, Status> {
+async fn json_to_grpc_body(method: &Method, mut body: Body, call: &Call) -> Result<Body, Status> {
     let name = method.request;
     // Base64 and the names of fields make JSON longer. The call checks the exact size.
     let max_bytes = 2 * call.max_message_bytes();
-    let mut body = Body::new(body);
     if !method.takes_stream {
         body = Body::new(MeteredRequestBody::of_json(body, call, max_bytes));
     }
