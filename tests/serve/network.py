@@ -37,6 +37,9 @@ class Network:
         """The same for single senders and receivers."""
         self.cut: set[tuple[Member, Member]] = set()
         """The senders and receivers between which no packet passes."""
+        self.flows: set[bytes] = set()
+        """The addresses and ports of the packets so far."""
+        self.forgotten_flows: set[bytes] = set()
         self.devices: list[int] = []
         self.entries: dict[Member, list[str]] = {}
         """The words that run a command in each member's namespace."""
@@ -81,6 +84,11 @@ class Network:
         """Gives all links this round trip, in seconds."""
         self.distances = dict.fromkeys(self.members, round_trip / 4)
 
+    def forget_connections(self, *members: Member) -> None:
+        """Drops the packets of the present connections among `members`, as a firewall can."""
+        ranks = {self.members.index(member) for member in members}
+        self.forgotten_flows = {flow for flow in list(self.flows) if {flow[2], flow[6]} <= ranks}
+
     def route(self) -> None:
         waiting: list[tuple[float, int, bytes]] = []
         free_at: dict[tuple[int, int], float] = {}
@@ -90,6 +98,8 @@ class Network:
                 packet = os.read(device, 2_000)
                 is_ipv4, sender, receiver = packet[0] >> 4 == 4, packet[14], packet[18]
                 is_open = is_ipv4 and (self.members[sender], self.members[receiver]) not in self.cut
+                self.flows.add(flow := packet[12:24])
+                is_open = is_open and flow not in self.forgotten_flows
                 self.data_packets += is_ipv4 and len(packet) > 20 + 4 * (packet[32] >> 4)
                 leaves = max(now := time.monotonic(), free_at.get((sender, receiver), 0))
                 if is_open and leaves < now + 0.2 and random.random() >= self.loss:

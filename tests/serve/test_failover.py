@@ -1,8 +1,10 @@
 """An ordinary election fails no call, even if that requires a leader."""
 
 import signal
+import time
 
-from members import Lab, page, stop, until
+from members import Lab, found, page, stop, until
+from network import Network
 from rpc import PATIENCE, fails, put
 
 REQUIRES_LEADER = [("hasleader", "true")]
@@ -37,3 +39,24 @@ def test_r72_call_that_requires_a_leader_fails_if_no_election_succeeds(lab: Lab)
     until(lambda: member.client.call("Status").leader == 0)
     with fails("UNAVAILABLE", "no leader"):
         member.client.method("Put")({"key": b"a"}, PATIENCE, REQUIRES_LEADER)
+
+
+def test_r53_followers_replace_their_dead_idle_connections_before_an_election(lab: Lab) -> None:
+    network = Network(lab)
+    leader, one, other = found(network.members)
+    connections = {
+        one: f"connected to member {other.name}",
+        other: f"connected to member {one.name}",
+    }
+    for member, line in connections.items():
+        member.process.wait_for(line)
+
+    # The members time their links at the start, which would show the loss too.
+    time.sleep(3)
+    began = time.monotonic()
+    network.forget_connections(one, other)
+    until(lambda: all(it.process.log().count(line) == 2 for it, line in connections.items()))
+    # That should take 5 s. A client's connection is probed only after 30 s.
+    assert time.monotonic() - began < 20
+    stop(leader)
+    until(lambda: one.client.put(b"a"))

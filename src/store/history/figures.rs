@@ -117,6 +117,8 @@ figures! {
     Link {
         /// How long the connection was not open.
         sum down_us: u64,
+        /// The part of `down_us` in which a callback carried the frames (rule R95).
+        sum callback_us: u64,
         /// How often the connection closed.
         sum closes: u64,
         /// How often the connection opened.

@@ -24,6 +24,24 @@ use crate::tasks;
 /// How long to wait for the other members' member lists. The caller waits a little longer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Whether `caller` has no certificate, and this member is alone and restricts its clients.
+///
+/// Such a member often has the default peer URL, which every local account can reach. A caller that
+/// was admitted there could write as a member, without any permission (rule R63).
+pub async fn is_intruder(handle: &NodeHandle, flags: &Flags, caller: &ConnectionInfo) -> bool {
+    let restricts_clients = handle.is_auth_enabled() || flags.trusted_ca_file.is_some();
+    if caller.certificate.is_some() || !restricts_clients {
+        return false;
+    }
+    let is_alone =
+        |members: &Members| members.current().all(|(_, it)| it.id == handle.identity.member_id);
+    let view = handle.view();
+    // The state of a member that is starting or damaged can lack the members that it needs now.
+    is_alone(&view.state.members)
+        && (view.is_ready || is_alone(&handle.identity.known_members))
+        && logged_members(handle).await.is_none_or(|logged| is_alone(&logged))
+}
+
 /// Whether `caller` may act as the member in `claimed`. Without TLS, anyone may.
 pub async fn may_act_as(
     handle: &NodeHandle,

@@ -14,7 +14,9 @@ use laconic_common::net::{FailedAttempt, OpenConnection, Race};
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{MemberSlot, Members};
 use prost::Message;
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::stalemate::{LogEnd, PeerStatus};
@@ -227,6 +229,17 @@ pub async fn dial_again(
     Err(io::Error::new(error.kind(), format!("{}: {error}", urls[host])))
 }
 
+/// Lets the kernel close a connection whose packets have been lost for 5 s, also an idle one (rule
+/// R53). A connection between followers is idle until an election needs it.
+fn detect_dead_path(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, Duration::from_secs(2))?;
+    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(1))?;
+    // After a partition, a new connection works sooner than TCP's next retransmission.
+    #[cfg(target_os = "linux")]
+    sockopt::set_tcp_user_timeout(stream, 5_000)?;
+    Ok(())
+}
+
 async fn handshake(
     OpenConnection { stream, address, .. }: OpenConnection,
     url: &Url,
@@ -234,9 +247,7 @@ async fn handshake(
     hello: &Hello,
 ) -> io::Result<DialledConnection> {
     set_socket_options(&stream)?;
-    // After a partition, a new connection works sooner than TCP's next retransmission.
-    #[cfg(target_os = "linux")]
-    rustix::net::sockopt::set_tcp_user_timeout(&stream, 5_000)?;
+    detect_dead_path(&stream)?;
     let socket = stream.as_fd().try_clone_to_owned()?;
     let mut stream: BufStream<Connection> = BufStream::new(if url.is_tls {
         let tls = tls.ok_or_else(|| io::Error::other("https needs --peer-cert-file"))?;

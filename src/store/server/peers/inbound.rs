@@ -17,7 +17,7 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::blocking::BlockingConnection;
-use super::certificate::may_act_as;
+use super::certificate::{is_intruder, may_act_as};
 use super::handshake::{
     DialKind, DialledConnection, Hello, HelloResponse, MAGIC, OutgoingConnection, TrafficKind,
     read_message, write_message,
@@ -290,6 +290,9 @@ impl Peers {
         }
         if let Some(reason) = self.handle.view().reason_to_refuse(hello.version) {
             return Admission::Refused(reason.to_owned());
+        }
+        if is_intruder(&self.handle, &self.flags, caller).await {
+            return Admission::Refused("this cluster has no other member".to_owned());
         }
         if !may_act_as(&self.handle, &self.flags, self.tls.as_ref(), caller, rank, slot).await {
             return Admission::Refused(format!(

@@ -24,6 +24,8 @@ struct Outbound {
     tcp: Option<(TcpMeter, OwnedFd)>,
     /// Whether the other member answers probes.
     has_receipts: bool,
+    /// Whether a callback carries the frames.
+    has_callback: bool,
 }
 
 impl Outbound {
@@ -71,12 +73,18 @@ impl LinkMeter {
         outbound.probes.on_open(now);
         outbound.tcp = Some((TcpMeter::new(&socket), socket));
         outbound.has_receipts = version > 1;
+        outbound.has_callback = false;
+    }
+
+    pub fn on_callback(&self) {
+        locked(&self.outbound).has_callback = true;
     }
 
     pub fn on_closed(&self, now: Micros) {
         let mut outbound = locked(&self.outbound);
         outbound.read_kernel();
         outbound.tcp = None;
+        outbound.has_callback = false;
         outbound.probes.on_closed(now);
     }
 
@@ -112,6 +120,7 @@ impl LinkMeter {
             sent_bytes: self.sent_bytes.swap(0, Ordering::Relaxed),
             received_bytes: self.received_bytes.swap(0, Ordering::Relaxed),
             backlog_bytes: link.backlog_bytes + queue,
+            callback_us: if outbound.has_callback { link.down_us } else { 0 },
             ..link
         }
     }

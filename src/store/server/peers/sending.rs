@@ -19,7 +19,7 @@ use tracing::{Instrument, Span};
 use super::handshake::{DialKind, Hello, OutgoingConnection, TrafficKind, write_message};
 use super::meter::LinkMeter;
 use super::outbound::{PeerLink, Peers, QueuedFrame};
-use super::wire::{RECEIPT_TIMEOUT, frame_for_version, watch_receipts};
+use super::wire::{LEADERLESS_RECEIPT_TIMEOUT, RECEIPT_TIMEOUT, frame_for_version, watch_receipts};
 use crate::member::events::{DriverEvent, LinkState};
 use crate::telemetry::metrics::families;
 
@@ -240,12 +240,15 @@ impl Peers {
         let ask = || {
             meter.begin_probe(clock.now());
             self.send(rank, Vec::new(), Span::none());
+            let has_leader = self.handle.view().leader.is_some();
+            if has_leader { RECEIPT_TIMEOUT } else { LEADERLESS_RECEIPT_TIMEOUT }
         };
         let on_request = |traffic| callbacks.on_request(traffic);
 
         on_receipt();
-        if let DialKind::Dialled(socket) = way {
-            meter.on_open(clock.now(), socket, version);
+        match way {
+            DialKind::Dialled(socket) => meter.on_open(clock.now(), socket, version),
+            DialKind::Callback => meter.on_callback(),
         }
         self.report(rank, LinkState::Open { version }).await;
 

@@ -27,6 +27,9 @@ const RECEIPT_BYTES: usize = 4 << 10;
 const RECEIPT_PAUSE: Duration = Duration::from_millis(500);
 /// A connection is dead if a requested receipt takes this long.
 pub const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same for a member without a leader, whose connection must work again before the next
+/// election. Giving up early loses no write, because such a member forwards none.
+pub const LEADERLESS_RECEIPT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The bytes that a receiver writes.
 const RECEIPT: u8 = 0;
@@ -49,13 +52,13 @@ pub fn frame_for_version(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
 }
 
 /// Reads receipts until the connection closes or is found dead. Whenever `doubt` is notified, it
-/// calls `ask`, which must send an empty frame. It passes each request for a callback to
-/// `on_request`.
+/// calls `ask`, which must send an empty frame, and returns how long the receipt may take. It
+/// passes each request for a callback to `on_request`.
 pub async fn watch_receipts(
     mut input: impl AsyncRead + Unpin,
     version: u32,
     doubt: &Notify,
-    ask: impl Fn(),
+    ask: impl Fn() -> Duration,
     on_receipt: impl Fn(),
     on_request: impl Fn(TrafficKind),
 ) -> io::Result<()> {
@@ -69,8 +72,8 @@ pub async fn watch_receipts(
                 receipt?;
             }
             () = doubted, if version > 1 => {
-                ask();
-                timeout(RECEIPT_TIMEOUT, read_receipt(&mut input, &on_request)).await??;
+                let patience = ask();
+                timeout(patience, read_receipt(&mut input, &on_request)).await??;
             }
         }
         on_receipt();
@@ -220,7 +223,9 @@ mod tests {
             let on_receipt = || seen.borrow_mut().push(None);
             let on_request = |traffic| seen.borrow_mut().push(Some(traffic));
             let doubt = Notify::new();
-            watch_receipts(far, VERSION, &doubt, || {}, on_receipt, on_request).await.unwrap_err();
+            watch_receipts(far, VERSION, &doubt, || RECEIPT_TIMEOUT, on_receipt, on_request)
+                .await
+                .unwrap_err();
             assert_eq!(
                 seen.take(),
                 [Some(TrafficKind::SideChannel), Some(TrafficKind::Frames), None]
