@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use laconic_history::{ErrorCause, MemberHistory, Operation, ResourceKind};
 use laconic_raft::Micros;
 
+use super::gates;
 use super::groups::Group;
 use crate::model::advice::{Advice, DISARM_COMMAND};
 use crate::model::context::{Context, MINUTE};
@@ -204,6 +205,7 @@ pub fn blame(context: &Context, groups: &mut [Group]) -> Vec<Suspect> {
             _ => {}
         }
     }
+    groups.iter_mut().for_each(|group| gates::blame(context, group));
 
     let mut notes = Vec::new();
     for (flag, kinds) in LIMITS {

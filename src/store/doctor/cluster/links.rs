@@ -27,9 +27,13 @@ const DELAY_PER_CLOSE_US: u64 = 1_000_000;
 const RECONNECT_TIME: Micros = Micros::from_seconds(4);
 /// A link that is silent for this long counts as cut, if TCP has seen a loss too.
 const SHORT_SILENCE: Delay = Delay(300);
+/// A saturated link has a backlog for at least this share of the time.
+const STANDING_BACKLOG_SHARE: f64 = 2.0 / 3.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
+    /// Only one of the two members can connect, and it calls the other back (rule R95).
+    OnlyCallback,
     Rejected,
     DropsLargePackets,
     Cut,
@@ -114,6 +118,15 @@ fn seconds_with(run: &[LinkSample], shows: impl Fn(&Link) -> bool) -> f64 {
     directions.into_iter().map(seconds).fold(0.0, f64::max)
 }
 
+/// Whether bytes have waited for the link most of the time. Even a link that is mostly idle has a
+/// backlog while it carries one large write.
+fn has_standing_backlog(run: &[LinkSample]) -> bool {
+    let saturated = run.iter().filter(|one| one.link.is_saturated());
+    let period = span(saturated.map(|one| one.slice.period));
+    let seconds = seconds_with(run, Link::is_saturated);
+    seconds >= LINK_SECONDS && seconds >= STANDING_BACKLOG_SHARE * period.seconds()
+}
+
 /// The fault of a link that has kept delivering, if its figures fit one.
 fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let is_losing = |link: &Link| link.tcp_retransmissions > 0 && link.tcp_delivered_bytes > 0;
@@ -129,7 +142,7 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let has_queue = all.tcp_round_trip_us >= context.us(DISTANT_ROUND_TRIP) || !is_lossy;
     let far_seconds =
         seconds_with(run, |link| link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP));
-    if seconds_with(run, Link::is_saturated) >= LINK_SECONDS
+    if has_standing_backlog(run)
         && has_queue
         && all.longest_probe_us >= context.us(DISTANT_ROUND_TRIP)
     {
@@ -164,7 +177,9 @@ fn outage_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     // A connection attempt that is still in progress proves nothing while bytes arrive from the
     // peer.
     let is_undecided = all.timeouts + all.tcp_retransmissions == 0 && all.received_bytes > 0;
-    if all.down_us >= DELAY_PER_CLOSE_US && is_rejected {
+    if all.down_us >= DELAY_PER_CLOSE_US && 2 * all.callback_us > all.down_us {
+        Some(Fault::OnlyCallback)
+    } else if all.down_us >= DELAY_PER_CLOSE_US && is_rejected {
         Some(Fault::Rejected)
     } else if (all.down_us >= DELAY_PER_CLOSE_US / 2 && !is_undecided) || is_long {
         Some(Fault::Cut)
@@ -189,6 +204,7 @@ fn faulty(context: &Context, fault: Fault, run: &[LinkSample]) -> FaultyLink {
         Fault::Saturated => link.backlog_bytes,
         Fault::Lossy => link.tcp_retransmissions,
         Fault::Distant => link.probes,
+        Fault::OnlyCallback => link.callback_us,
         Fault::DropsLargePackets => link.closes,
         Fault::Rejected | Fault::Cut | Fault::Flapping => link.down_us + link.longest_probe_us,
     });
@@ -268,6 +284,15 @@ fn explain(
     let check =
         format!("Check the network {links}: firewall (peer port), routes, MTU and proxies.");
     match worst.fault {
+        Fault::OnlyCallback => {
+            let words = format!(
+                "No connection opens {links}, but the link works, because {to} calls back. A call \
+                 from {from} to {to} ends with: {}.",
+                link.error
+            );
+            let advice = format!("Check the peer URL of {to}, and the firewall for calls to it.");
+            (Kind::PeerUnreachable, words, advice)
+        }
         Fault::Rejected => {
             let odd = odd.map(|rank| context.name(rank));
             let (why, advice) = rejection(&link.error, &to, odd.as_deref());
@@ -386,7 +411,7 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
         description,
         advice: advice.into(),
         severity: warning_if(!is_short && !is_false_loss),
-        errors: if worst.fault == Fault::Rejected {
+        errors: if matches!(worst.fault, Fault::Rejected | Fault::OnlyCallback) {
             &[ErrorKind::Tls, ErrorKind::Stranger]
         } else {
             &[]

@@ -182,6 +182,8 @@ pub enum Kind {
     UnequalSettings,
     /// The batch wait delays writes
     LongBatchWait,
+    /// Requests wait at an admission gate
+    AdmissionGate,
     /// A clock is off
     ClockSkew,
     /// Requests are too large

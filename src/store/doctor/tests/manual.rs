@@ -115,7 +115,7 @@ fn threshold(kind: Kind) -> String {
         TlsRejected => format!("{REPEATED_ERRORS} in a row"),
         UnservedApi | BadRequests => format!("{CLIENT_ERRORS} in a row"),
         BusyMember | SlowDiskReads | SlowWatcher | LateWatchEvents | SlowReader
-        | FutureRevision | Unexplained => "only if clients are hurt".to_owned(),
+        | FutureRevision | AdmissionGate | Unexplained => "only if clients are hurt".to_owned(),
         _ => "always".to_owned(),
     }
 }

@@ -1,11 +1,11 @@
 //! The cluster's own settings come before any client.
 
 use laconic_history::counts::{Storage, Tally};
-use laconic_history::{ErrorKind, Level, Operation, ResourceKind};
+use laconic_history::{ErrorKind, Level, Link, Operation, ResourceKind};
 use laconic_raft::Micros;
 
 use super::members::distant_member;
-use super::requests::unexplained;
+use super::requests::{full_gate, unexplained};
 use super::world::*;
 use crate::{Kind, Severity};
 
@@ -118,4 +118,40 @@ fn the_advised_limit_on_files_has_room_for_the_refused_connections() {
         world.fail(990..1_000, CLIENT, ErrorKind::TooManyConnections, "");
     }
     assert!(world.trouble().advice.contains("LimitNOFILE=4096"));
+}
+
+#[test]
+fn a_gate_is_blamed_before_a_link_that_is_mostly_idle() {
+    let hurting = |backlog_every: usize| {
+        let mut world = World::new();
+        let distant = Link {
+            probes: 1,
+            fastest_probe_us: 60_000,
+            longest_probe_us: 90_000,
+            tcp_delivered_bytes: 1 << 20,
+            ..Link::default()
+        };
+        world.link(80..100, &distant);
+        for second in (80..100).step_by(backlog_every) {
+            world.link(second..second + 1, &Link { backlog_bytes: 400_000, ..distant.clone() });
+        }
+        full_gate(&mut world, 20);
+        let troubles = world.diagnose().troubles;
+        troubles.into_iter().find(|it| it.severity == Severity::Hurt).unwrap()
+    };
+    assert_eq!(hurting(3).kind, Kind::AdmissionGate);
+
+    let saturated = hurting(1);
+    assert_eq!(saturated.kind, Kind::SaturatedLink);
+    assert!(format!("{saturated:?}").contains("at an admission gate of m0"));
+}
+
+#[test]
+fn a_link_that_works_by_callback_is_not_cut() {
+    let mut world = World::new();
+    let link = Link { down_us: 1_000_000, callback_us: 1_000_000, timeouts: 1, ..Link::default() };
+    world.link(80..100, &link);
+    let trouble = world.trouble();
+    assert_eq!(trouble.kind, Kind::PeerUnreachable);
+    assert!(format!("{trouble:?}").contains("the link works"));
 }

@@ -190,3 +190,7 @@ pub fn slow_reader(world: &mut World, us: u64) {
 pub fn unexplained(world: &mut World, seconds: u64) {
     world.each(LEADER, 80..80 + seconds, |_, slice| slow(slice, Wait::Quorum, 200_000));
 }
+
+pub fn full_gate(world: &mut World, seconds: u64) {
+    world.each(LEADER, 80..80 + seconds, |_, slice| slow(slice, Wait::Queue, 200_000));
+}

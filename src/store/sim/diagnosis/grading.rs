@@ -36,6 +36,7 @@ pub struct GradedRun {
 fn cause_of(trouble: &Trouble) -> Option<&'static str> {
     Some(match trouble.kind {
         Kind::Unexplained
+        | Kind::AdmissionGate
         | Kind::Unknown
         | Kind::NoLeader
         | Kind::LostMajority
@@ -89,8 +90,9 @@ impl GradedRun {
     ) -> GradedRun {
         let claims = || diagnosis.troubles.iter().filter(|trouble| cause_of(trouble).is_some());
         let wrong = claims().find(|it| it.severity > Severity::Note && !is_true(it, injected));
+        let lacks_cause = |it: &Trouble| matches!(it.kind, Kind::Unexplained | Kind::AdmissionGate);
         let is_explained = claims().any(|trouble| is_true(trouble, injected))
-            && !diagnosis.troubles.iter().any(|trouble| trouble.kind == Kind::Unexplained);
+            && !diagnosis.troubles.iter().any(lacks_cause);
         let mut diagnosed_causes = Vec::from_iter(injected.iter().map(|fault| {
             let named = claims().find(|trouble| fault.is_cause(trouble)).and_then(cause_of);
             (fault.fault.name(), named.unwrap_or(NOT_NAMED))
