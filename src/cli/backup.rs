@@ -25,6 +25,9 @@ pub struct BackupArguments {
     /// How many backups stay
     #[arg(long, value_name = "N", default_value = "8")]
     keep: NonZeroUsize,
+    /// If no endpoint has a quorum, back up the first that answers; it may lack the latest writes
+    #[arg(long)]
+    allow_stale: bool,
     /// Use the URL and the certificates of the member that runs as this process; 0 means none
     #[arg(long, value_name = "N")]
     pid: Option<u32>,
@@ -42,7 +45,7 @@ pub fn run(_: &BackupArguments) -> Result<ExitStatus, Failure> {
 
 #[cfg(feature = "serve")]
 pub fn run(arguments: &BackupArguments) -> Result<ExitStatus, Failure> {
-    use laconic_admin::backup::rotate;
+    use laconic_admin::backup::{Freshness, rotate};
     use laconic_admin::moving::{Migration, Options, Program};
     use rustix::fs::Mode;
     use rustix::process::umask;
@@ -61,6 +64,8 @@ pub fn run(arguments: &BackupArguments) -> Result<ExitStatus, Failure> {
         credentials: super::live::credentials(&arguments.endpoints)?,
         startup_timeout: arguments.wait.unwrap_or_default(),
     })?;
-    super::output::print(&rotate(member.clients()?, &arguments.directory, arguments.keep)?)?;
+    let freshness = if arguments.allow_stale { Freshness::MayBeStale } else { Freshness::Current };
+    let saved = rotate(member.clients()?, &arguments.directory, arguments.keep, freshness)?;
+    super::output::print(&saved)?;
     Ok(ExitStatus::Good)
 }

@@ -5,7 +5,18 @@ from pathlib import Path
 
 import pytest
 
-from members import ETCD_VERSIONS, TOOLS, Lab, Member, Store, initial_cluster, run
+from members import (
+    ETCD_VERSIONS,
+    LACONIC,
+    TOOLS,
+    Lab,
+    Member,
+    Store,
+    initial_cluster,
+    page,
+    run,
+    until,
+)
 
 SNAPSHOT_TOOLS: dict[Store, object] = {
     "etcd": TOOLS / "etcd-3.7/etcdutl",
@@ -26,12 +37,21 @@ def save(member: Member, *flags: str) -> Path:
     return file
 
 
+def save_stale(member: Member, *flags: str) -> Path:
+    """Backs up a member that may have no quorum."""
+    directory = member.lab.directory / f"backups of {member.name}"
+    until(lambda: page(member.metrics, "/livez"))
+    words = "--allow-stale", f"--endpoints={member.url}", *flags
+    return Path(run(LACONIC, "backup", directory, *words).partition(": revision")[0])
+
+
 def restored(lab: Lab, store: Store, file: Path) -> Member:
-    """Starts a member from the file. It may not be ready yet."""
+    """Starts a member from the file, with the file's revisions. It may not be ready yet."""
     member = Member(lab, store)
     if store != "laconic":
         flags = [it for it in member.command if it.startswith(("--name", "--data", "--initial"))]
         run(SNAPSHOT_TOOLS[store], "snapshot", "restore", file, initial_cluster([member]), *flags)
-    member.start(initial_cluster([member]), *[f"--restore={file}"] * (store == "laconic"))
+    restore = [f"--restore={file}", "--bump-revision=0"] if store == "laconic" else []
+    member.start(initial_cluster([member]), *restore)
     member.process.wait_for("ready to serve")
     return member

@@ -193,9 +193,9 @@ def test_a_deleted_directory_is_saved_and_restored(lab: Lab) -> None:
     operator = Operator(member)
     member.client.put(b"a", b"kept")
     shutil.rmtree(member.directory)
-    operator.follow(operator.advice("lost_folder"))
+    operator.shell(*quoted(operator.advice("lost_folder"), "laconic backup"))
     stop(member)
-    new = restored(lab, "laconic", lab.directory / "backup.db")
+    new = restored(lab, "laconic", *lab.directory.glob("backups/*.db"))
     Operator(new).sees_it_end(writer(new))
     assert new.client.get(b"a") == b"kept"
 

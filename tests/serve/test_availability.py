@@ -15,6 +15,7 @@ from load import Load, balanced
 from members import Lab, Member, Store, etcdctl, found, leader_first, page, run, until
 from network import Network, links
 from rpc import ALL, PATIENCE, Watch, fails
+from snapshots import save_stale
 
 HANDLED = "grpc_server_handled_total"
 
@@ -121,7 +122,7 @@ def test_clients_avoid_a_member_that_is_not_ready_but_can_back_it_up(lab: Lab) -
     network.cut = links(lonely, *others)
     lonely.start()
     assert until(lambda: lonely.client.call("Status")).errors == ["etcdserver: no leader"]
-    lonely.etcdctl("snapshot", "save", lab.directory / "backup")
+    save_stale(lonely)
     with fails("UNAVAILABLE", ""):
         lab.connect(lonely.address).put(b"a")
 

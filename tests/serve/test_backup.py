@@ -1,24 +1,51 @@
 """`laconic backup`, the program as `etcdctl`, and the age of the last backup."""
 
 import json
+import signal
 import time
+from collections.abc import Sequence
 
 import pytest
 
-from members import LACONIC, Lab, Member, run, stop, until
-from snapshots import revision_of
+from members import LACONIC, Lab, Member, found, run, stop, until
+from network import Network, links
+from snapshots import revision_of, save
 
 METRIC = "laconic_last_backup_timestamp_seconds"
 
 
-def back_up(*members: Member, status: int = 0) -> str:
+def back_up(*members: Member, flags: Sequence[str] = (), status: int = 0) -> str:
     endpoints = "--endpoints=" + ",".join(member.url for member in members)
     directory = members[0].lab.directory / "backups"
-    return run(LACONIC, "backup", directory, "--keep=2", endpoints, status=status)
+    return run(LACONIC, "backup", directory, "--keep=2", endpoints, *flags, status=status)
 
 
 def revisions(lab: Lab) -> list[int]:
     return sorted(revision_of(file, "etcd") for file in lab.directory.glob("backups/backup-2*.db"))
+
+
+def test_r57_a_member_that_is_cut_off_gives_a_backup_only_on_purpose(lab: Lab) -> None:
+    network = Network(lab)
+    *others, lonely = found(network.members)
+    early = lonely.client.put(b"early")
+    network.cut = links(lonely, *others)
+    late = until(lambda: others[0].client.put(b"late"))
+
+    file = lab.directory / "nightly.db"
+    assert "`laconic backup --allow-stale" in lonely.etcdctl("snapshot", "save", file, status=5)
+    assert "`laconic backup --allow-stale" in back_up(lonely, status=4)
+    assert not file.exists() and revisions(lab) == []
+
+    assert "may lack the latest writes" in back_up(lonely, flags=["--allow-stale"])
+    assert "may lack" not in back_up(lonely, others[0], flags=["--allow-stale"])
+    assert revisions(lab) == [early, late]
+
+
+def test_r57_an_election_only_delays_a_backup(lab: Lab) -> None:
+    leader, member, _ = lab.cluster()
+    revision = leader.client.put(b"a")
+    leader.process.signal(signal.SIGSTOP)
+    assert revision_of(save(member), "etcd") == revision
 
 
 def test_the_last_backups_stay_through_an_outage_and_a_wiped_store(lab: Lab) -> None:

@@ -25,10 +25,11 @@ from members import (
 )
 from network import Network, links
 from rpc import PATIENCE, Client, Watch, fails
-from snapshots import restored, save
+from snapshots import restored, save_stale
 from users import CHEAP, add_user, enable, log_in
 
 SERVING, NOT_SERVING = b"\x08\x01", b"\x08\x02"
+MAY_BE_STALE = "FAILED_PRECONDITION", "cannot confirm that it has the latest writes"
 CUT_OFF = "UNAVAILABLE", "cut off from its leader"
 
 
@@ -138,10 +139,13 @@ def test_r71_deleted_user_can_do_nothing_at_a_member_that_lags_or_is_cut_off(lab
                 lab.connect(behind.address).using(former.token).call(method)
 
     # Only the operator can know that the silent members are lost.
+    stale = LACONIC, "backup", lab.directory / "no", "--allow-stale", f"--endpoints={behind.url}"
+    assert "cut off" in run(*stale, "--user=root:ROOT", status=4)
     behind.process.kill()
     behind.start("--last-survivor")
     behind.process.wait_for("starting member")
-    behind.etcdctl("--user=root:ROOT", "snapshot", "save", lab.directory / "backup")
+    until(lambda: health(behind.client) == NOT_SERVING)
+    save_stale(behind, "--user=root:ROOT")
 
 
 def test_r71_refused_connections_make_no_survivor_but_the_operator_does(lab: Lab) -> None:
@@ -158,7 +162,9 @@ def test_r71_refused_connections_make_no_survivor_but_the_operator_does(lab: Lab
     # It judges by its whole log.
     save = "snapshot", "save", lab.directory / "backup"
     assert "invalid user ID or password" in survivor.etcdctl("--user=root:ROOT", *save, status=None)
-    survivor.etcdctl("--user=root:new", *save)
+    stale = LACONIC, "backup", lab.directory / "no", "--allow-stale", f"--endpoints={survivor.url}"
+    assert "needs root" in run(*stale, status=4)
+    save_stale(survivor, "--user=root:new")
 
 
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
@@ -182,7 +188,7 @@ def test_r71_a_last_survivor_gives_a_backup_at_the_first_login_of_all(lab: Lab) 
     stop(*members)
     survivor.start("--last-survivor")
     until(lambda: health(survivor.client) == NOT_SERVING)
-    survivor.etcdctl("--user=root:ROOT", "snapshot", "save", lab.directory / "backup")
+    save_stale(survivor, "--user=root:ROOT")
 
 
 def test_r63_first_user_does_not_wait_for_a_founder_that_has_never_run(lab: Lab) -> None:
@@ -229,7 +235,7 @@ def assert_sends_clients_away(lab: Lab, member: Member, healthy: Member) -> None
     assert page(member.metrics, "/readyz")[0] == 503 and page(member.metrics, "/livez")[0] == 200
     until(lambda: member.client.call("Status").leader == healthy.client.call("Status").leader)
     # Its own log lacks acknowledged writes (rule R57).
-    with fails(*CUT_OFF):
+    with fails(*MAY_BE_STALE):
         next(member.client.method("Snapshot")(iter([{}])))
     with fails(*CUT_OFF):
         member.client.get(b"a")
@@ -254,8 +260,7 @@ def test_r72_member_without_its_directory_sends_its_clients_elsewhere(lab: Lab, 
 
     # Without the others, its log may be the last copy of the store.
     stop(*others)
-    until(lambda: next(victim.client.method("Snapshot")(iter([{}]))))
-    assert restored(lab, "laconic", save(victim)).client.get(b"old") == b"value"
+    assert restored(lab, "laconic", save_stale(victim)).client.get(b"old") == b"value"
 
 
 @pytest.mark.parametrize("role", ROLES)
@@ -301,5 +306,5 @@ def test_r57_member_that_was_left_behind_gives_no_backup_during_an_election(lab:
     leave_behind(victim, other)
     stop(leader)
     until(lambda: victim.client.call("Status").leader == 0)
-    with fails(*CUT_OFF):
+    with fails(*MAY_BE_STALE):
         next(victim.client.method("Snapshot")(iter([{}])))

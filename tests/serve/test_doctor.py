@@ -562,7 +562,7 @@ def test_a_member_whose_directory_is_deleted_says_so_and_still_gives_a_backup(la
     member = lab.single()
     member.client.put(b"a", b"kept")
     shutil.rmtree(member.directory)
-    assert "snapshot save" in trouble(member, "lost_folder")["advice"]
+    assert "laconic backup backups --allow-stale" in trouble(member, "lost_folder")["advice"]
     assert any("deleted or moved" in line for line in member.client.call("Status").errors)
     assert restored(lab, "laconic", save(member)).client.get(b"a") == b"kept"
 

@@ -51,7 +51,14 @@ def test_r77_a_closed_store_stays_closed_through_a_move_in_and_back(
         move(member, "close", root)
         move(member, "save", file, root)
         assert "exists" in move(member, "save", file, root, status=4)
-        member = restored(lab, store, file)
+        if store == "laconic":
+            member = Member(lab)
+            member.start(f"--restore={file}")
+            member.process.wait_for("ready to serve")
+            # A move keeps the revisions and the history without any further flag.
+            assert '"revision":2,' in member.etcdctl("get", "a", "--rev=2", "-w", "json", root)
+        else:
+            member = restored(lab, store, file)
         assert move(member, "status", root) == "closed\n"
         for words in "put b 1", "del a", "lease grant 5", "compact 2":
             assert "corrupt" in member.etcdctl(*words.split(), root, status=None)
@@ -242,10 +249,11 @@ def test_r76_what_fits_etcd_fits_laconic_and_etcd_again(lab: Lab, value_bytes: i
             etcd.client.call("DeleteRange", **ALL)
     etcd.etcdctl("defrag")
     size = etcd.client.call("Status").dbSize
-    (ours,) = found([Member(lab)], f"--restore={save(etcd)}", f"--quota-backend-bytes={size}")
+    with_history = f"--restore={save(etcd)}", "--bump-revision=0"
+    ours = lab.single(*with_history, f"--quota-backend-bytes={size}")
     ours.client.put(b"a")
     assert save(ours).stat().st_size <= size
-    (small,) = found([Member(lab)], f"--restore={save(etcd)}", "--quota-backend-bytes=1000")
+    small = lab.single(*with_history, "--quota-backend-bytes=1000")
     assert "exceeds the quota" in small.process.log()
     with fails("RESOURCE_EXHAUSTED", "space exceeded"):
         small.client.put(b"a")

@@ -8,7 +8,8 @@ import pytest
 
 from disks import PAGE, zero
 from members import Lab, Member, assert_same_keys, found, initial_cluster, run, stop, until
-from rpc import ALL
+from rpc import ALL, Watch
+from snapshots import save_stale
 
 
 def count(member: Member) -> int:
@@ -30,7 +31,7 @@ def test_backup_of_a_restarted_survivor_has_all_that_it_served(lab: Lab) -> None
     stop(*members, how=signal.SIGTERM)
     for member in members:
         member.start()
-        assert count(lab.single(backup_of(member))) == 200
+        assert count(lab.single(f"--restore={save_stale(member)}")) == 200
         assert "another member may have more" in member.process.log()
         stop(member)
 
@@ -42,6 +43,30 @@ def test_backup_of_a_starting_member_has_what_it_missed(lab: Lab) -> None:
         leader.client.put(b"%d" % keys)
         member.start()
         assert count(lab.single(backup_of(member))) == keys
+
+
+def test_r57_a_plain_restore_makes_a_watcher_list_again(lab: Lab) -> None:
+    source = lab.single()
+    saved = source.client.put(b"a")
+    restore = backup_of(source)
+    seen = max(source.client.put(b"lost") for _ in range(20))
+
+    members = lab.cluster(restore)
+    assert members[0].client.put(b"new") == saved + 10**9 + 1
+    for member in members:
+        assert Watch(member.client, start_revision=seen + 1, **ALL).next().compact_revision > seen
+    assert_same_keys(members)
+
+
+def test_r77_a_member_that_kept_its_revisions_starts_with_a_plain_restore(lab: Lab) -> None:
+    source = lab.single()
+    saved = source.client.put(b"a")
+    member = lab.single(backup_of(source), "--bump-revision=0")
+    assert member.client.put(b"later") == saved + 1
+    # Versions up to 0.6 made the same directory without this flag.
+    member.command.remove("--bump-revision=0")
+    member.restart()
+    assert member.client.put(b"last") == saved + 2
 
 
 def test_founders_with_different_states_refuse_each_other(lab: Lab) -> None:

@@ -13,10 +13,12 @@ from typing import Any
 import grpc
 import pytest
 
+import peer
 from certificates import Authority
 from gateway import post, text
-from members import LACONIC, ROOT, Lab, Member, found, run, until
+from members import LACONIC, ROOT, Lab, Member, found, initial_cluster, run, until
 from rpc import ALL, METHODS, Client, Fields, Watch, fails, put
+from snapshots import save_stale
 from users import CHEAP, READ, WRITE, add_user, enable, log_in, prefix
 
 DENIED = "PERMISSION_DENIED", "etcdserver: permission denied"
@@ -241,7 +243,7 @@ def test_root_takes_a_backup_without_a_quorum(lab: Lab) -> None:
     member.start()
     member.process.wait_for("cannot reach")
     assert NAMELESS[1] in member.etcdctl("snapshot", "save", lab.directory / "no", status=None)
-    member.etcdctl("--user=root:ROOT", "snapshot", "save", lab.directory / "backup")
+    save_stale(member, "--user=root:ROOT")
 
 
 def test_first_user_waits_for_a_member_of_unknown_version(lab: Lab) -> None:
@@ -375,3 +377,16 @@ def test_live_budget_and_trace_need_root(lab: Lab) -> None:
         assert "needs the role root" in run(*command, "--user=app:APP", status=4)
         assert WRONG[1] in run(*command, "--user=root:wrong", status=4)
     run(*trace, "--user=root", "--password=ROOT")
+
+
+def test_r63_a_member_that_is_alone_and_has_users_admits_no_peer(lab: Lab) -> None:
+    member = lab.single(CHEAP)
+    assert peer.refusal(member) == ""
+    root = member.client = enable(member.client)
+    assert peer.refusal(member) == "this cluster has no other member"
+
+    # The cluster can still grow.
+    new = Member(lab)
+    root.call("MemberAdd", peerURLs=[new.peer_url])
+    new.start(initial_cluster([member, new]), "--initial-cluster-state=existing")
+    new.process.wait_for("ready to serve")

@@ -16,10 +16,12 @@ use laconic_util::words::size;
 use rustix::fs::{FlockOperation, flock, statvfs};
 use tempfile::NamedTempFile;
 
-use crate::calls::{alarms, current_state, directory_of};
+pub use crate::calls::Freshness;
+use crate::calls::{alarms, checked_snapshot, directory_of};
 
 /// The directory for a download. The next run deletes what a killed one has left there.
 const DOWNLOAD_DIRECTORY: &str = ".unfinished-backup";
+const STALE_CAVEAT: &str = "; it may lack the latest writes";
 /// The timeout for a member's answer. A member that works answers a call within 7 s, if only to say
 /// that it has timed out.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,12 +49,12 @@ pub fn read(path: &Path) -> Result<State, Failure> {
 ///
 /// # Errors
 /// If none can, or the disk fails. An earlier file of that name stays then.
-pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
+pub fn save(mut clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
     // Refuse a device or a pipe, because the final rename would replace it with a regular file.
     if path.exists() && !path.is_file() {
         return Err(Failure::input(path.display(), "is no plain file"));
     }
-    let (file, _) = download_from_any(clients, &directory_of(path), &[])?;
+    let (file, _) = download_from_any(&mut clients, &directory_of(path), &[], Freshness::Current)?;
     persist(file, path).map_err(|error| Failure::environment(path.display(), error))
 }
 
@@ -62,9 +64,10 @@ pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
 /// # Errors
 /// If none of the `clients` can give a backup, or the disk fails.
 pub fn rotate(
-    clients: Vec<Client>,
+    mut clients: Vec<Client>,
     directory: &Path,
     kept: NonZeroUsize,
+    freshness: Freshness,
 ) -> Result<String, Failure> {
     let failed = |error: io::Error| Failure::environment(directory.display(), error);
     DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
@@ -80,28 +83,35 @@ pub fn rotate(
         fs::remove_dir_all(&unfinished).map_err(failed)?;
     }
     fs::create_dir(&unfinished).map_err(failed)?;
-    let (file, state) =
-        download_from_any(clients, &unfinished, &backups_in(directory).map_err(failed)?)?;
+    let earlier = backups_in(directory).map_err(failed)?;
+    let mut download =
+        |freshness| download_from_any(&mut clients, &unfinished, &earlier, freshness);
+    // A stale backup is only the last resort, because another endpoint may have a quorum.
+    let ((file, state), caveat) = match download(Freshness::Current) {
+        Err(_) if freshness == Freshness::MayBeStale => (download(freshness)?, STALE_CAVEAT),
+        current => (current?, ""),
+    };
 
     let new = BackupName::now(state.keys.revision());
     persist(file, &new.path_in(directory)).map_err(failed)?;
     fs::remove_dir(&unfinished).map_err(failed)?;
-    let saved = format!("{}: {}\n", new.path_in(directory).display(), describe(&state));
+    let saved = format!("{}: {}{caveat}\n", new.path_in(directory).display(), describe(&state));
     Ok(saved + &delete_old(directory, &new, kept).map_err(failed)?)
 }
 
 /// Downloads a backup into `directory` from the first of the `clients` that can give one. The disk
 /// also has the `earlier` backups.
 fn download_from_any(
-    clients: Vec<Client>,
+    clients: &mut [Client],
     directory: &Path,
     earlier: &[PathBuf],
+    freshness: Freshness,
 ) -> Result<(NamedTempFile, State), Failure> {
     let mut causes = Vec::new();
-    for mut client in clients {
+    for client in clients {
         client.set_response_timeout(RESPONSE_TIMEOUT);
-        let has_room = check_room(&mut client, directory, earlier);
-        match has_room.and_then(|()| current_state(&mut client, directory)) {
+        let has_room = check_room(client, directory, earlier);
+        match has_room.and_then(|()| checked_snapshot(client, directory, freshness)) {
             Ok(backup) => return Ok(backup),
             Err(failure) => causes.push(failure.to_string()),
         }

@@ -6,15 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use laconic_common::Failure;
-use laconic_common::client::connection::Cause;
+use laconic_common::client::connection::{Cause, code_of};
 use laconic_common::client::{Client, status};
+use laconic_mvcc::Error;
 use laconic_mvcc::api::{
     AlarmMember, AlarmRequest, AlarmResponse, MemberInfo, MemberListRequest, MembersResponse,
-    SnapshotResponse,
+    SnapshotRequest, SnapshotResponse,
 };
 use laconic_mvcc::state::State;
 use laconic_server::for_admin::snapshot_contents;
 use tempfile::NamedTempFile;
+use tonic::Code;
 
 /// The read rate from which the timeout for a snapshot is computed. A member reads all its values
 /// before it sends the first part of a snapshot.
@@ -31,33 +33,57 @@ pub fn alarms(client: &mut Client) -> Result<Vec<AlarmMember>, Failure> {
     client.call("Maintenance/Alarm", &AlarmRequest::default()).map(|it: AlarmResponse| it.alarms)
 }
 
-/// A snapshot with every acknowledged write, as a temporary file in `directory`.
-fn download(client: &mut Client, directory: &Path) -> Result<NamedTempFile, Failure> {
-    let failed = |error| Failure::environment(directory.display(), error);
+/// What a snapshot must contain.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Freshness {
+    /// Every acknowledged write.
+    Current,
+    /// The member's whole log, which may lack acknowledged writes.
+    MayBeStale,
+}
 
-    // This call goes through the log, so the member then has every acknowledged write.
-    match client.try_call::<AlarmResponse>("Maintenance/Alarm", &AlarmRequest::default()) {
-        Ok(_) => {}
-        // A member without its directory writes no entry, but its backup may be the last chance to
-        // keep the data.
-        Err(error) if Cause::of(&error) == Cause::LostDirectory => {}
-        Err(error) => return Err(client.failure(&error)),
+/// Waits until the member has every acknowledged write. etcd does not check that for a snapshot.
+fn catch_up(client: &mut Client) -> Result<(), Failure> {
+    // This call goes through the log.
+    let called = client.try_call::<AlarmResponse>("Maintenance/Alarm", &AlarmRequest::default());
+    let Err(error) = called else { return Ok(()) };
+    if Cause::of(&error) == Cause::LostDirectory {
+        // Such a member writes no entry, but its backup may be the last chance to keep the data.
+        return Ok(());
+    }
+    if code_of(&error) == Some(Code::Unavailable) {
+        return Err(Failure::environment(client.url(), Error::BackupMayBeStale));
+    }
+    Err(client.failure(&error))
+}
+
+/// A snapshot, as a temporary file in `directory`.
+fn download(
+    client: &mut Client,
+    directory: &Path,
+    freshness: Freshness,
+) -> Result<NamedTempFile, Failure> {
+    let failed = |error| Failure::environment(directory.display(), error);
+    if freshness == Freshness::Current {
+        catch_up(client)?;
     }
 
     let size = status(client)?.db_size.unsigned_abs();
     let preparation = Duration::from_secs(size / SLOW_READ_BYTES_PER_SECOND);
     let mut file = NamedTempFile::with_prefix_in("snapshot-", directory).map_err(failed)?;
     let take = |part: SnapshotResponse| file.as_file_mut().write_all(&part.blob);
-    client.stream("Maintenance/Snapshot", preparation, take)?.map_err(failed)?;
+    let request = SnapshotRequest { allow_stale: freshness == Freshness::MayBeStale };
+    client.stream("Maintenance/Snapshot", &request, preparation, take)?.map_err(failed)?;
     Ok(file)
 }
 
 /// A checked snapshot as a temporary file in `directory`, and its state without the values.
-pub fn current_state(
+pub fn checked_snapshot(
     client: &mut Client,
     directory: &Path,
+    freshness: Freshness,
 ) -> Result<(NamedTempFile, State), Failure> {
-    let file = download(client, directory)?;
+    let file = download(client, directory, freshness)?;
     let opened = File::open(&file).map_err(|it| Failure::environment(directory.display(), it))?;
     let state = snapshot_contents(Path::new(&client.url().to_string()), opened)?;
     Ok((file, state))

@@ -82,8 +82,8 @@ impl ErrorKind {
             PermissionDenied => ErrorKind::Denied,
             LeaseNotFound | SessionNotFound | SessionExpired => ErrorKind::LeaseLost,
             NotForLearner => ErrorKind::Learner,
-            NoRoomToCleanUp | FilesInUse | CleanUpFailed | BackupStalled | CannotSign
-            | Unhealthy | NotUpgraded | NotEnoughStarted => ErrorKind::Other,
+            NoRoomToCleanUp | FilesInUse | CleanUpFailed | BackupStalled | BackupMayBeStale
+            | CannotSign | Unhealthy | NotUpgraded | NotEnoughStarted => ErrorKind::Other,
             _ => ErrorKind::Mistake,
         }
     }

@@ -157,6 +157,11 @@ pub enum Error {
     CleanUpFailed,
     #[error("etcdserver: the backup was ended, because its reader has stopped")]
     BackupStalled,
+    #[error(
+        "laconic: this member cannot confirm that it has the latest writes. Back up another \
+         member, or if the others are lost, run `laconic backup --allow-stale DIR`"
+    )]
+    BackupMayBeStale,
     #[error("etcdserver: root user does not exist")]
     RootUserMissing,
     #[error("etcdserver: root user does not have root role")]

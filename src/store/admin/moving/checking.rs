@@ -20,7 +20,7 @@ use tempfile::TempDir;
 
 use super::report::Report;
 use super::{Migration, Program, initial_cluster};
-use crate::calls::{alarms, current_state, members};
+use crate::calls::{Freshness, alarms, checked_snapshot, members};
 
 /// The disk space that a new member needs besides its data: etcd's two log files, or Laconic's log
 /// and reserve.
@@ -142,7 +142,7 @@ impl Migration {
         }
         let trial = TempDir::with_prefix_in("move-trial-", disk).map_err(failed)?;
         let began = Instant::now();
-        let (file, state) = current_state(client, trial.path())?;
+        let (file, state) = checked_snapshot(client, trial.path(), Freshness::Current)?;
         let saving = began.elapsed();
         self.restore_state(file.path(), &trial.path().join("data"))?;
         report.good(format!("a trial restore has {}", describe(&state)));

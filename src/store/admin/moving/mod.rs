@@ -29,7 +29,7 @@ use laconic_server::for_admin::{
     restore_only, snapshot_contents, stopped_state, variables_of,
 };
 
-use crate::calls::{alarms, current_state, directory_of, members};
+use crate::calls::{Freshness, alarms, checked_snapshot, directory_of, members};
 pub use laconic_server::for_admin::{Program, move_member_files};
 pub use report::Report;
 
@@ -206,7 +206,7 @@ impl Migration {
     /// If the store is open, or the snapshot is not whole. There is no file then.
     pub fn save(&self, path: &Path) -> Result<String, Failure> {
         let mut client = self.client()?;
-        let (file, state) = current_state(&mut client, &directory_of(path))?;
+        let (file, state) = checked_snapshot(&mut client, &directory_of(path), Freshness::Current)?;
         if !state.alarms.is_closed() {
             let cause = "its snapshot is that of an open store, so later writes would be lost: run \
                          `laconic move close` first, and upgrade an earlier version of Laconic";
@@ -241,7 +241,7 @@ impl Migration {
         let saved = snapshot_contents(path, unpack(path, &directory)?)?;
         let mut report = Report::default();
         for mut client in self.clients()? {
-            let (_, running) = current_state(&mut client, &directory)?;
+            let (_, running) = checked_snapshot(&mut client, &directory, Freshness::Current)?;
             comparing::compare(&client.url().to_string(), &saved, &running, &mut report);
         }
         Ok(report)

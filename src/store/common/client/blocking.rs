@@ -121,12 +121,14 @@ impl Client {
     pub fn stream<R: Message + Default>(
         &mut self,
         method: &str,
+        request: &impl Message,
         preparation: Duration,
         mut take: impl FnMut(R) -> io::Result<()>,
     ) -> Result<io::Result<()>, Failure> {
         let mut silence = MAX_RESPONSE_TIMEOUT.min(self.response_timeout + preparation);
         let connected = self.connect();
-        let begun = connected.and_then(|open| self.wait(silence, open.stream(method, Vec::new())));
+        let begun = connected
+            .and_then(|open| self.wait(silence, open.stream(method, request.encode_to_vec())));
         let mut responses = begun.map_err(|error| self.failure(&error))?;
         loop {
             let next = self.wait(silence, responses.next());

@@ -413,10 +413,13 @@ pub fn lost_directory(context: &Context, member: &MemberHistory) -> Option<Suspe
          its data when it stops.",
         suspect.culprit
     );
-    suspect.advice = "If the directory was moved, move it back. Otherwise stop no member, and run \
-                      `etcdctl snapshot save backup.db` now. Then replace that member, or restore \
-                      all as in docs/guides/back-up-and-recover.md."
-        .into();
+    let endpoints = context.endpoints_flag();
+    suspect.advice = format!(
+        "If the directory was moved, move it back. Otherwise stop no member, and run `laconic \
+         backup backups --allow-stale{endpoints}` now. Then replace that member, or restore all \
+         as in docs/guides/back-up-and-recover.md."
+    )
+    .into();
 
     if has_stopped_writes(context, period) {
         suspect.severity = Some(Severity::Hurt);

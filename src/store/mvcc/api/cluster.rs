@@ -140,6 +140,14 @@ pub struct HashResponse {
     pub hash_revision: i64,
 }
 
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct SnapshotRequest {
+    /// Asks for the member's own log, which may lack acknowledged writes. etcd has no such field,
+    /// so its number is one that etcd will not use.
+    #[prost(bool, tag = "1000")]
+    pub allow_stale: bool,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub struct SnapshotResponse {
     #[prost(message, optional, tag = "1")]

@@ -323,10 +323,11 @@ pub struct Flags {
     /// Found the cluster with the data from `etcdctl snapshot save`; it may be packed, or a pipe
     #[arg(long, value_name = "FILE", help_heading = "Laconic only")]
     pub restore: Option<PathBuf>,
-    /// With --restore and --mark-compacted: raise the revision by this much
-    #[arg(long, value_name = "N", default_value_t, help_heading = "Laconic only")]
-    pub bump_revision: u64,
-    /// With --bump-revision: drop the history, so that clients with a cache list again
+    /// With --restore: raise the revision by this much; 0 keeps the revisions and the history
+    /// [default: 1000000000, or 0 for the last snapshot of a move]
+    #[arg(long, value_name = "N", help_heading = "Laconic only")]
+    pub bump_revision: Option<u64>,
+    /// Needed with a --bump-revision above 0, which drops the history so that clients list again
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub mark_compacted: bool,

@@ -51,7 +51,7 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<OpenedMember, Fail
     let known = Identity::read(&mut directory, &mut repairs)?;
     let values = ValueFiles::open(directory.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let Some(mut identity) = known else {
-        let backup = restore::first_state(flags, Some(&values))?;
+        let backup = restore::first_state(flags, &values)?;
         let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
         return store_initial_state(flags, lock, directory, &values, identity, backup);
     };
@@ -108,8 +108,7 @@ fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failu
         );
         Failure::Input(format!("{cause}; {advice}"))
     };
-    let state = restore::first_state(flags, None).map_err(|failure| refused(&failure))?;
-    if origin_of(state.as_ref()).initial_state_hash != identity.origin.initial_state_hash {
+    if !restore::has_founded(file, flags, identity.origin).map_err(|it| refused(&it))? {
         let cause = "this cluster was not founded from it, or with another --bump-revision";
         return Err(refused(&format!("{}: {cause}", file.display())));
     }
@@ -128,7 +127,7 @@ pub fn restore_only(flags: &Flags) -> Result<State, Failure> {
     }
     let directory = lock.open_subdirectory()?;
     let values = ValueFiles::open(directory.beside()?, SEGMENT_BYTES).map_err(failed)?;
-    let backup = restore::first_state(flags, Some(&values))?;
+    let backup = restore::first_state(flags, &values)?;
     let identity = founder_identity(flags, origin_of(backup.as_ref()))?;
     Ok(store_initial_state(flags, lock, directory, &values, identity, backup)?.recovered.state)
 }

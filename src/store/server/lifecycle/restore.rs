@@ -1,8 +1,8 @@
-//! Reads the file of `--restore`: a snapshot of etcd or of Laconic, or a backup in Laconic's
-//! former format.
+//! Reads the file of `--restore`: a snapshot of etcd or of Laconic, or a backup of Laconic
+//! 0.1.3.
 
 use std::fs::File;
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, BufReader, ErrorKind, Read, Seek};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,35 +16,36 @@ use laconic_mvcc::values::ValueFiles;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
 use crate::flags::Flags;
+use crate::member::identity::Origin;
 
 /// A snapshot is a multiple of this size, followed by its SHA-256.
 const BLOCK_BYTES: u64 = 512;
 const COPIED_DB_WARNING: &str =
     "a member/snap/db that was copied from a member can lack its latest writes";
 
+/// By how much a restore raises the revision, unless `--bump-revision` is given. Clients may have
+/// seen this many revisions after the backup.
+const DEFAULT_REVISION_BUMP: u64 = 1_000_000_000;
+
 /// Fails if the flags of a restore do not fit together.
 pub fn check_flags(flags: &Flags) -> Result<(), Failure> {
-    if flags.mark_compacted != (flags.bump_revision > 0) {
+    let raises_revision = flags.bump_revision.is_some_and(|bump| bump > 0);
+    if flags.mark_compacted != raises_revision {
         return Err(Failure::input("--bump-revision", "and --mark-compacted need each other"));
     }
-    if flags.bump_revision > 0 && flags.restore.is_none() {
+    if raises_revision && flags.restore.is_none() {
         return Err(Failure::input("--bump-revision", "needs --restore"));
     }
     Ok(())
 }
 
 /// The first state of a cluster that is restored as `flags` say; `None` without `--restore`.
-/// Without files for the `values`, it can only be compared.
-pub fn first_state(
-    flags: &Flags,
-    values: Option<&Arc<ValueFiles>>,
-) -> Result<Option<State>, Failure> {
+pub fn first_state(flags: &Flags, values: &Arc<ValueFiles>) -> Result<Option<State>, Failure> {
     check_flags(flags)?;
     let Some(path) = &flags.restore else { return Ok(None) };
     let directory = flags.directory();
     let file = unpacking::unpack(path, &directory)?;
-    let reader =
-        Reader { revision_bump: flags.bump_revision, skips_hash: flags.skip_hash_check, values };
+    let reader = Reader { values: Some(values), ..Reader::of(flags) };
     let state = reader.read(file).map_err(|error| match error.kind() {
         // Only a write can cause these errors, so they are not the snapshot's fault.
         ErrorKind::StorageFull
@@ -57,10 +58,30 @@ pub fn first_state(
         }
         _ => Failure::input(path.display(), error),
     })?;
-    if values.is_some() {
-        tracing::info!("restoring {}: {}", path.display(), describe(&state));
+    tracing::info!("restoring {}: {}", path.display(), describe(&state));
+    Ok(Some(as_first_state(state)))
+}
+
+fn as_first_state(backup: State) -> State {
+    recovery::snapshot_from_backup(backup, &Members::default()).state
+}
+
+/// Whether the cluster with this `origin` was founded from the snapshot at `path`.
+pub fn has_founded(path: &Path, flags: &Flags, origin: Origin) -> Result<bool, Failure> {
+    check_flags(flags)?;
+    let mut file = unpacking::unpack(path, &flags.directory())?;
+    let mut gives_origin = |revision_bump| {
+        file.rewind()?;
+        let state = Reader { revision_bump, ..Reader::of(flags) }.read(file.try_clone()?)?;
+        let hash = recovery::initial_state_hash(&as_first_state(state));
+        io::Result::Ok(hash == origin.initial_state_hash)
+    };
+    let failed = |error| Failure::input(path.display(), error);
+    if gives_origin(flags.bump_revision).map_err(failed)? {
+        return Ok(true);
     }
-    Ok(Some(recovery::snapshot_from_backup(state, &Members::default()).state))
+    // Without the flag, versions up to 0.6 kept the revisions.
+    Ok(flags.bump_revision.is_none() && gives_origin(Some(0)).map_err(failed)?)
 }
 
 /// Reads the file of `--restore`, without touching the member's directory. A pipe can be read only
@@ -80,7 +101,7 @@ pub fn contents(path: &Path, file: File) -> Result<State, Failure> {
 }
 
 fn without_values(path: &Path, file: File, skips_hash: bool) -> Result<State, Failure> {
-    let reader = Reader { revision_bump: 0, skips_hash, values: None };
+    let reader = Reader { revision_bump: Some(0), skips_hash, values: None };
     reader.read(file).map_err(|error| Failure::input(path.display(), error))
 }
 
@@ -100,19 +121,35 @@ pub fn describe(state: &State) -> String {
 }
 
 struct Reader<'a> {
-    /// By how much the revision is raised.
-    revision_bump: u64,
+    /// By how much the revision is raised; `None` for the default.
+    revision_bump: Option<u64>,
     skips_hash: bool,
+    /// Without files for the values, the state can only be compared.
     values: Option<&'a Arc<ValueFiles>>,
 }
 
 impl Reader<'_> {
+    const fn of(flags: &Flags) -> Self {
+        Reader {
+            revision_bump: flags.bump_revision,
+            skips_hash: flags.skip_hash_check,
+            values: None,
+        }
+    }
+
+    /// By how much to raise the revision (rule R57). A store that `is_closed` for a move has taken
+    /// no write after its snapshot, so its clients know no later revision.
+    fn revision_bump(&self, is_closed: bool) -> u64 {
+        self.revision_bump.unwrap_or(if is_closed { 0 } else { DEFAULT_REVISION_BUMP })
+    }
+
     fn read(&self, mut file: File) -> io::Result<State> {
         let start = unpacking::start_of(&mut file)?;
         if start.starts_with(b"laconic") {
             let mut state = Snapshot::decode(BufReader::new(file), self.values)?.state;
-            if self.revision_bump > 0 {
-                let compacted = self.bumped_revision(state.keys.revision())?;
+            let bump = self.revision_bump(state.alarms.is_closed());
+            if bump > 0 {
+                let compacted = bumped(state.keys.revision(), bump)?;
                 state.keys = self.keys_of(compacted, state.keys.versions())?;
             }
             return Ok(state);
@@ -131,9 +168,10 @@ impl Reader<'_> {
         let mut database = Database::open(file)?;
         let DatabaseMetadata { mut compacted, leases, auth, limits, is_closed } =
             database.metadata()?;
-        if self.revision_bump > 0 {
+        let bump = self.revision_bump(is_closed);
+        if bump > 0 {
             let last = database.versions()?.try_fold(1, |_, it| it.map(|it| it.mod_revision))?;
-            compacted = self.bumped_revision(compacted.max(last))?;
+            compacted = bumped(compacted.max(last), bump)?;
         }
         let keys = self.keys_of(compacted, database.versions()?)?;
         Ok(State {
@@ -144,11 +182,6 @@ impl Reader<'_> {
             alarms: Alarms::closed_if(is_closed),
             ..State::new(Members::default())
         })
-    }
-
-    fn bumped_revision(&self, revision: Revision) -> io::Result<Revision> {
-        let sum = revision.checked_add_unsigned(self.revision_bump).filter(|it| *it < MAX_REVISION);
-        sum.ok_or_else(|| io::Error::other("--bump-revision is too large"))
     }
 
     fn keys_of(
@@ -165,6 +198,11 @@ impl Reader<'_> {
         }
         keys.finish()
     }
+}
+
+fn bumped(revision: Revision, bump: u64) -> io::Result<Revision> {
+    let sum = revision.checked_add_unsigned(bump).filter(|it| *it < MAX_REVISION);
+    sum.ok_or_else(|| io::Error::other("--bump-revision is too large"))
 }
 
 fn check_hash(file: &mut File) -> io::Result<()> {

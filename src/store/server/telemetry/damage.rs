@@ -15,7 +15,7 @@ needs: free as much as the store's size on it, or replace the member";
 /// stops.
 pub const NO_DIRECTORY: &str = "the data directory was deleted or moved, so this member takes no \
 more writes, and loses its data when it stops. If the directory was moved, move it back. Otherwise \
-run `etcdctl snapshot save` now, at another member if there is one";
+run `laconic backup --allow-stale DIR` now, with the endpoints of all members";
 
 /// A key is cut after this many bytes in a message.
 const SHOWN_KEY_BYTES: usize = 256;

@@ -236,7 +236,7 @@ impl Cluster {
         let failed = |error| Failure::environment(directory.display(), error);
         let mut file = tempfile::tempfile_in(&directory).map_err(failed)?;
         let take = |part: SnapshotResponse| file.write_all(&part.blob);
-        client.stream("Maintenance/Snapshot", FIND_TIMEOUT, take)?.map_err(failed)?;
+        client.stream("Maintenance/Snapshot", &(), FIND_TIMEOUT, take)?.map_err(failed)?;
         Snapshot::read(&client.url().to_string(), file)
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use laconic_history::counts::printable;
 use laconic_history::{AdminAction, Event, unix_now};
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{Bytes, KeyValue, SnapshotResponse};
+use laconic_mvcc::api::{Bytes, KeyValue, SnapshotRequest, SnapshotResponse};
 use laconic_mvcc::etcd_file::{self, DatabaseMetadata, Layout};
 use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::recovery::with_whole_log;
@@ -22,8 +22,8 @@ use super::access;
 use super::stream::{Requests, Responses};
 use crate::api::context::Api;
 use crate::flags::ETCD_VERSION;
+use crate::member::contact::Availability;
 use crate::member::values::RepairWait;
-use crate::member::view::View;
 use crate::tasks;
 use crate::telemetry::{account, damage};
 
@@ -33,53 +33,37 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limits the concurrent backups, because each holds a clone of the state and a thread.
 static BACKUP_PERMITS: Semaphore = Semaphore::const_new(4);
 
-/// Whether this member has no leader, and too few connections to get one.
-fn lacks_quorum(view: &View) -> bool {
-    let voters = view.configuration.voters;
-    let may_reach_quorum = 2 * voters.without(view.unreachable).len() > voters.len();
-    view.leader.is_none() && !may_reach_quorum
+/// Waits until this member has every acknowledged write.
+async fn catch_up(api: &Api) -> Result<(), Error> {
+    match api.node.linearizable(None).await {
+        // Other clients must try another member now, but a backup can wait for a long election.
+        Err(Error::CutOff) => {
+            api.node.wait_for_view(|view| view.availability != Availability::CannotServe).await?;
+            api.node.linearizable(None).await.map(drop)
+        }
+        read => read.map(drop),
+    }
 }
 
-/// Whether a member whose linearizable read has failed may return its own log as a backup. It must
-/// not if it lacks the latest writes only because of its own disk, while the other members have
-/// them.
-async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
+/// A snapshot with every acknowledged write (rule R57).
+async fn current_snapshot(api: &Api) -> Result<Snapshot, Error> {
+    match catch_up(api).await {
+        Ok(()) => api.node.with_node(|node, _| node.snapshot()).await,
+        // A leader's read can wait for entries that the followers were allowed to commit first, but
+        // cannot store. The leader's log then lacks no acknowledged write (rule R93).
+        Err(Error::Timeout) if leads_with_early_commits(api) => snapshot_of_own_log(api).await,
+        Err(Error::Timeout | Error::CutOff) => Err(Error::BackupMayBeStale),
+        Err(error) => Err(error),
+    }
+}
+
+fn leads_with_early_commits(api: &Api) -> bool {
     let view = api.node.view();
-    if view.leader.is_some() {
-        // If the read failed although there is a leader, it may have waited for entries that
-        // followers were allowed to commit first, but cannot store. Only in that case is the
-        // leader's log used. It then lacks no acknowledged write (rule R93).
-        return Ok(view.early_commit_index > view.commit);
-    }
-    if lacks_quorum(&view) {
-        return Ok(true);
-    }
-
-    let connected = view.connected;
-    let is_due_to_disk = api.node.with_node(move |node, now| {
-        // A member whose disk has stalled cannot sync its term, and so cannot send requests. It
-        // then treats even a live, connected leader as lost.
-        let reaches_leader = node.raft().leader().is_some_and(|it| connected.contains(it));
-        node.is_left_behind() || (node.is_stalled(now) && reaches_leader)
-    });
-    Ok(!is_due_to_disk.await?)
+    view.leader == Some(api.node.identity.me()) && view.early_commit_index > view.commit
 }
 
-/// A snapshot with every acknowledged write. Without a quorum, it has this member's whole log
-/// instead (rule R57).
-async fn take_snapshot(api: &Api) -> Result<Snapshot, Error> {
-    let has_quorum = tokio::select! {
-        biased;
-        read = api.node.linearizable(None) => match read {
-            Ok(_) => true,
-            Err(Error::Timeout | Error::CutOff) if may_use_own_log(api).await? => false,
-            Err(error) => return Err(error),
-        },
-        Ok(()) = api.node.wait_for_view(lacks_quorum) => false,
-    };
-    if has_quorum {
-        return api.node.with_node(|node, _| node.snapshot()).await;
-    }
+/// A snapshot with this member's whole log, whether committed or not.
+async fn snapshot_of_own_log(api: &Api) -> Result<Snapshot, Error> {
     let parts = api.node.with_node(|node, _| {
         // A damaged log may end long before the last write, or before the first user (rule R67).
         let is_whole = node.raft().loss().is_none();
@@ -102,15 +86,20 @@ async fn take_snapshot(api: &Api) -> Result<Snapshot, Error> {
 
 pub async fn snapshot(
     api: Arc<Api>,
-    mut requests: Requests<()>,
+    mut requests: Requests<SnapshotRequest>,
     responses: Responses<SnapshotResponse>,
 ) -> Result<(), Error> {
+    let request = requests.next().await.unwrap_or_default();
     while requests.next().await.is_some() {}
     if requests.has_failed() {
         return Ok(());
     }
     let _permit = BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?;
-    let snapshot = take_snapshot(&api).await?.pin();
+    let snapshot = if request.allow_stale {
+        snapshot_of_own_log(&api).await?.pin()
+    } else {
+        current_snapshot(&api).await?.pin()
+    };
     // Check the permission again in the snapshot. The call may have been admitted by an older
     // state, in which authentication was still off.
     access::check(&api, &snapshot.state, RequiredPermission::Root)?;

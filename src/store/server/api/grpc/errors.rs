@@ -49,6 +49,7 @@ pub fn status(error: Error) -> Status {
         | Error::PermissionNotGranted
         | Error::AuthNotEnabled
         | Error::FilesInUse
+        | Error::BackupMayBeStale
         | Error::NotUpgraded
         | Error::LimitsNeedUpgrade
         | Error::BadTransferee => Code::FailedPrecondition,
