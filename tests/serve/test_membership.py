@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+import peer
 from budget import observed
 from members import Lab, Member, assert_same_keys, found, initial_cluster, leader_first, stop, until
 from network import Network
@@ -189,3 +190,10 @@ def test_r83_a_plain_list_at_a_follower_has_a_member_that_was_just_added(lab: La
     # The list needs no quorum.
     stop(leader, followers[0])
     assert len(followers[1].client.call("MemberList").members) == 3
+
+
+def test_a_peer_of_an_earlier_protocol_is_refused_with_the_upgrade_step(lab: Lab) -> None:
+    member = lab.single()
+    for version in 0, 2, 3, 4:
+        assert "first upgrade all members to Laconic 0.6.0" in peer.refusal(member, version)
+    assert peer.refusal(member, 5) == ""

@@ -246,17 +246,14 @@ def test_root_takes_a_backup_without_a_quorum(lab: Lab) -> None:
     save_stale(member, "--user=root:ROOT")
 
 
-def test_first_user_waits_for_a_member_of_unknown_version(lab: Lab) -> None:
+def test_the_first_user_binds_a_member_that_was_down(lab: Lab) -> None:
     leader, _, down = lab.cluster(CHEAP)
     down.process.kill()
-    leader.client.put(b"a")
-    until(lambda: leader.metric("etcd_network_active_peers") == 1)
-    with fails("FAILED_PRECONDITION", "running and upgraded"):
-        leader.client.call("RoleAdd", name="first")
-    down.restart()
-    leader.client.call("RoleAdd", name="first")
-    down.process.kill()
-    leader.client.call("RoleAdd", name="second")
+    enable(leader.client).put(b"secret")
+    down.start()
+    until(lambda: log_in(down.client, "root").get(b"secret") == b"")
+    with fails(*NAMELESS):
+        down.client.get(b"secret")
 
 
 def test_token_ends_with_its_password_and_with_authentication(root: Client) -> None:

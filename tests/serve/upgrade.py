@@ -1,4 +1,4 @@
-"""A rolling upgrade from each release. The script `upgrade` builds them, and runs this."""
+"""An upgrade from each release. The script `upgrade` builds them, and runs this."""
 
 import itertools
 import os
@@ -7,7 +7,6 @@ import signal
 import time
 from pathlib import Path
 
-import grpc
 import pytest
 
 from disks import PAGE, add_foreign_files
@@ -20,7 +19,6 @@ from members import (
     Member,
     assert_same_keys,
     found,
-    initial_cluster,
     leader_first,
     move_leader,
     run,
@@ -28,13 +26,12 @@ from members import (
     until,
 )
 from names import CLOSED, NameServer, give_name, use_name_servers
-from rpc import Client, fails, put
+from rpc import Client, fails
 from snapshots import save
 from users import CHEAP, add_user, enable, log_in, prefix
 
 *EARLIER, LATEST = (HERE / "releases.txt").read_text().split()
 RELEASES = [*(pytest.param(commit, marks=pytest.mark.extended) for commit in EARLIER), LATEST]
-RELEASES_WITH_USERS = RELEASES[1:]
 LAST_FLAT = "55edc3c"
 """0.3.0, the last release that keeps its files directly in the data directory."""
 FLAT_RELEASES = RELEASES[: EARLIER.index(LAST_FLAT) + 1]
@@ -72,15 +69,14 @@ def elect(member: Member, members: list[Member]) -> None:
 
 @pytest.mark.parametrize("first", ["leader", "follower"])
 @pytest.mark.parametrize("catch_up", ["log", "snapshot"])
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", RELEASES_WITH_PRESENT_FORMATS)
 def test_rolling_upgrade_under_load_loses_no_write(
     lab: Lab, release: str, first: str, catch_up: str
 ) -> None:
     snapshot_count = 20 if catch_up == "snapshot" else 100_000
     members = found(members_of(lab, release), f"--snapshot-count={snapshot_count}")
     one, two, three = members if first == "leader" else members[::-1]
-    # 3281029 rejects the default authority, which is the list of addresses.
-    load = Load(lab, members, default_authority="members")
+    load = Load(lab, members)
     load.progress()
     # The new program follows the old one.
     restart(one, load, LACONIC)
@@ -115,7 +111,7 @@ def test_r95_member_that_cannot_call_out_serves_beside_one_without_callbacks(lab
     assert "rejected a connection" not in old.process.log()
 
 
-@pytest.mark.parametrize("release", RELEASES_WITH_USERS)
+@pytest.mark.parametrize("release", RELEASES_WITH_PRESENT_FORMATS)
 def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, release: str) -> None:
     """Each member misses writes while it is replaced, so it needs a snapshot from another."""
     members = found(members_of(lab, release), CHEAP, "--snapshot-count=5")
@@ -313,91 +309,20 @@ def test_r88_two_stores_in_one_directory_are_not_mixed(lab: Lab) -> None:
     assert sorted(member.directory.rglob("*")) == before
 
 
-@pytest.mark.extended
-def test_r86_a_cluster_with_a_member_of_0_2_refuses_a_limit(lab: Lab) -> None:
-    new, old = members = [Member(lab), members_of(lab, "e561a3a")[0]]
-    found(members)
-    limit = LACONIC, "limit", "/a/", "--writes=9"
-    assert "version 0.2" in run(*limit, f"--endpoints={new.url}", status=4)
-    assert "upgrade it" in run(*limit, f"--endpoints={old.url}", status=4)
-    old.command[0] = LACONIC
-    old.restart()
-    until(lambda: "/a/" in run(*limit, f"--endpoints={new.url}", status=None))
+@pytest.mark.parametrize("release", FLAT_RELEASES)
+def test_a_cluster_before_0_4_refuses_to_mix_and_is_upgraded_as_a_whole(
+    lab: Lab, release: str
+) -> None:
+    *old, new = members = found(members_of(lab, release))
+    old[0].client.put(b"a", b"kept")
+    stop(new)
+    new.command[0] = LACONIC
+    new.start()
+    new.process.wait_for("first upgrade all members to Laconic 0.6.0")
 
-
-@pytest.mark.extended
-def test_r86_the_overdraft_begins_only_when_no_member_of_0_3_is_left(lab: Lab) -> None:
-    new, old = members = [Member(lab), members_of(lab, "55edc3c")[0]]
-    found(members)
-    new.client.put(b"/a/1")
-    run(LACONIC, "limit", "/a/", "--bytes=1", f"--endpoints={new.url}")
-    with fails("RESOURCE_EXHAUSTED", "/a/ may hold"):
-        new.client.put(b"/a/1")
-    old.command[0] = LACONIC
-    old.restart()
-    until(lambda: new.client.put(b"/a/1"))
-    assert_same_keys(members)
-
-    joiner = members_of(lab, "55edc3c")[0]
-    new.client.call("MemberAdd", peerURLs=[joiner.peer_url], isLearner=True)
-    joiner.start(initial_cluster([*members, joiner]), "--initial-cluster-state=existing")
-    joiner.process.wait_for("must be newer than 0.3")
-    doctor = LACONIC, "doctor", f"--endpoints={new.url}", "--json", "--exit-zero"
-    until(lambda: "too old for this cluster" in run(*doctor))
-
-
-@pytest.mark.extended
-def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
-    members = members_of(lab, "3281029")
-    found(members)
-
-    def change(member: Member, program: str) -> None:
-        member.process.kill()
-        member.command[0] = program
-        member.start()
-
-    *new, last = members
-    for member in new:
-        change(member, LACONIC)
-        member.wait_until_ready()
-    with fails("FAILED_PRECONDITION", "running and upgraded"):
-        new[0].client.call("RoleAdd", name="first")
-    new[0].client.call("AuthDisable")
-    assert_same_keys(members)
-    last.process.kill()
-    shutil.copytree(last.directory, lab.directory / "old")
-    change(last, LACONIC)
-    last.wait_until_ready()
-    until(lambda: new[0].client.call("RoleAdd", name="first"))
-    last.command.append("--data-dir=old")
-    change(last, program_of("3281029"))
-    for member in new:
-        member.process.wait_for("every member needs a newer Laconic")
-
-
-@pytest.mark.extended
-def test_old_founder_that_starts_after_the_first_user_never_serves(lab: Lab) -> None:
-    *new, old = members = [Member(lab), Member(lab), *members_of(lab, "3281029")[:1]]
-    for member in new:
-        member.start(initial_cluster(members), CHEAP)
-    new[0].wait_until_ready()
-    enable(new[0].client).put(b"secret", b"value")
-    old.start(initial_cluster(members))
-    old.process.wait_for("every member needs a newer Laconic")
-    with pytest.raises(grpc.RpcError):
-        old.client.call("Range", 3, key=b"secret", serializable=True)
-
-
-@pytest.mark.extended
-def test_r76_members_that_count_differently_agree_about_the_alarm(lab: Lab) -> None:
-    old, *new = members = members_of(lab, "9fc8b99")
-    for member in new:
+    stop(*old)
+    for member in old:
         member.command[0] = LACONIC
-    found(members, "--quota-backend-bytes=100000")
-    for turn in range(5):
-        new[0].client.call("Txn", success=[put(b"%d/%d" % (turn, key)) for key in range(100)])
-    assert_same_keys([*new, old])
-    for member in members:
-        with fails("RESOURCE_EXHAUSTED", "space exceeded"):
-            member.client.put(b"a")
-        assert [it.memberID for it in member.client.call("Alarm").alarms] == [old.id()]
+        member.start()
+    assert_same_keys(members)
+    assert new.client.get(b"a") == b"kept"

@@ -83,7 +83,7 @@ impl ErrorKind {
             LeaseNotFound | SessionNotFound | SessionExpired => ErrorKind::LeaseLost,
             NotForLearner => ErrorKind::Learner,
             NoRoomToCleanUp | FilesInUse | CleanUpFailed | BackupStalled | BackupMayBeStale
-            | CannotSign | Unhealthy | NotUpgraded | NotEnoughStarted => ErrorKind::Other,
+            | CannotSign | Unhealthy | NotEnoughStarted => ErrorKind::Other,
             _ => ErrorKind::Mistake,
         }
     }

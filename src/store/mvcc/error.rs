@@ -202,10 +202,6 @@ pub enum Error {
     PasswordTooLong,
     #[error("auth: token signing error")]
     CannotSign,
-    #[error("etcdserver: the first user or role needs all members to be running and upgraded")]
-    NotUpgraded,
-    #[error("laconic: the first limit needs all members to be running, and none of version 0.2")]
-    LimitsNeedUpgrade,
     #[error("laconic: there can be 64 limits, each for a prefix of 1 to 1,024 bytes")]
     InvalidLimit,
     #[error("laconic: prefix limit exceeded")]

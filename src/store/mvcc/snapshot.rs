@@ -176,7 +176,6 @@ impl Snapshot {
             alarms: self.state.list_alarms(),
             compacted: keys.compacted(),
             digest: keys.digest(),
-            // Members of 0.1.3 must be able to read the snapshot of a cluster without users.
             auth: auth.is_used().then(|| Auth::clone(auth)),
             limits: limits.is_used().then(|| limits.stored()),
         };

@@ -107,7 +107,7 @@ pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
         // Do not name `to` as the old member. Connections fail with this error in both directions,
         // so `to` may be the newer one.
         let old = odd.unwrap_or("the older member");
-        let advice = format!("Upgrade {old} to the version of Laconic that the others run.");
+        let advice = format!("Upgrade {old} to Laconic 0.6.0, and then to the others' version.");
         (format!("{old} runs a version that is too old for this cluster"), advice)
     } else if sign == Some(ErrorCause::ExpiredCertificate) {
         let advice = "Renew the files of --peer-cert-file and --peer-key-file, on all members if \

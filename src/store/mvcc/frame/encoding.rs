@@ -19,12 +19,11 @@ use crate::state::RANKS;
 use crate::topics::Topics;
 
 /// The values of [`FrameFields::kind`] that follow those of the core's messages.
-pub(super) const FORWARD: u32 = 16;
-pub(super) const READ_INDEX_REQUEST: u32 = 17;
-pub(super) const READ_INDEX_RESPONSE: u32 = 18;
-pub(super) const SNAPSHOT: u32 = 19;
-pub(super) const ALIVE: u32 = 20;
-/// The following kinds were added in version 3 of the peer protocol.
+const FORWARD: u32 = 16;
+const READ_INDEX_REQUEST: u32 = 17;
+const READ_INDEX_RESPONSE: u32 = 18;
+const SNAPSHOT: u32 = 19;
+const ALIVE: u32 = 20;
 const FETCH_REQUEST: u32 = 21;
 const FETCH_RESPONSE: u32 = 22;
 const STATE_REQUEST: u32 = 23;
@@ -40,99 +39,87 @@ const TEST_BANDWIDTH: u32 = 30;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct FrameFields {
+struct FrameFields {
     #[prost(uint64, tag = "1")]
-    pub number: u64,
+    number: u64,
     #[prost(uint64, tag = "2")]
-    pub term: u64,
-    #[prost(uint32, tag = "3")]
-    pub kind: u32,
-    #[prost(uint32, tag = "4")]
-    pub cause: u32,
-    #[prost(uint64, tag = "5")]
-    pub round: u64,
-    /// The entry before an append, the last one of a candidate, or the last acknowledged one.
-    #[prost(uint64, tag = "6")]
-    pub index: u64,
-    /// The term of the entry at `index`, or of the election that a pre-vote's answer is about.
-    #[prost(uint64, tag = "7")]
-    pub other_term: u64,
-    #[prost(uint64, tag = "8")]
-    pub commit: u64,
-    /// Whether an append wants an answer, a vote is granted, or a report is of a regression.
-    #[prost(bool, tag = "9")]
-    pub flag: bool,
-    #[prost(uint32, optional, tag = "10")]
-    pub leader: Option<u32>,
-    /// The members that have accepted an append, as bits by rank.
-    #[prost(uint32, tag = "11")]
-    pub accepted_by: u32,
-    #[prost(uint32, repeated, tag = "12")]
-    pub route: Vec<u32>,
-    #[prost(uint64, tag = "13")]
-    pub promise_us: u64,
-    #[prost(uint64, repeated, tag = "14")]
-    pub terms: Vec<u64>,
-    #[prost(bytes = "bytes", repeated, tag = "15")]
-    pub commands: Vec<Bytes>,
-    #[prost(uint64, tag = "16")]
-    pub election_timeout_us: u64,
-    #[prost(uint64, tag = "17")]
-    pub inquiries: u64,
-    #[prost(uint64, tag = "18")]
-    pub loss_ppm: u64,
-    #[prost(uint64, tag = "19")]
-    pub round_trip_us: u64,
-    #[prost(uint64, tag = "20")]
-    pub question: u64,
-    /// The refused index, and the hint's term, first index and last index.
-    #[prost(uint64, repeated, tag = "21")]
-    pub refusal: Vec<u64>,
-    /// The round, last index and members of a repeated acknowledgement.
-    #[prost(uint64, repeated, tag = "22")]
-    pub repeated_ack: Vec<u64>,
-    #[prost(message, optional, tag = "23")]
-    pub read_index_request: Option<ReadIndexRequest>,
-    #[prost(message, optional, tag = "24")]
-    pub read_index_response: Option<ReadIndexResponse>,
-    #[prost(message, optional, tag = "40")]
-    pub fetch_request: Option<FetchRequest>,
-    #[prost(message, optional, tag = "41")]
-    pub fetch_response: Option<FetchResponse>,
-    #[prost(bytes = "vec", tag = "42")]
-    pub topics: Vec<u8>,
-    #[prost(message, optional, tag = "43")]
-    pub disk_counters: Option<DiskCounters>,
-    #[prost(message, repeated, tag = "44")]
-    pub traced_writes: Vec<TracedWrite>,
-    #[prost(uint64, tag = "45")]
-    pub gap_us: u64,
-    #[prost(bool, tag = "46")]
-    pub has_no_lease: bool,
-    #[prost(uint64, optional, tag = "47")]
-    pub early_commit_index: Option<u64>,
-    #[prost(uint64, optional, tag = "48")]
-    pub sync_us: Option<u64>,
-    #[prost(message, optional, tag = "49")]
-    pub transfer_reason: Option<TransferReason>,
-    #[prost(bool, tag = "50")]
-    pub has_lost_majority: bool,
-    #[prost(message, optional, boxed, tag = "51")]
-    pub report: Option<Box<SurveyReport>>,
-    #[prost(bytes = "bytes", tag = "52")]
-    pub padding: Bytes,
-}
-
-/// Reads a frame's kind, and skips its other fields.
-#[derive(Clone, PartialEq, Message)]
-struct OnlyKind {
+    term: u64,
     #[prost(uint32, tag = "3")]
     kind: u32,
-}
-
-/// Whether this encoded frame is of a kind that only versions with repair between members can read.
-pub fn needs_repairs(frame: &[u8]) -> bool {
-    OnlyKind::decode(frame).is_ok_and(|OnlyKind { kind }| kind >= FETCH_REQUEST)
+    #[prost(uint32, tag = "4")]
+    cause: u32,
+    #[prost(uint64, tag = "5")]
+    round: u64,
+    /// The entry before an append, the last one of a candidate, or the last acknowledged one.
+    #[prost(uint64, tag = "6")]
+    index: u64,
+    /// The term of the entry at `index`, or of the election that a pre-vote's answer is about.
+    #[prost(uint64, tag = "7")]
+    other_term: u64,
+    #[prost(uint64, tag = "8")]
+    commit: u64,
+    /// Whether an append wants an answer, a vote is granted, or a report is of a regression.
+    #[prost(bool, tag = "9")]
+    flag: bool,
+    #[prost(uint32, optional, tag = "10")]
+    leader: Option<u32>,
+    /// The members that have accepted an append, as bits by rank.
+    #[prost(uint32, tag = "11")]
+    accepted_by: u32,
+    #[prost(uint32, repeated, tag = "12")]
+    route: Vec<u32>,
+    #[prost(uint64, tag = "13")]
+    promise_us: u64,
+    #[prost(uint64, repeated, tag = "14")]
+    terms: Vec<u64>,
+    #[prost(bytes = "bytes", repeated, tag = "15")]
+    commands: Vec<Bytes>,
+    #[prost(uint64, tag = "16")]
+    election_timeout_us: u64,
+    #[prost(uint64, tag = "17")]
+    inquiries: u64,
+    #[prost(uint64, tag = "18")]
+    loss_ppm: u64,
+    #[prost(uint64, tag = "19")]
+    round_trip_us: u64,
+    #[prost(uint64, tag = "20")]
+    question: u64,
+    /// The refused index, and the hint's term, first index and last index.
+    #[prost(uint64, repeated, tag = "21")]
+    refusal: Vec<u64>,
+    /// The round, last index and members of a repeated acknowledgement.
+    #[prost(uint64, repeated, tag = "22")]
+    repeated_ack: Vec<u64>,
+    #[prost(message, optional, tag = "23")]
+    read_index_request: Option<ReadIndexRequest>,
+    #[prost(message, optional, tag = "24")]
+    read_index_response: Option<ReadIndexResponse>,
+    #[prost(message, optional, tag = "40")]
+    fetch_request: Option<FetchRequest>,
+    #[prost(message, optional, tag = "41")]
+    fetch_response: Option<FetchResponse>,
+    #[prost(bytes = "vec", tag = "42")]
+    topics: Vec<u8>,
+    #[prost(message, optional, tag = "43")]
+    disk_counters: Option<DiskCounters>,
+    #[prost(message, repeated, tag = "44")]
+    traced_writes: Vec<TracedWrite>,
+    #[prost(uint64, tag = "45")]
+    gap_us: u64,
+    #[prost(bool, tag = "46")]
+    has_no_lease: bool,
+    #[prost(uint64, optional, tag = "47")]
+    early_commit_index: Option<u64>,
+    #[prost(uint64, optional, tag = "48")]
+    sync_us: Option<u64>,
+    #[prost(message, optional, tag = "49")]
+    transfer_reason: Option<TransferReason>,
+    #[prost(bool, tag = "50")]
+    has_lost_majority: bool,
+    #[prost(message, optional, boxed, tag = "51")]
+    report: Option<Box<SurveyReport>>,
+    #[prost(bytes = "bytes", tag = "52")]
+    padding: Bytes,
 }
 
 fn member(rank: u32) -> Option<Member> {
@@ -149,7 +136,7 @@ fn command_as_bytes(command: &Arc<[u8]>) -> Bytes {
 }
 
 impl FrameFields {
-    pub fn of(frame: &Frame) -> FrameFields {
+    fn of(frame: &Frame) -> FrameFields {
         let FrameExtension {
             disk_counters,
             traced_writes,
@@ -295,7 +282,7 @@ impl FrameFields {
         }
     }
 
-    pub fn into_frame(mut self) -> Option<Frame> {
+    fn into_frame(mut self) -> Option<Frame> {
         let commands = std::mem::take(&mut self.commands).into_iter().map(|it| Arc::from(&*it));
         let body = match self.kind {
             FORWARD => Body::Forward(commands.collect()),

@@ -148,8 +148,7 @@ impl Auth {
         self.changes.saturating_add(1)
     }
 
-    /// Whether users, roles or authentication have ever been used. Members of 0.1.3 cannot follow
-    /// such a cluster.
+    /// Whether users, roles or authentication have ever been used.
     pub fn is_used(&self) -> bool {
         let Auth { is_enabled, changes, users, roles, token_key, permission_cache: _ } = self;
         let is_empty = users.is_empty() && roles.is_empty() && token_key.is_empty();

@@ -459,12 +459,12 @@ impl Driver {
     fn on_link(&mut self, now: Micros, member: Member, state: LinkState) {
         self.publisher.set_link(member, state);
         match state {
-            LinkState::Open { .. } if self.node.raft().configuration().has(member) => {
+            LinkState::Open if self.node.raft().configuration().has(member) => {
                 self.node.on_connected(now, member);
             }
             LinkState::Closed => self.node.on_disconnected(now, member),
             LinkState::Refused => self.node.on_connection_refused(now, member),
-            LinkState::Open { .. } | LinkState::Unreachable => {}
+            LinkState::Open | LinkState::Unreachable => {}
         }
     }
 

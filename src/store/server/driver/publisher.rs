@@ -76,10 +76,9 @@ impl ViewPublisher {
 
     pub fn set_link(&self, member: Member, state: LinkState) {
         self.change(|view| match state {
-            LinkState::Open { version } => {
+            LinkState::Open => {
                 view.connected.insert(member);
                 view.unreachable.remove(member);
-                view.peer_versions[member.rank()] = version;
             }
             LinkState::Closed => view.connected.remove(member),
             LinkState::Refused | LinkState::Unreachable => view.unreachable.insert(member),
@@ -98,8 +97,7 @@ impl ViewPublisher {
         let old = self.views.borrow().clone();
         let state = node.state();
         let now = self.profiler.clock.now();
-        let availability =
-            self.contact.update(now, node, &*self.peers, old.connected, old.members_on_version_1());
+        let availability = self.contact.update(now, node, &*self.peers, old.connected);
         let leader = self.contact.leader(node);
         let has_same_leader =
             (old.term, old.leader, old.availability) == (node.raft().term(), leader, availability);

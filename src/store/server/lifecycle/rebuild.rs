@@ -198,10 +198,7 @@ pub async fn report_recovery(handle: Arc<NodeHandle>, readable: Index) {
         };
         let is_overdue = warn_at.take_if(|at| Instant::now() >= *at).is_some();
         if is_overdue && handle.view().leader.is_some() {
-            tracing::warn!(
-                "the leader has not sent the lost entries after index {last} yet. If it runs an \
-                 earlier version, upgrade it, or move its role to an upgraded member"
-            );
+            tracing::warn!("the leader has not sent the lost entries after index {last} yet");
             warn_at = Some(Instant::now() + 4 * WARN_AFTER);
         } else if is_overdue {
             tracing::error!(

@@ -102,15 +102,13 @@ impl LeaderContact {
         self.last_contact_at = self.checked_at;
     }
 
-    /// The member's availability now. It has open connections to the members in `connected`, and
-    /// those in `without_receipts` speak version 1 of the peer protocol.
+    /// The member's availability now. It has open connections to the members in `connected`.
     pub fn update(
         &mut self,
         now: Micros,
         node: &Node,
         links: &impl Links,
         connected: MemberSet,
-        without_receipts: MemberSet,
     ) -> Availability {
         // If this process was paused, it could not hear the leader, so the pause does not count as
         // time without contact.
@@ -131,11 +129,8 @@ impl LeaderContact {
             // counts from when it last heard from a majority, and not from when it steps down.
             self.last_contact_at = self.last_contact_at.max(majority_heard_at(now, node, links));
         } else if let Some(leader) = leader.filter(|leader| connected.contains(*leader)) {
-            let mut good_at =
-                Micros(links.liveness(leader).last_received_at.load(Ordering::Relaxed));
-            if !without_receipts.contains(leader) {
-                good_at = good_at.min(self.reached_at(now, node, links, leader));
-            }
+            let heard_at = Micros(links.liveness(leader).last_received_at.load(Ordering::Relaxed));
+            let good_at = heard_at.min(self.reached_at(now, node, links, leader));
             self.last_contact_at = self.last_contact_at.max(good_at);
         }
         if leader.is_some() {

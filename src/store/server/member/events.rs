@@ -21,9 +21,7 @@ use crate::telemetry::account::Account;
 /// A change of the connection on which this member sends to another.
 #[derive(Clone, Copy)]
 pub enum LinkState {
-    Open {
-        version: u32,
-    },
+    Open,
     Closed,
     /// The machine answers, but nothing listens at the port.
     Refused,

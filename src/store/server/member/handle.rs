@@ -97,12 +97,6 @@ impl NodeHandle {
         !self.views.borrow().state.limits.all().is_empty()
     }
 
-    /// Waits for the members that are not connected, and returns [`View::all_peers_support`].
-    pub async fn all_peers_support(&self, version: u32) -> bool {
-        self.wait_for_view(View::are_all_connected).await.is_ok()
-            && self.view().all_peers_support(version)
-    }
-
     /// Sends the driver an `event` that has a reply, and waits for the reply.
     pub async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> DriverEvent) -> Result<T, Error> {
         let (reply, answer) = reply::channel();

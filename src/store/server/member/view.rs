@@ -1,8 +1,7 @@
 //! The immutable view of the node that the other threads read.
 
-use laconic_mvcc::frame::{LIMITS_SINCE, OVERDRAFT_SINCE, USERS_SINCE, VERSION};
 use laconic_mvcc::node::Node;
-use laconic_mvcc::state::{RANKS, State};
+use laconic_mvcc::state::State;
 use laconic_raft::{Configuration, Index, Member, MemberSet, Term};
 
 use super::contact::Availability;
@@ -26,8 +25,6 @@ pub struct View {
     pub connected: MemberSet,
     /// The members that this member has tried and failed to connect to.
     pub unreachable: MemberSet,
-    /// By rank, the version of the peer protocol that each member spoke when it was last connected.
-    pub peer_versions: [u32; RANKS],
     /// Whether this member has caught up since its start.
     pub is_ready: bool,
 }
@@ -46,43 +43,8 @@ impl View {
             configuration: raft.configuration(),
             connected: MemberSet::only(me),
             unreachable: MemberSet::EMPTY,
-            peer_versions: [VERSION; RANKS],
             is_ready: false,
         }
-    }
-
-    /// Why a member with this `version` of the peer protocol must be refused, if it must.
-    pub fn reason_to_refuse(&self, version: u32) -> Option<&'static str> {
-        if version < USERS_SINCE && self.state.auth.is_used() {
-            Some("the cluster has users or roles, so every member needs a newer Laconic")
-        } else if version < LIMITS_SINCE && self.state.limits.is_used() {
-            Some("this cluster has had limits, so each member must be newer than 0.2")
-        } else if version < OVERDRAFT_SINCE && self.state.limits.has_overdraft() {
-            Some("this cluster has had overdrafts of limits, so each member must be newer than 0.3")
-        } else {
-            None
-        }
-    }
-
-    /// The members that spoke version 1 of the peer protocol when they were last connected.
-    pub fn members_on_version_1(&self) -> MemberSet {
-        let older = (0..).zip(self.peer_versions).filter(|(_, version)| *version < USERS_SINCE);
-        older.map(|(rank, _)| Member(rank)).collect()
-    }
-
-    /// Whether every member that has ever served is connected. Other members cannot serve before
-    /// they have published their client URLs.
-    pub fn are_all_connected(&self) -> bool {
-        let mut members = self.state.members.current();
-        members.all(|(rank, it)| it.client_urls.is_empty() || self.connected.contains(rank))
-    }
-
-    /// Whether all members that have ever served are known to support this `version` of the peer
-    /// protocol.
-    pub fn all_peers_support(&self, version: u32) -> bool {
-        let mut members = self.state.members.current();
-        self.are_all_connected()
-            && members.all(|(rank, _)| self.peer_versions[rank.rank()] >= version)
     }
 
     /// This view with the current state of `node`.

@@ -34,6 +34,10 @@ pub const HANDSHAKE_UNANSWERED: ErrorKind = ErrorKind::ResourceBusy;
 /// up its name does not count.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Why a member with an earlier version of the protocol is refused.
+pub const TOO_OLD: &str = "each member must be newer than 0.3: first upgrade all members to \
+                           Laconic 0.6.0, one at a time";
+
 /// The kind of traffic that a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrafficKind {
@@ -56,7 +60,7 @@ pub struct Hello {
     /// `HelloResponse`.
     #[prost(message, optional, tag = "4")]
     pub slot: Option<MemberSlot>,
-    /// The caller's version of the protocol; 0 means 1.
+    /// The caller's version of the protocol.
     #[prost(uint32, tag = "5")]
     pub version: u32,
     #[prost(message, required, tag = "6")]
@@ -106,7 +110,7 @@ pub struct HelloResponse {
     pub initial: Members,
     #[prost(message, required, tag = "5")]
     pub members: Members,
-    /// The version that both will use; 0 means 1.
+    /// The lower of both members' versions of the protocol.
     #[prost(uint32, tag = "6")]
     pub version: u32,
     #[prost(message, required, tag = "7")]
@@ -155,7 +159,6 @@ pub struct DialledConnection {
 pub struct OutgoingConnection {
     pub to: MemberSlot,
     pub stream: BufStream<Connection>,
-    pub version: u32,
     pub dial_kind: DialKind,
 }
 
@@ -169,14 +172,9 @@ pub enum DialKind {
 impl OutgoingConnection {
     pub fn dialled(
         to: &MemberSlot,
-        DialledConnection { stream, hello_response, socket, .. }: DialledConnection,
+        DialledConnection { stream, socket, .. }: DialledConnection,
     ) -> OutgoingConnection {
-        OutgoingConnection {
-            to: to.clone(),
-            stream,
-            version: hello_response.version,
-            dial_kind: DialKind::Dialled(socket),
-        }
+        OutgoingConnection { to: to.clone(), stream, dial_kind: DialKind::Dialled(socket) }
     }
 }
 

@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use super::blocking::BlockingConnection;
 use super::certificate::{is_intruder, may_act_as};
 use super::handshake::{
-    DialKind, DialledConnection, Hello, HelloResponse, MAGIC, OutgoingConnection, TrafficKind,
-    read_message, write_message,
+    DialKind, DialledConnection, Hello, HelloResponse, MAGIC, OutgoingConnection, TOO_OLD,
+    TrafficKind, read_message, write_message,
 };
 use super::incoming::{Opener, ReplacementTokens};
 use super::outbound::Peers;
@@ -56,7 +56,7 @@ enum HandshakeOutcome {
     /// The caller will send.
     Receive(Box<Hello>, MemberSlot),
     /// The call is a callback, for which a task of this member waits.
-    Send { waiter: oneshot::Sender<OutgoingConnection>, to: MemberSlot, version: u32 },
+    Send { waiter: oneshot::Sender<OutgoingConnection>, to: MemberSlot },
 }
 
 impl Peers {
@@ -85,22 +85,18 @@ impl Peers {
             tokio::time::timeout(HANDSHAKE_TIMEOUT, self.answer_hello(&mut stream, caller));
         match greeted.await?? {
             HandshakeOutcome::Done => Ok(()),
-            HandshakeOutcome::Send { waiter, to, version } => {
+            HandshakeOutcome::Send { waiter, to } => {
                 // If the waiting task has just connected by itself, this send fails, which closes
                 // the callback connection.
-                let _ = waiter.send(OutgoingConnection {
-                    to,
-                    stream,
-                    version,
-                    dial_kind: DialKind::Callback,
-                });
+                let _ =
+                    waiter.send(OutgoingConnection { to, stream, dial_kind: DialKind::Callback });
                 Ok(())
             }
             HandshakeOutcome::Receive(hello, slot) => {
                 let rank = Member(hello.rank as u8);
                 self.on_hello(rank, &slot);
                 let requests = hello.offers_callbacks.then(|| self.link(rank).callbacks.on_offer());
-                let input = Receiver::new(stream, hello.version, requests);
+                let input = Receiver::new(stream, requests);
                 self.receive(input, rank, &slot, hello.traffic(), Opener::Sender).await
             }
         }
@@ -132,7 +128,7 @@ impl Peers {
         let hello = Hello { is_callback: true, ..self.build_hello(&slot, traffic) };
         let DialledConnection { stream, hello_response, .. } =
             self.connect(&slot, &hello, None).await.ok()?;
-        hello_response.takes_callback.then(|| Receiver::new(stream, hello_response.version, None))
+        hello_response.takes_callback.then(|| Receiver::new(stream, None))
     }
 
     /// Passes what the member in `slot` sends to the node, until the connection is closed.
@@ -145,7 +141,6 @@ impl Peers {
         opener: Opener,
     ) -> io::Result<()> {
         let incoming = &self.link(from).incoming;
-        let version = input.version();
         let has_frames = traffic == TrafficKind::Frames;
         // Count the new connection before the previous one is closed, so that the node never sees
         // this peer as disconnected.
@@ -153,18 +148,12 @@ impl Peers {
             incoming.on_opened(&self.handle, from).await;
         }
 
-        // Version 1 does not say which connections carry a snapshot, so none replaces another.
         let ReplacementTokens { this_connection, previous_connection } =
-            if has_frames && version > 1 {
-                incoming.replace(opener)
-            } else {
-                ReplacementTokens::default()
-            };
+            if has_frames { incoming.replace(opener) } else { ReplacementTokens::default() };
         let ended = tokio::select! {
             ended = self.receive_frames(input, from, slot, previous_connection) => ended,
             () = self.until_removed(from, slot) => Ok(()),
             () = this_connection.cancelled() => Ok(()),
-            () = self.until_too_old(version) => Ok(()),
         };
 
         if has_frames {
@@ -246,9 +235,7 @@ impl Peers {
             return HandshakeOutcome::Done;
         };
         match self.link(rank).callbacks.take_waiter(hello.traffic()) {
-            Some(waiter) => {
-                HandshakeOutcome::Send { waiter, to, version: hello.version.min(VERSION) }
-            }
+            Some(waiter) => HandshakeOutcome::Send { waiter, to },
             None => HandshakeOutcome::Done,
         }
     }
@@ -288,8 +275,8 @@ impl Peers {
         if self.handle.view().is_removed(rank, slot.first_incarnation) {
             return Admission::Removed;
         }
-        if let Some(reason) = self.handle.view().reason_to_refuse(hello.version) {
-            return Admission::Refused(reason.to_owned());
+        if hello.version < VERSION {
+            return Admission::Refused(TOO_OLD.to_owned());
         }
         if is_intruder(&self.handle, &self.flags, caller).await {
             return Admission::Refused("this cluster has no other member".to_owned());

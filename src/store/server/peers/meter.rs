@@ -22,8 +22,6 @@ struct Outbound {
     /// The connection's TCP statistics and its socket. This keeps the socket open, so it must be
     /// dropped with the connection.
     tcp: Option<(TcpMeter, OwnedFd)>,
-    /// Whether the other member answers probes.
-    has_receipts: bool,
     /// Whether a callback carries the frames.
     has_callback: bool,
 }
@@ -67,12 +65,11 @@ impl LinkMeter {
         });
     }
 
-    /// A connection with this `version` of the protocol has opened on `socket`.
-    pub fn on_open(&self, now: Micros, socket: OwnedFd, version: u32) {
+    /// A connection has opened on `socket`.
+    pub fn on_open(&self, now: Micros, socket: OwnedFd) {
         let mut outbound = locked(&self.outbound);
         outbound.probes.on_open(now);
         outbound.tcp = Some((TcpMeter::new(&socket), socket));
-        outbound.has_receipts = version > 1;
         outbound.has_callback = false;
     }
 
@@ -90,8 +87,7 @@ impl LinkMeter {
 
     /// Whether to send a probe now. If so, its timer starts.
     pub fn begin_probe(&self, now: Micros) -> bool {
-        let mut outbound = locked(&self.outbound);
-        outbound.has_receipts && outbound.probes.begin_probe(now)
+        locked(&self.outbound).probes.begin_probe(now)
     }
 
     pub fn on_receipt(&self, now: Micros) {

@@ -10,7 +10,7 @@ use std::time::Instant;
 use laconic_history::counts::Histogram;
 use laconic_history::counts::member_name;
 use laconic_history::{Event, Link, Slice};
-use laconic_mvcc::frame::{REPAIRS_SINCE, VERSION};
+use laconic_mvcc::frame::VERSION;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{MemberSlot, Members, RANKS};
 use laconic_raft::{Member, Micros};
@@ -23,13 +23,13 @@ use tracing::Span;
 use super::blocking::{BlockingConnection, SILENCE_TIMEOUT};
 use super::callback::Callbacks;
 use super::handshake::{
-    DIAL_TIMEOUT, DialledConnection, Hello, OutgoingConnection, TrafficKind, dial_again,
+    DIAL_TIMEOUT, DialledConnection, Hello, OutgoingConnection, TOO_OLD, TrafficKind, dial_again,
     write_message,
 };
 use super::incoming::IncomingConnections;
 use super::meter::LinkMeter;
 use super::stalemate::WaitingMembers;
-use super::wire::{MAX_FRAME_BYTES, frame_for_version};
+use super::wire::MAX_FRAME_BYTES;
 use crate::flags::Flags;
 use crate::member::contact::{Links, PeerLiveness};
 use crate::member::events::DriverEvent;
@@ -275,30 +275,23 @@ impl Peers {
         }
     }
 
-    /// Opens a connection, with the address `last_used` first. The version in its response is at
-    /// least 1.
+    /// Opens a connection, with the address `last_used` first.
     pub(super) async fn connect(
         &self,
         to: &MemberSlot,
         hello: &Hello,
         last_used: Option<SocketAddr>,
     ) -> io::Result<DialledConnection> {
-        let identity = &self.handle.identity;
         let tls = self.tls.as_deref();
-        let mut dialled = dial_again(&to.member.peer_urls, tls, hello, last_used).await?;
-        let hello_response = &mut dialled.hello_response;
+        let dialled = dial_again(&to.member.peer_urls, tls, hello, last_used).await?;
+        let hello_response = &dialled.hello_response;
         if hello_response.is_removed {
             self.handle.inbox.send(DriverEvent::Removed).await;
             return Err(io::Error::other("it no longer accepts this member"));
         }
-        // Check the origin on this side too, because a peer with protocol version 1 does not.
-        if let Some(conflict) = identity.origin.conflict_with(hello_response.origin) {
-            return Err(io::Error::other(conflict));
+        if hello_response.version < VERSION {
+            return Err(io::Error::other(TOO_OLD));
         }
-        if let Some(reason) = self.handle.view().reason_to_refuse(hello_response.version) {
-            return Err(io::Error::other(reason));
-        }
-        hello_response.version = hello_response.version.max(1);
         Ok(dialled)
     }
 
@@ -308,17 +301,6 @@ impl Peers {
         // A member that is being removed counts until the core's configuration has dropped it.
         let still_counts = !slot.is_removed() || view.configuration.has(rank);
         still_counts && !view.is_removed(rank, slot.first_incarnation)
-    }
-
-    /// Completes when a member that speaks `version` must be refused. A member that has never
-    /// served may still be connected when the cluster gets its first user or limit (rules R63
-    /// and R86).
-    pub(super) async fn until_too_old(&self, version: u32) {
-        if version >= VERSION {
-            return std::future::pending().await;
-        }
-        let mut views = self.handle.subscribe_to_views();
-        let _ = views.wait_for(|view| view.reason_to_refuse(version).is_some()).await;
     }
 
     /// Opens a connection for a snapshot to the member in `slot`, or lets that member open it.
@@ -365,20 +347,16 @@ impl Peers {
         let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.clone());
         let _span = span_below!(Parent::Root, "send_snapshot", peer = %name, index = index as i64);
         let transfer = async {
-            let OutgoingConnection { mut stream, version, .. } =
+            let OutgoingConnection { mut stream, .. } =
                 self.connect_for_snapshot(to, &slot).await?;
-            write_message(&mut stream, &frame_for_version(frame, version).unwrap_or_default())
-                .await?;
+            write_message(&mut stream, &frame).await?;
             let mut out = BlockingConnection(stream);
             let encode = move || {
                 // All damaged values share one timeout for their repair. With one timeout each, the
                 // receiver could give up on the transfer.
                 let mut repair_wait = RepairWait::new(&handle);
-                let load = |wanted: &_| match repair_wait.load(&snapshot.state.keys, wanted) {
-                    Ok(whole) => Ok(Some(whole)),
-                    Err(_) if version >= REPAIRS_SINCE => Ok(None),
-                    Err(error) => Err(io::Error::other(error)),
-                };
+                // A value that stays damaged is left out, and the receiver repairs it.
+                let load = |wanted: &_| Ok(repair_wait.load(&snapshot.state.keys, wanted).ok());
                 snapshot.encode_with(load, |piece| {
                     out.write_all(piece)?;
                     sent.increment(piece.len() as u64);

@@ -19,7 +19,7 @@ use tracing::{Instrument, Span};
 use super::handshake::{DialKind, Hello, OutgoingConnection, TrafficKind, write_message};
 use super::meter::LinkMeter;
 use super::outbound::{PeerLink, Peers, QueuedFrame};
-use super::wire::{LEADERLESS_RECEIPT_TIMEOUT, RECEIPT_TIMEOUT, frame_for_version, watch_receipts};
+use super::wire::{LEADERLESS_RECEIPT_TIMEOUT, RECEIPT_TIMEOUT, watch_receipts};
 use crate::member::events::{DriverEvent, LinkState};
 use crate::telemetry::metrics::families;
 
@@ -226,7 +226,7 @@ impl Peers {
     /// Sends the `queued` frames until `finish` is cancelled, and returns when the connection ends.
     async fn send_on(
         &self,
-        OutgoingConnection { to, stream, version, dial_kind: way }: OutgoingConnection,
+        OutgoingConnection { to, stream, dial_kind: way }: OutgoingConnection,
         rank: Member,
         queued: &mut mpsc::Receiver<QueuedFrame>,
         finish: &CancellationToken,
@@ -247,21 +247,20 @@ impl Peers {
 
         on_receipt();
         match way {
-            DialKind::Dialled(socket) => meter.on_open(clock.now(), socket, version),
+            DialKind::Dialled(socket) => meter.on_open(clock.now(), socket),
             DialKind::Callback => meter.on_callback(),
         }
-        self.report(rank, LinkState::Open { version }).await;
+        self.report(rank, LinkState::Open).await;
 
         let id = format!("{:x}", to.member.id);
         let (input, output) = tokio::io::split(stream);
         tokio::select! {
             biased;
-            Err(error) = watch_receipts(input, version, doubt, ask, on_receipt, on_request) => {
+            Err(error) = watch_receipts(input, doubt, ask, on_receipt, on_request) => {
                 let is_silent = error.kind() == ErrorKind::TimedOut;
                 if is_silent { CloseReason::Silent } else { CloseReason::Closed }
             }
-            Err(_) = send_queue(output, version, queued, finish, &id, meter) => CloseReason::Closed,
-            () = self.until_too_old(version) => CloseReason::Closed,
+            Err(_) = send_queue(output, queued, finish, &id, meter) => CloseReason::Closed,
         }
     }
 
@@ -274,7 +273,6 @@ impl Peers {
 /// No frame is ever sent twice (rule R49).
 async fn send_queue(
     mut stream: impl AsyncWrite + Unpin,
-    version: u32,
     queued: &mut mpsc::Receiver<QueuedFrame>,
     finish: &CancellationToken,
     id: &str,
@@ -286,7 +284,7 @@ async fn send_queue(
         let QueuedFrame { bytes, at, span, _queue_permit } = frame;
         let is_stale = at + STALE_AFTER <= opened;
         let write = async {
-            if !is_stale && let Some(bytes) = frame_for_version(bytes, version) {
+            if !is_stale {
                 write_message(&mut stream, &bytes).await?;
                 sent.increment(bytes.len() as u64);
                 meter.on_sent(bytes.len());

@@ -2,14 +2,14 @@
 //!
 //! A proxy can acknowledge bytes that it never delivers. So the receiver writes one byte back, a
 //! *receipt*, while it receives much, and whenever the sender asks with an empty frame. A quiet and
-//! healthy connection carries none. Version 1 of the protocol has no receipts.
+//! healthy connection carries none.
 //!
 //! If the sender has offered callbacks, the receiver asks for one with another byte.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use laconic_mvcc::frame::{Frame, REPAIRS_SINCE, needs_repairs, version_1};
+use laconic_mvcc::frame::Frame;
 use laconic_mvcc::node::Node;
 use prost::bytes::{BufMut, Bytes};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufStream};
@@ -36,27 +36,11 @@ const RECEIPT: u8 = 0;
 const CALL_BACK_FOR_FRAMES: u8 = 1;
 const CALL_BACK_FOR_SNAPSHOT: u8 = 2;
 
-/// An encoded frame for a member that speaks `version`; `None` if that version has no such frame.
-pub fn frame_for_version(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
-    if version < REPAIRS_SINCE && needs_repairs(&frame) {
-        return None;
-    }
-    if version > 1 {
-        return Some(frame);
-    }
-    // An empty frame asks for a receipt.
-    if frame.is_empty() {
-        return None;
-    }
-    version_1::encode(&Frame::decode(&*frame)?)
-}
-
 /// Reads receipts until the connection closes or is found dead. Whenever `doubt` is notified, it
 /// calls `ask`, which must send an empty frame, and returns how long the receipt may take. It
 /// passes each request for a callback to `on_request`.
 pub async fn watch_receipts(
     mut input: impl AsyncRead + Unpin,
-    version: u32,
     doubt: &Notify,
     ask: impl Fn() -> Duration,
     on_receipt: impl Fn(),
@@ -71,7 +55,7 @@ pub async fn watch_receipts(
             receipt = read_receipt(&mut input, &on_request) => {
                 receipt?;
             }
-            () = doubted, if version > 1 => {
+            () = doubted => {
                 let patience = ask();
                 timeout(patience, read_receipt(&mut input, &on_request)).await??;
             }
@@ -96,7 +80,6 @@ async fn read_receipt(
 /// The receiving end of a connection.
 pub struct Receiver {
     stream: BufStream<Connection>,
-    version: u32,
     /// The bytes since the last receipt.
     unconfirmed_bytes: usize,
     /// When the next unrequested receipt may be sent.
@@ -108,20 +91,9 @@ pub struct Receiver {
 impl Receiver {
     pub fn new(
         stream: BufStream<Connection>,
-        version: u32,
         requests: Option<mpsc::Receiver<TrafficKind>>,
     ) -> Receiver {
-        Receiver {
-            stream,
-            version,
-            unconfirmed_bytes: 0,
-            next_receipt_at: Instant::now(),
-            requests,
-        }
-    }
-
-    pub const fn version(&self) -> u32 {
-        self.version
+        Receiver { stream, unconfirmed_bytes: 0, next_receipt_at: Instant::now(), requests }
     }
 
     /// The connection, for the snapshot that follows its frame.
@@ -159,11 +131,7 @@ impl Receiver {
                 on_bytes();
             }
         }
-        let frame = if self.version > 1 {
-            Frame::decode(Bytes::from(bytes))
-        } else {
-            version_1::decode(&bytes)
-        };
+        let frame = Frame::decode(Bytes::from(bytes));
         Ok((frame.ok_or_else(|| invalid("it sent a malformed message"))?, length))
     }
 
@@ -186,9 +154,7 @@ impl Receiver {
     async fn send_receipt(&mut self) -> io::Result<()> {
         self.unconfirmed_bytes = 0;
         self.next_receipt_at = Instant::now() + RECEIPT_PAUSE;
-        if self.version > 1 {
-            self.stream.write_u8(RECEIPT).await?;
-        }
+        self.stream.write_u8(RECEIPT).await?;
         self.stream.flush().await
     }
 }
@@ -197,7 +163,6 @@ impl Receiver {
 mod tests {
     use std::cell::RefCell;
 
-    use laconic_mvcc::frame::VERSION;
     use tokio::io::duplex;
 
     use super::*;
@@ -210,8 +175,7 @@ mod tests {
             let (requests, to_write) = mpsc::channel(2);
             requests.try_send(TrafficKind::SideChannel).unwrap();
             requests.try_send(TrafficKind::Frames).unwrap();
-            let mut receiver =
-                Receiver::new(BufStream::new(Box::new(near)), VERSION, Some(to_write));
+            let mut receiver = Receiver::new(BufStream::new(Box::new(near)), Some(to_write));
 
             // The sender asks for one receipt, and then ends.
             far.write_u32(0).await.unwrap();
@@ -223,7 +187,7 @@ mod tests {
             let on_receipt = || seen.borrow_mut().push(None);
             let on_request = |traffic| seen.borrow_mut().push(Some(traffic));
             let doubt = Notify::new();
-            watch_receipts(far, VERSION, &doubt, || RECEIPT_TIMEOUT, on_receipt, on_request)
+            watch_receipts(far, &doubt, || RECEIPT_TIMEOUT, on_receipt, on_request)
                 .await
                 .unwrap_err();
             assert_eq!(

@@ -111,7 +111,7 @@ fn r75_a_new_leader_and_a_restarted_follower_learn_who_watches() {
 #[test]
 fn r75_a_follower_that_has_named_no_topics_hears_of_every_commit() {
     let (mut cluster, [leader, old, new]) = started();
-    // The leader sees what an older version would send after a restart.
+    // The leader sees a restart, and no report of topics after it.
     let number = laconic_records::numbers_before(cluster.process(old).incarnation + 1) + 1;
     let frame = Frame::new(number, cluster.node(old).raft().term(), Body::Alive);
     let rank = cluster.hosts[old].rank;

@@ -32,8 +32,8 @@ struct WatchedTopics {
 
 #[derive(Debug, Default)]
 struct Follower {
-    /// The follower's watched key ranges. `None` if it has reported none, which is always so for
-    /// older versions. Every commit then counts as watched.
+    /// The follower's watched key ranges. `None` until it has reported them. Every commit then
+    /// counts as watched.
     watched_topics: Option<WatchedTopics>,
     /// The follower must hear at once of the commits up to here.
     urgent_through: Index,

@@ -90,7 +90,7 @@ impl Limits {
         &self.all
     }
 
-    /// Whether the cluster has ever had a limit. Its log then has entries that 0.2.0 cannot read.
+    /// Whether the cluster has ever had a limit.
     pub const fn is_used(&self) -> bool {
         self.is_used
     }

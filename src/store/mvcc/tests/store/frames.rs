@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use laconic_mvcc::frame::{
     Body, Frame, Query, ReadIndexRequest, ReadIndexResponse, ReadResult, SurveyReport, SurveyStep,
-    needs_repairs, version_1,
 };
 use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::message::*;
@@ -62,21 +61,18 @@ fn frames() -> Vec<Frame> {
 }
 
 #[test]
-fn every_frame_survives_both_versions_of_the_protocol() {
+fn every_frame_survives_its_encoding() {
     for frame in frames() {
         assert_eq!(Frame::decode(&*frame.encode()).as_ref(), Some(&frame));
-        let old = version_1::encode(&frame).map(|bytes| version_1::decode(&bytes).unwrap());
-        assert_eq!(old, (frame.body != Body::Alive).then_some(frame));
     }
 }
 
 #[test]
-fn r75_topics_survive_their_frame_and_go_to_no_older_member() {
+fn r75_topics_survive_their_frame() {
     let index = WatchIndex::default();
     let _waiter = index.subscribe(&"locks/a".into(), &Default::default(), || ());
     for topics in [Arc::default(), index.interest().topics] {
         let frame = Frame::new(99, 7, Body::WatchedTopics(topics));
-        assert!(needs_repairs(&frame.encode()));
         assert_eq!(Frame::decode(&*frame.encode()), Some(frame));
     }
 }
@@ -84,15 +80,12 @@ fn r75_topics_survive_their_frame_and_go_to_no_older_member() {
 #[test]
 fn a_damaged_frame_is_refused_or_is_another_frame() {
     for frame in frames() {
-        for bytes in [Some(frame.encode()), version_1::encode(&frame)].into_iter().flatten() {
-            for (at, bit) in (0..bytes.len()).flat_map(|at| [(at, 1), (at, 0x20), (at, 0x80)]) {
-                let mut damaged = bytes.clone();
-                damaged[at] ^= bit;
-                for other in
-                    [Frame::decode(&*damaged), version_1::decode(&damaged)].iter().flatten()
-                {
-                    assert_eq!(Frame::decode(&*other.encode()).as_ref(), Some(other));
-                }
+        let bytes = frame.encode();
+        for (at, bit) in (0..bytes.len()).flat_map(|at| [(at, 1), (at, 0x20), (at, 0x80)]) {
+            let mut damaged = bytes.clone();
+            damaged[at] ^= bit;
+            if let Some(other) = Frame::decode(&*damaged) {
+                assert_eq!(Frame::decode(&*other.encode()), Some(other));
             }
         }
     }

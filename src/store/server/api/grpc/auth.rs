@@ -6,7 +6,6 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Write};
-use laconic_mvcc::frame::USERS_SINCE;
 use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Auth, ROOT};
 
@@ -24,21 +23,6 @@ async fn change(api: &Api, change: AuthChange) -> ChangeResult {
     let write = Write::from(change);
     if write.encoded_len() > api.flags.max_request_bytes as usize {
         return Err(Error::TooLarge);
-    }
-    if !api.node.view().state.auth.is_used() {
-        // A member with version 1 of the peer protocol cannot read such an entry. Such a member is
-        // refused once the cluster has a user or a role, so no auth entry may come before the one
-        // that adds the first user or role.
-        let mut trial = api.admission.linearizable().await?.state.clone();
-        if !trial.auth.is_used() {
-            trial.apply(write.clone())?;
-            if !trial.auth.is_used() {
-                return Ok(HeaderResponse { header: api.header() });
-            }
-            if !api.node.all_peers_support(USERS_SINCE).await {
-                return Err(Error::NotUpgraded);
-            }
-        }
     }
     kv::write(api, write).await
 }

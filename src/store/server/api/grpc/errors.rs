@@ -50,8 +50,6 @@ pub fn status(error: Error) -> Status {
         | Error::AuthNotEnabled
         | Error::FilesInUse
         | Error::BackupMayBeStale
-        | Error::NotUpgraded
-        | Error::LimitsNeedUpgrade
         | Error::BadTransferee => Code::FailedPrecondition,
         Error::NotForLearner
         | Error::NoLeader

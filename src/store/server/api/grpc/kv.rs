@@ -54,10 +54,6 @@ pub async fn write(api: &Api, write: Write) -> Result<HeaderResponse, Error> {
 /// Refuses a write that would be too much for the other members (rule R56). Returns the request,
 /// and the size of its ranges.
 async fn check_cost(api: &Api, request: Request) -> Result<(Request, RangeSizes), Error> {
-    if request.is_deeply_nested() && !api.node.view().members_on_version_1().is_empty() {
-        return Err(Error::TooManyOps);
-    }
-
     let (request, cost) = cost_of(api, request).await?;
     if let Ok(sizes) = cost {
         return Ok((request, sizes));

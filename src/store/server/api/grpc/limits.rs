@@ -6,12 +6,10 @@ use laconic_history::{ErrorKind, PrefixLimit, RequestError};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, Limit, LimitUse, LimitsResponse, Request};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::{LIMITS_SINCE, OVERDRAFT_SINCE};
 
 use super::access;
 use crate::api::context::Api;
-use crate::member::view::View;
-use crate::tasks::{self, locked};
+use crate::tasks::locked;
 use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
 
@@ -20,31 +18,15 @@ pub async fn list(api: Arc<Api>, (): ()) -> Result<LimitsResponse, Error> {
 }
 
 pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
-    let write = Write::Limit(limit);
-    // A member of 0.2.0 cannot read such an entry. Such a member is refused once the cluster has
-    // had a limit, so no limit entry may come before the one that sets the first limit.
-    let mut trial = api.admission.linearizable().await?.state.clone();
-    let is_first = !trial.limits.is_used();
-    let has_limit =
-        tasks::block_in_place(|| trial.apply(write.clone()).map(|_| trial.limits.is_used()))
-            .await?;
-    drop(trial);
-    if has_limit {
-        if is_first && !api.node.all_peers_support(LIMITS_SINCE).await {
-            return Err(Error::LimitsNeedUpgrade);
-        }
-        access::write(&api, write).await?;
-        enable_overdraft_if_supported(&api).await?;
-    }
+    access::write(&api, Write::Limit(limit)).await?;
+    begin_overdraft(&api).await?;
     list(api, ()).await
 }
 
-/// Enables the overdraft (extra bytes for prefixes at their quota) as soon as all members support
-/// it. This must not wait until a prefix is full, because a member may be down then.
-async fn enable_overdraft_if_supported(api: &Api) -> Result<(), Error> {
-    let is_due =
-        |view: &View| !view.state.limits.has_overdraft() && view.all_peers_support(OVERDRAFT_SINCE);
-    if is_due(&api.node.view()) {
+/// Gives the prefixes at their quota some extra bytes. That takes an entry of its own, because a
+/// log of version 0.3 must be replayed without it.
+async fn begin_overdraft(api: &Api) -> Result<(), Error> {
+    if !api.node.view().state.limits.has_overdraft() {
         api.node.write(Write::BeginOverdraft(())).await?;
     }
     Ok(())
@@ -93,7 +75,7 @@ fn check<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>, (Error, 
 }
 
 pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>, Error> {
-    enable_overdraft_if_supported(api).await?;
+    begin_overdraft(api).await?;
     if let Ok(admitted) = check(api, request) {
         return Ok(admitted);
     }
