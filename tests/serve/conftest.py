@@ -72,8 +72,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_runtest_makereport(
     item: pytest.Function,
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Adds the end of each log to a failure."""
+    """Adds the end of each log to a failure. In CI, a skipped test fails with its reason."""
     report = yield
+    if report.skipped and os.environ.get("CI"):
+        report.outcome = "failed"
     if report.failed and isinstance(lab := (item.funcargs or {}).get("lab"), Lab):
         for log in sorted(lab.directory.rglob("*.log")):
             lines = log.read_text(errors="replace").splitlines()

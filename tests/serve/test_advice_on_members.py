@@ -1,16 +1,14 @@
 """The doctor's advice on members, their network and their machines, followed as it is printed."""
 
-import os
 import shutil
 import signal
-import tempfile
 import time
-from pathlib import Path
 
 import pytest
 
 from advice import Operator, flags, quoted, restart, running, setting, writer
-from members import LACONIC, Lab, Member, assert_same_keys, found, leader_first, run, stop, until
+from cgroups import Cgroup
+from members import Lab, Member, assert_same_keys, found, leader_first, run, stop, until
 from network import Network
 
 pytestmark = [pytest.mark.usefixtures("undisturbed"), pytest.mark.extended]
@@ -190,29 +188,13 @@ def test_without_a_pinned_timeout_a_short_pause_changes_no_leader(lab: Lab) -> N
     operator.sees_it_end(writer(members[0]))
 
 
-def new_cgroup(member: Member, file: str, limit: int) -> Path:
-    """The member will start in a new cgroup below ours. Returns the file with its limit."""
-    controller = file.partition(".")[0]
-    lines = [line.split(":") for line in Path("/proc/self/cgroup").read_text().splitlines()]
-    own = [path for _, names, path in lines if controller in names.split(",")]
-    if not own or not os.access(parent := f"/sys/fs/cgroup/{controller}{own[0]}", os.W_OK):
-        pytest.skip("needs writable cgroups of version 1")
-    directory = Path(tempfile.mkdtemp(prefix="laconic-", dir=parent))
-    member.lab.cleanup.callback(directory.rmdir)
-    (directory / file).write_text(str(limit))
-    enter = ["sh", "-ec", f'echo 0 >{directory}/cgroup.procs; exec "$@"', "sh"]
-    member.command = enter + member.command[member.command.index(LACONIC) :]
-    return directory / file
-
-
 def test_a_cpu_limit_is_removed(lab: Lab) -> None:
-    member, unlimited = Member(lab), -1
-    limit = new_cgroup(member, "cpu.cfs_quota_us", unlimited)
+    cgroup = Cgroup(member := Member(lab), "cpu")
     operator = Operator(*found([member]))
     with running(writer(member), 0.005):
-        limit.write_text("1000")
+        cgroup.limit_cpu(1_000)
         operator.advice("throttled_process", "remove the CPU limit")
-        limit.write_text(str(unlimited))
+        cgroup.limit_cpu(None)
         operator.sees_it_end(writer(member))
 
 
@@ -220,7 +202,7 @@ def test_a_memory_kill_is_named_in_a_new_cgroup_and_the_limit_is_raised(
     lab: Lab, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     member, low = Member(lab), 40 << 20
-    new_cgroup(member, "memory.limit_in_bytes", low)
+    Cgroup(member, "memory").limit_memory(low)
     # Files in memory would count towards the limit.
     found([member], f"--data-dir={tmp_path_factory.mktemp('disk')}", "--latency-goal=5s")
     operator = Operator(member)
@@ -235,10 +217,10 @@ def test_a_memory_kill_is_named_in_a_new_cgroup_and_the_limit_is_raised(
     until(lambda: not burst())
     assert member.process.wait() == -signal.SIGKILL
     # As under systemd, the new cgroup has counted no kill.
-    limit = new_cgroup(member, "memory.limit_in_bytes", low)
+    (cgroup := Cgroup(member, "memory")).limit_memory(low)
     member.restart()
     crash = operator.trouble("crash", "limit")
     assert "of memory" in crash["words"] and "the kernel has killed" in crash["words"]
-    limit.write_text(str(10 * low))
+    cgroup.limit_memory(10 * low)
     assert burst() and burst()
     operator.sees_it_end(writer(member))
