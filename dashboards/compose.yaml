@@ -35,6 +35,8 @@ services:
       GF_SERVER_HTTP_ADDR: 127.0.0.1
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /laconic/dashboards/grafana/cluster.json
+      # Grafana would replace the image's Prometheus plugin with the newest one at each start.
+      GF_PLUGINS_PREINSTALL_AUTO_UPDATE: "false"
       GF_PATHS_PROVISIONING: /laconic/dashboards/provisioning
       LACONIC_DASHBOARDS: /laconic/dashboards
       LACONIC_PROMETHEUS: http://127.0.0.1:9090

@@ -214,6 +214,7 @@ def test_compose_mounts_the_files_that_it_names_and_listens_only_on_loopback() -
     assert flags["--web.listen-address"] == "127.0.0.1:9090"
     assert variables["LACONIC_PROMETHEUS"] == "http://127.0.0.1:9090"
     assert variables["GF_SERVER_HTTP_ADDR"] == "127.0.0.1"
+    assert variables["GF_PLUGINS_PREINSTALL_AUTO_UPDATE"] == "false", "the image pins its plugins"
     of_grafana = [value for value in variables.values() if value.startswith("/")]
     for service, files in (prometheus, [flags["--config.file"]]), (grafana, of_grafana):
         (volume,) = service["volumes"]
