@@ -35,6 +35,8 @@ class Collector:
         self.headers: dict[str, str] = {}
         self.answers: list[grpc.StatusCode | int] = []
         """For the next calls: an error, or how many spans to reject."""
+        self.details = b""
+        """The encoded `google.rpc.Status` that goes with an error."""
         self.lab, self.address = lab, f"127.0.0.1:{next(PORTS)}"
         self.flags = "--enable-distributed-tracing", f"--distributed-tracing-address={self.address}"
         self.spans: list[Span] = []
@@ -59,6 +61,8 @@ class Collector:
         self.headers = dict(context.invocation_metadata())
         answer = self.answers.pop(0) if self.answers else 0
         if isinstance(answer, grpc.StatusCode):
+            if self.details:
+                context.set_trailing_metadata([("grpc-status-details-bin", self.details)])
             context.abort(answer, "as the test asks")
         for group in request.resource_spans:
             for it in (span for scope in group.scope_spans for span in scope.spans):

@@ -183,6 +183,25 @@ def test_a_batch_is_sent_again_only_where_otlp_allows_it(lab: Lab) -> None:
     assert arrived() == [2, 3]
 
 
+@pytest.mark.extended
+def test_a_throttling_collector_loses_no_span(lab: Lab) -> None:
+    collector = Collector(lab)
+    member = lab.single(*collector.flags)
+    until(lambda: collector.named("election"))
+
+    def field(number: int, value: bytes) -> bytes:
+        return bytes([number << 3 | 2, len(value)]) + value
+
+    one_second = field(1, b"\x08\x01")
+    retry_info = field(1, b"type.googleapis.com/google.rpc.RetryInfo") + field(2, one_second)
+    collector.details = b"\x08\x08" + field(3, retry_info)
+    collector.answers.append(grpc.StatusCode.RESOURCE_EXHAUSTED)
+    member.client.method("Status")({}, metadata=in_trace(1))
+    until(lambda: collector.named("etcdserverpb.Maintenance/Status"))
+    assert member.metric("laconic_spans_exported_total", "fail") > 0
+    assert member.metric("laconic_spans_exported_total", "rejected") == 0
+
+
 def test_a_stalled_or_dead_collector_loses_only_spans(lab: Lab) -> None:
     collector = Collector(lab)
     collector.answering.clear()

@@ -1,4 +1,4 @@
-//! Sends batches of spans to a collector with gRPC, and follows OTLP's rules for its answers.
+//! Sends batches of spans to a collector with gRPC.
 
 use std::error::Error;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,9 +10,7 @@ use h2::client::SendRequest;
 use hyper::Request;
 use laconic_common::net;
 use metrics::counter;
-use opentelemetry_proto::tonic::collector::trace::v1::{
-    ExportTraceServiceRequest, ExportTraceServiceResponse,
-};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
 use opentelemetry_proto::transform::trace::tonic::group_spans_by_resource_and_scope;
 use opentelemetry_sdk::Resource;
@@ -23,16 +21,14 @@ use prost::bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
-use tonic::Code;
 
 use super::destination::Destination;
+use super::outcome::{Outcome, status_in};
 use super::rpc::add_conventions;
 use crate::tasks::locked;
 use crate::telemetry::metrics::families::SPANS_EXPORTED;
 
 const METHOD: &str = "opentelemetry.proto.collector.trace.v1.TraceService/Export";
-/// gRPC puts a flag and a length before each message.
-const FRAME_BYTES: usize = 5;
 const MAX_ANSWER_BYTES: usize = 64 << 10;
 /// A batch is sent again for this long, as in etcd. The pause between two attempts doubles.
 const RETRY_TIME: Duration = Duration::from_secs(60);
@@ -41,34 +37,6 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
-
-/// How one attempt has ended.
-enum Outcome {
-    /// The collector has taken the batch, except for this many spans.
-    Accepted { rejected: u64 },
-    /// A later attempt may succeed.
-    Failed(String),
-    /// OTLP forbids another attempt.
-    Refused(Code),
-}
-
-impl Outcome {
-    fn of(code: Code, body: &[u8]) -> Outcome {
-        use Code::*;
-        match code {
-            Ok => {
-                let answer =
-                    ExportTraceServiceResponse::decode(body.get(FRAME_BYTES..).unwrap_or_default());
-                let partial = answer.unwrap_or_default().partial_success.unwrap_or_default();
-                Outcome::Accepted { rejected: partial.rejected_spans.max(0) as u64 }
-            }
-            Cancelled | DeadlineExceeded | Aborted | OutOfRange | Unavailable | DataLoss => {
-                Outcome::Failed(format!("it answers {code:?}"))
-            }
-            _ => Outcome::Refused(code),
-        }
-    }
-}
 
 struct Connection {
     sender: SendRequest<Bytes>,
@@ -115,8 +83,8 @@ impl Connection {
             answer.extend(chunk.into_iter().take(MAX_ANSWER_BYTES - answer.len()));
         }
         let trailers = body.trailers().await?.unwrap_or(head.headers);
-        let status = trailers.get("grpc-status").ok_or("it does not speak gRPC")?;
-        Ok(Outcome::of(Code::from_bytes(status.as_bytes()), &answer))
+        let status = status_in(trailers).ok_or("it does not speak gRPC")?;
+        Ok(Outcome::of(&status, &answer))
     }
 }
 
@@ -200,11 +168,12 @@ impl Collector {
             .runtime
             .block_on(async { tokio::time::timeout(self.destination.timeout, sending).await });
         let sent = sent.unwrap_or_else(|_| Err("it does not answer".into()));
-        let outcome = sent.unwrap_or_else(|error| Outcome::Failed(error.to_string()));
+        let outcome =
+            sent.unwrap_or_else(|error| Outcome::Failed { cause: error.to_string(), delay: None });
         let failure = match &outcome {
             Outcome::Accepted { rejected: 0 } => None,
             Outcome::Accepted { rejected } => Some(format!("it rejects {rejected} of a batch")),
-            Outcome::Failed(cause) => Some(cause.clone()),
+            Outcome::Failed { cause, .. } => Some(cause.clone()),
             Outcome::Refused(code) => Some(format!("it answers {code:?}")),
         };
         let collector = self.destination.address.as_str();
@@ -227,9 +196,10 @@ impl SpanExporter for Collector {
             match self.try_export(message.clone()) {
                 Outcome::Accepted { rejected } => break rejected.min(spans),
                 Outcome::Refused(_) => break spans,
-                Outcome::Failed(cause) => {
+                Outcome::Failed { cause, delay } => {
                     count("fail", spans);
-                    if began.elapsed() + pause > RETRY_TIME {
+                    pause = pause.max(delay.unwrap_or_default());
+                    if began.elapsed().saturating_add(pause) > RETRY_TIME {
                         count("dropped", spans);
                         return Err(OTelSdkError::InternalFailure(cause));
                     }

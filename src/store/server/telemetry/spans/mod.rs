@@ -11,6 +11,7 @@ mod chrome;
 mod collector;
 mod destination;
 mod otlp;
+mod outcome;
 mod parent;
 mod rpc;
 mod timing;
