@@ -8,16 +8,21 @@ use std::process::{Command, Stdio};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use laconic_sim::directory::files_of_a_run;
-use laconic_util::text_file::printable;
+use laconic_util::text_file::{printable, printable_lines};
 use rustix::fs::{Access, access};
 
 use super::failure::Failure;
 
-/// Prints `text`. If the reader has closed the pipe, the program ends without an error.
+/// Prints `text` with its control characters escaped, because any part of it may be untrusted. If
+/// the reader has closed the pipe, the program ends without an error.
 ///
 /// # Errors
 /// If standard output cannot be written for another reason.
 pub fn print(text: &str) -> Result<(), Failure> {
+    print_unescaped(&printable_lines(text))
+}
+
+fn print_unescaped(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => std::process::exit(0),
@@ -26,15 +31,15 @@ pub fn print(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Prints `text`. It keeps its ANSI styles only if standard output is a terminal that wants them
-/// (NO_COLOR).
+/// Prints `text` from [`laconic_util::terminal::text`], which has escaped all but its own ANSI
+/// styles. These stay only if standard output is a terminal that wants them (NO_COLOR).
 ///
 /// # Errors
 /// As [`print`].
 pub fn print_styled(text: &str) -> Result<(), Failure> {
     match anstream::AutoStream::choice(&io::stdout()) {
         anstream::ColorChoice::Never => print(&anstream::adapter::strip_str(text).to_string()),
-        _ => print(text),
+        _ => print_unescaped(text),
     }
 }
 

@@ -60,6 +60,7 @@ mod with_terminal {
     use crate::cli::top::TopArguments;
     use laconic_top::{Target, View, Viewport, draw, scrape, targets_of};
     use laconic_util::interrupt;
+    use laconic_util::text_file::is_unprintable;
 
     /// The longest delay of a signal.
     const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -181,6 +182,21 @@ mod with_terminal {
         events
     }
 
+    /// Draws `screen`. A cell has no room for an escape, so an unprintable character is replaced.
+    fn draw_printable(
+        terminal: &mut ratatui::DefaultTerminal,
+        screen: &dyn Screen,
+    ) -> io::Result<()> {
+        terminal.draw(|frame| {
+            screen.draw(frame);
+            let cells = frame.buffer_mut().content.iter_mut();
+            for cell in cells.filter(|cell| cell.symbol().contains(is_unprintable)) {
+                cell.set_char(char::REPLACEMENT_CHARACTER);
+            }
+        })?;
+        Ok(())
+    }
+
     fn watch(
         terminal: &mut ratatui::DefaultTerminal,
         screen: &mut dyn Screen,
@@ -190,7 +206,7 @@ mod with_terminal {
         loop {
             let looked = Instant::now();
             screen.refresh();
-            terminal.draw(|frame| screen.draw(frame))?;
+            draw_printable(terminal, screen)?;
             // After a change of size the screen is drawn at once, from the data that is there.
             // Slow replicas can use up the interval, but keys and signals still get a turn.
             let next = (looked + interval).max(Instant::now() + POLL_INTERVAL);
@@ -209,10 +225,10 @@ mod with_terminal {
                                 return Ok(());
                             }
                             screen.press(key.code);
-                            terminal.draw(|frame| screen.draw(frame))?;
+                            draw_printable(terminal, screen)?;
                         }
                         Event::Resize(_, _) => {
-                            terminal.draw(|frame| screen.draw(frame))?;
+                            draw_printable(terminal, screen)?;
                         }
                         _ => {}
                     }

@@ -1,5 +1,7 @@
 //! What a document is made of: headings, sentences, lists and tables.
 
+use crate::text_file::printable;
+
 /// A part of the document.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Block {
@@ -24,6 +26,24 @@ pub struct Table {
     pub left: usize,
     /// For each row, the number to draw as a bar behind it; `None`: no bars.
     pub bars: Option<Vec<f64>>,
+}
+
+impl Block {
+    /// This block with all control characters escaped. Only an item of a list keeps its line feeds,
+    /// which separate its steps.
+    pub fn printable(&self) -> Block {
+        let steps = |item: &String| Vec::from_iter(item.split('\n').map(printable)).join("\n");
+        let cells = |row: &Vec<String>| row.iter().map(|cell| printable(cell)).collect();
+        match self {
+            Block::Heading(words) => Block::Heading(printable(words)),
+            Block::Paragraph(words) => Block::Paragraph(printable(words)),
+            Block::List(items) => Block::List(items.iter().map(steps).collect()),
+            Block::Table(table) => Block::Table(Table {
+                rows: table.rows.iter().map(cells).collect(),
+                ..table.clone()
+            }),
+        }
+    }
 }
 
 /// A number with two decimals.

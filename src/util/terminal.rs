@@ -11,11 +11,11 @@ const WIDTH: usize = 80;
 /// The maximum number of columns of a bar.
 const WIDEST_BAR: usize = 20;
 
-/// The blocks as text, with ANSI styles.
+/// The blocks as text. Its only control characters are line feeds and our own ANSI styles.
 pub fn text(blocks: &[Block]) -> String {
     let mut out = String::new();
     for block in blocks {
-        match block {
+        match &block.printable() {
             Block::Heading(words) => {
                 let style = Style::new().bold();
                 out += &format!("\n{style}{words}{style:#}\n");

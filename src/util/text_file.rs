@@ -1,5 +1,6 @@
 //! Reads the text files that users name. It strips byte-order marks and limits endless input.
 
+mod escape;
 mod stream;
 
 use std::fs::File;
@@ -9,6 +10,7 @@ use std::string::FromUtf8Error;
 
 use serde_json::error::Category;
 
+pub use escape::{is_unprintable, printable, printable_lines};
 pub use stream::{Stream, is_tar, open, open_text, read_line};
 
 /// How much is read of a pipe or a device, in MB: some devices have no end. A regular file is read
@@ -63,20 +65,6 @@ fn not_utf_8(error: &FromUtf8Error) -> String {
     )
 }
 
-/// Escapes control characters, as in `\n` and `\u{1b}`. On a terminal they could break the line, or
-/// hide or colour later text.
-pub fn printable(text: &str) -> String {
-    let mut printable = String::with_capacity(text.len());
-    for letter in text.chars() {
-        if letter.is_control() {
-            printable.extend(letter.escape_default());
-        } else {
-            printable.push(letter);
-        }
-    }
-    printable
-}
-
 /// `word` as a shell reads it: in quotes, unless it is plain.
 pub fn shell_word(word: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "._-/+,:@%".contains(letter);
@@ -126,13 +114,6 @@ mod tests {
         let latin = told(b"linger_us = 1\n# f\xfcr\n").unwrap_err();
         assert!(latin.starts_with("line 2: ") && latin.contains("Windows-1252 ('ü'"), "{latin}");
         assert!(told(b"\x93a\x94").unwrap_err().starts_with("line 1: "));
-    }
-
-    #[test]
-    fn only_control_characters_are_escaped() {
-        assert_eq!(printable("a\u{1b}[31mred\n\u{9b}x"), "a\\u{1b}[31mred\\n\\u{9b}x");
-        let words = "näher \"a\" \\ µs → 日本";
-        assert_eq!(printable(words), words);
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod cli;
 #[cfg(feature = "serve")]
 mod cluster;
 mod engine_sentences;
+mod escapes;
 mod import;
 mod metrics;
 mod operations;

@@ -355,3 +355,10 @@ fn half_an_escape_sequence_does_not_block_signals() {
     top.read_until(|top| top.seen.contains(GIVES_IT_BACK));
     assert_eq!(top.child.wait().unwrap().code(), Some(130));
 }
+
+#[test]
+fn a_name_cannot_control_the_terminal() {
+    let mut top = OnTerminal::start(&["top", "a\u{202e}\u{9b}\u{1b}]0;b:1"]);
+    top.read_until(|top| top.seen.contains("quits"));
+    assert!(!top.seen.contains(['\u{202e}', '\u{9b}']) && !top.seen.contains("\u{1b}]"));
+}

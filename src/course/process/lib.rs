@@ -44,6 +44,7 @@ use std::process::ExitCode;
 
 use laconic_model::tuning_file;
 use laconic_records::MonotonicClock;
+use laconic_util::text_file::printable;
 use laconic_wal::StoreError;
 
 use admin::AdminSocket;
@@ -74,7 +75,7 @@ pub fn run_with_data(arguments: &[OsString], data: Option<PathBuf>, joins: bool)
         Ok(false) => ExitCode::from(4),
         Err(error) => {
             // If stderr is closed, the line is lost.
-            let _ = writeln!(io::stderr(), "laconic replica: {error}");
+            let _ = writeln!(io::stderr(), "laconic replica: {}", printable(&error.to_string()));
             ExitCode::from(error.exit_status())
         }
     }

@@ -7,7 +7,7 @@ pub fn markdown(blocks: &[Block]) -> String {
     let mut out = String::new();
     let mut level = "#";
     for block in blocks {
-        match block {
+        match &block.printable() {
             Block::Heading(words) => {
                 out += &format!("{level} {}\n\n", escape(words));
                 level = "##";

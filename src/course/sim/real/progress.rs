@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use laconic_raft::Micros;
+use laconic_util::text_file::printable_lines;
 
 use super::printed::Printed;
 use crate::course::Course;
@@ -63,7 +64,8 @@ impl ProgressLine {
     }
 
     fn write(&self, lines: &[u8]) {
-        let write = || drop(io::stderr().write_all(lines));
+        let text = String::from_utf8_lossy(lines);
+        let write = || drop(io::stderr().write_all(printable_lines(&text).as_bytes()));
         match &self.bar {
             _ if lines.is_empty() => {}
             Some(bar) => bar.suspend(write),

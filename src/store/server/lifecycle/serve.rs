@@ -17,6 +17,7 @@ use laconic_mvcc::node::{Node, Settings};
 use laconic_mvcc::state::{Members, State};
 use laconic_records::MonotonicClock;
 use laconic_util::supervision::Notice;
+use laconic_util::text_file::printable;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use tokio::runtime::{Builder, Runtime};
@@ -114,7 +115,7 @@ fn check(flags: &Flags, warnings: &[String]) -> Result<(), Failure> {
     let mut problems = preflight::problems(flags);
     problems.extend(preflight::file_problems(flags).iter().map(Failure::to_string));
     // The reader may have closed the pipe.
-    let print = |line: &str| drop(writeln!(io::stdout(), "{line}"));
+    let print = |line: &str| drop(writeln!(io::stdout(), "{}", printable(line)));
     warnings.iter().for_each(|warning| print(warning));
     if !problems.is_empty() {
         return Err(Failure::Input(problems.join("; ")));

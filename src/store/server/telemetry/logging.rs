@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use laconic_common::Failure;
+use laconic_util::text_file::printable_lines;
 use serde_json::{Map, Value};
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
@@ -48,9 +49,11 @@ impl Outputs {
     }
 
     fn write(&mut self, lines: &[u8]) {
+        let lines = String::from_utf8_lossy(lines);
+        let lines = printable_lines(&lines);
         for file in &mut self.0 {
             // There is nowhere to report a log that cannot be written.
-            let _ = file.write_all(lines);
+            let _ = file.write_all(lines.as_bytes());
         }
     }
 }
