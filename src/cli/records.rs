@@ -6,10 +6,10 @@ use clap::{Args, ValueEnum};
 use laconic_import::log::{self, Line, Request};
 use laconic_import::observe::LogExporter;
 use laconic_instruments::metrics::KeptMetrics;
-use laconic_model::run_info::RunInfo;
+use laconic_model::run_info::{RunInfo, read_run};
 use laconic_raft::Micros;
-use laconic_records::Sink;
-use laconic_records::archive::{RunFiles, RunRecords};
+use laconic_records::archive::{RunFiles, RunRecords, Unknown};
+use laconic_records::{Record, Sink};
 
 use super::failure::{ExitStatus, Failure};
 use super::names::{named, names_in};
@@ -99,10 +99,18 @@ pub fn run(arguments: &RecordsArguments) -> Result<ExitStatus, Failure> {
     // A record file is in the directory `records`.
     let directory = arguments.run.ancestors().nth(if arguments.run.is_file() { 2 } else { 0 });
     let names = directory.map(names_in).unwrap_or_default();
+    let saved = directory.and_then(|directory| read_run(directory).ok());
+    let unknown = Unknown::of_run(&saved.unwrap_or_default());
+    let json_line = |record: &Record| {
+        let keys = unknown.iter().filter_map(|what| what.record_key());
+        keys.fold(record.json_line(), |line, key| {
+            line.replace(&format!("\"{key}\":0"), &format!("\"{key}\":null"))
+        })
+    };
     let mut lines = String::new();
     for record in records.by_ref() {
         lines +=
-            &if arguments.text { named(record.to_string(), &names) } else { record.json_line() };
+            &if arguments.text { named(record.to_string(), &names) } else { json_line(&record) };
         lines.push('\n');
         if lines.len() >= CHUNK_BYTES {
             print(&std::mem::take(&mut lines))?;
@@ -137,7 +145,7 @@ fn print_message_log(run: &Path, records: &mut RunRecords) -> Result<(), Failure
     print(&(log::header(replicas, saved.json().clone()) + "\n"))?;
     let requests = saved.requests().map_err(Failure::input)?;
     let mut requests = requests.iter().map(Request::of_client).peekable();
-    let mut exporter = LogExporter::new(replicas);
+    let mut exporter = LogExporter::new(replicas).without(Unknown::of_run(saved.json()));
     let mut lines = Vec::new();
     let mut text = String::new();
     let mut tell = |lines: &mut Vec<Line>, text: &mut String, until: Micros| {

@@ -58,6 +58,8 @@ impl fmt::Display for Fact {
                 write!(f, "sends {kind} {number} to {to}: {why}, term {term}")?;
                 match entries {
                     0 => Ok(()),
+                    // Indexes begin at 1. An imported append has 0 if its index is unknown.
+                    _ if first == 0 => write!(f, ", entries at an unknown index"),
                     1 => write!(f, ", entry {first}"),
                     more => write!(f, ", entries {first} to {}", first + u64::from(more) - 1),
                 }

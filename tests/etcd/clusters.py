@@ -150,6 +150,7 @@ def imported(capture, run):
             counts[line["kind"]] += 1
             counts["entries"] += line.get("entries", 0)
             counts["with entries"] += line.get("entries", 0) > 0
+            counts["replicate"] += (line["kind"], line.get("cause")) == ("append", "replicate")
             counts["for reads"] += line.get("cause") == "confirm"
             counts["heartbeats"] += line.get("cause") == "heartbeat"
             ended_at = line["at_us"]
@@ -284,13 +285,13 @@ def encrypted(directory):
                 get(leader, 100)
         counts, _ = imported(directory / f"{scheme}.pcap", directory / f"{scheme}-run")
         shares[scheme] = counts
-    for kind in ["append", "append_reply", "with entries", "for reads"]:
+    for kind in ["append", "append_reply", "replicate", "for reads"]:
         near(f"{kind} over TLS", shares["https"][kind], shares["http"][kind],
              shares["http"][kind] * 0.1)
 
 
 def large_values(directory):
-    """A write that spans several records of TLS is one entry."""
+    """A write that spans several records of TLS is one append."""
     print("large values over TLS")
     cluster = Cluster(directory / "large", 3, "--peer-auto-tls", peers="https")
     with cluster:
@@ -300,7 +301,8 @@ def large_values(directory):
             for size in (5_000, 10_000, 100_000):
                 put(leader, 20, size)
     counts, _ = imported(directory / "large.pcap", directory / "large-run")
-    near("entries of 60 puts, to two followers", counts["entries"], 120, 12)
+    near("appends of 60 puts, to two followers", counts["replicate"], 120, 12)
+    assert counts["entries"] == 0, "TLS does not show the entries"
 
 
 def processor(directory):

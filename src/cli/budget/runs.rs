@@ -210,11 +210,14 @@ impl Budget for RunBudget {
             advice: self.results.advice.as_ref(),
             throughput: self.throughput,
         };
-        if !is_external(&self.report.run) {
+        if !is_external(&self.report.run) && self.report.program.is_none() {
             return serde_json::to_string(&whole);
         }
         let mut json = serde_json::to_value(whole)?;
-        mark_unknown(&self.report.run, &mut json);
+        match self.report.program {
+            Some(_) => laconic_budget::foreign::mark_unknown(&self.report, &mut json),
+            None => mark_unknown(&self.report.run, &mut json),
+        }
         Ok(json.to_string())
     }
 

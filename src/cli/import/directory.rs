@@ -4,11 +4,11 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use laconic_import::Program;
 use laconic_import::import::{Importer, Learnt, Silences};
 use laconic_import::infer::{Inferred, Timing};
 use laconic_import::log::Line;
 use laconic_import::symptoms::Fields;
+use laconic_import::{Program, Unknown};
 use laconic_model::tuning_file;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::archive::{FileHeader, RecordFile};
@@ -166,6 +166,11 @@ pub(super) fn give_up(out: &Path) {
 
 /// What `learned` says of a program, for `run.json`.
 pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
+    let lacks_entries = || {
+        "Some appends lack `index` or `entries`, so there is too little data for the batches, for \
+         the minimum of a commit, and for advice on either."
+            .to_owned()
+    };
     Program {
         command,
         names: Vec::new(),
@@ -173,8 +178,9 @@ pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
         others: learnt.tally.others.clone(),
         others_bytes: learnt.tally.others_bytes.clone(),
         symptoms: learnt.symptoms.clone(),
-        missing: Vec::new(),
+        missing: Vec::from_iter(learnt.unknown.contains(&Unknown::Batches).then(lacks_entries)),
         doubts: Vec::new(),
+        unknown: learnt.unknown.clone(),
     }
 }
 

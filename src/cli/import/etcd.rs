@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 
 use clap::Args;
+use laconic_import::Unknown;
 use laconic_import::etcd::advice::{Traffic, advise_for};
 use laconic_import::etcd::gaps::{Gaps, nobody};
 use laconic_import::etcd::sealed::SealedSurvey;
@@ -291,6 +292,9 @@ fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Resul
     let advice = timers.advice(learnt.pace.election_timeout(), learnt.tally.ended_at);
     program.symptoms.extend(advice.filter(|symptom| gaps.allow(symptom.disease)));
     program.missing.clone_from(&gaps.told);
+    if overview.is_estimated {
+        program.unknown.extend([Unknown::Terms, Unknown::Entries, Unknown::Batches, Unknown::Puts]);
+    }
     let mut json = run_json(&file_name(&inputs[0]), replicas, learnt, &program)?;
     if let Some(interval) = timers.interval() {
         // etcd sends heartbeats unconditionally, so their spacing is the configured interval.

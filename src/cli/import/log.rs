@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use laconic_import::Unknown;
 use laconic_import::infer::Timing;
 use laconic_import::log::{Line, LogError, LogReader};
 use laconic_raft::{Member, Micros};
@@ -147,7 +148,9 @@ pub fn import(input: &Path, out: &Path) -> Result<(Value, Option<Live>), Failure
         source.write(&mut source.open()?, &mut writer)?;
     }
     let (learnt, live) = writer.run.finish()?;
-    if let Some(run) = run {
+    // The settings of an exported run explain its messages only if these still have their numbers.
+    let is_whole = |run: &Value| learnt.unknown.is_subset(&Unknown::of_run(run));
+    if let Some(run) = run.filter(is_whole) {
         return Ok((run, live));
     }
     let file = file_name(input);

@@ -1,6 +1,7 @@
 //! A report as headings, sentences, tables and lists. Terminal, Markdown and page only lay them
 //! out, so all have the same words and numbers.
 
+use laconic_records::archive::Unknown;
 use laconic_util::blocks::{Block, Table, heading, or_dash, table, two};
 use laconic_util::words::{
     bytes, capital, count, counted, failed_check, limit as limit_in_words, limited, number,
@@ -59,7 +60,7 @@ pub(super) fn parts(report: &BudgetReport, whole: bool) -> Vec<Part> {
 fn incomplete(report: &BudgetReport) -> Vec<Block> {
     match &report.program {
         Some(program) if !program.missing.is_empty() => {
-            vec![heading("Incomplete: messages are missing"), Block::List(program.missing.clone())]
+            vec![heading("Incomplete: the input has gaps"), Block::List(program.missing.clone())]
         }
         _ => Vec::new(),
     }
@@ -305,7 +306,11 @@ pub(super) fn opening(report: &BudgetReport, more: Option<String>) -> Vec<Block>
         Block::Paragraph(format!(
             "{}: {} answered, {}{more}.",
             capital(&verdict(run)),
-            counted(run.puts + run.reads, "request", "requests"),
+            if foreign::is_unknown(report, Unknown::Puts) {
+                "an unknown number of requests".to_owned()
+            } else {
+                counted(run.puts + run.reads, "request", "requests")
+            },
             cost(report)
         )),
     ];
@@ -327,12 +332,15 @@ pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
     let leaderless = external::leaderless_us(run);
 
     let of = |value, one, many| (count(value), if value == 1 { one } else { many });
+    let known = |what, total, label| {
+        if foreign::is_unknown(report, what) { ("unknown".to_owned(), label) } else { total }
+    };
     [
         of(run.messages, "message", "messages"),
-        (bytes(run.bytes), "sent"),
-        of(run.puts, "put", "puts"),
+        known(Unknown::Bytes, (bytes(run.bytes), "sent"), "bytes sent"),
+        known(Unknown::Puts, of(run.puts, "put", "puts"), "puts"),
         of(run.reads, "read", "reads"),
-        of(run.batches, "batch", "batches"),
+        known(Unknown::Batches, of(run.batches, "batch", "batches"), "batches"),
         of(run.elections, "election won", "elections won"),
         (median_ms.map_or("unknown".to_owned(), |ms| format!("{ms} ms")), latency_name(run)),
         (leaderless.map_or("unknown".to_owned(), |us| time(us as f64)), "without a leader"),

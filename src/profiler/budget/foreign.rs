@@ -1,15 +1,16 @@
 //! Adapts a report to another program. The findings address its author and name none of our knobs.
 
 use laconic_raft::Member;
-use laconic_records::archive::{Program, Symptom};
+use laconic_records::archive::{Program, Symptom, Unknown};
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{count, counted, number, percent, spaced, time};
+use serde_json::Value;
 
 use super::figures::drop_impossible_floors;
 use super::report::{BudgetReport, EventRow, Finding, FindingVerdict, Model, ModelRow, TableRow};
 
 /// The report of a run whose replicas are `program`.
-pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
+pub(super) fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
     let symptoms = program.symptoms.iter().map(finding);
     report.findings.splice(0..0, symptoms);
     if !is_complete(&report) {
@@ -41,7 +42,47 @@ pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
         per_put: (report.run.puts > 0).then(|| *count as f64 / report.run.puts as f64),
     }));
     report.program = Some(program);
+    if is_unknown(&report, Unknown::Batches) {
+        drop_batches(&mut report);
+    }
     report
+}
+
+/// Whether the input of an imported run has left `what` unknown.
+pub(super) fn is_unknown(report: &BudgetReport, what: Unknown) -> bool {
+    report.program.as_ref().is_some_and(|program| program.unknown.contains(&what))
+}
+
+/// `figure`, or a word in its place if `what` is unknown.
+pub(super) fn if_known(report: &BudgetReport, what: Unknown, figure: String) -> String {
+    if is_unknown(report, what) { "unknown".to_owned() } else { figure }
+}
+
+/// Removes all that is computed from the batches.
+fn drop_batches(report: &mut BudgetReport) {
+    let per_commit = &mut report.figures[0];
+    per_commit.drop_floor();
+    per_commit.excess.clear();
+    per_commit.floor_means = "too little data to say".to_owned();
+    report.references.clear();
+    report.linger.clear();
+    report.latency.iter_mut().for_each(|row| row.stages.clear());
+    report.story = None;
+}
+
+/// Sets each count that the input has left unknown to `null` in `json`, which is this `report`.
+pub fn mark_unknown(report: &BudgetReport, json: &mut Value) {
+    let counts =
+        [(Unknown::Puts, "puts"), (Unknown::Batches, "batches"), (Unknown::Bytes, "bytes")];
+    for (_, key) in counts.into_iter().filter(|(what, _)| is_unknown(report, *what)) {
+        json["run"][key] = Value::Null;
+    }
+    if is_unknown(report, Unknown::Bytes) {
+        for table in ["table", "fates", "links"] {
+            let rows = json[table].as_array_mut().into_iter().flatten();
+            rows.for_each(|row| row["bytes"] = Value::Null);
+        }
+    }
 }
 
 /// Whether the records have the messages that were counted, or nearly all of them.

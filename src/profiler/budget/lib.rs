@@ -49,7 +49,7 @@ pub mod external;
 mod figures;
 mod findings;
 pub mod first_screen;
-mod foreign;
+pub mod foreign;
 mod heartbeat_model;
 pub mod html;
 mod idle;

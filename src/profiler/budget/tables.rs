@@ -1,12 +1,14 @@
 //! The report's tables of single messages, requests and decisions, and what belongs to them.
 
 use laconic_raft::Member;
+use laconic_records::archive::Unknown;
 use laconic_util::blocks::{Block, heading, or_dash, table, two};
 use laconic_util::words::{
     count, counted, knob_value, limit as limit_in_words, moment, number, time,
 };
 
 use super::external::{self, is_external};
+use super::foreign::{if_known, is_unknown};
 use super::report::{BudgetReport, DecisionRow, Distribution, EventRow};
 use super::terms::{meanings, outcome};
 
@@ -22,7 +24,7 @@ pub fn messages(report: &BudgetReport) -> Vec<Block> {
             row.kind.to_owned(),
             row.words.clone(),
             count(row.count),
-            count(row.bytes),
+            if_known(report, Unknown::Bytes, count(row.bytes)),
             format!("{:.1}", row.share * 100.0),
             or_dash(row.per_put),
         ]
@@ -45,11 +47,13 @@ pub fn phases_and_fates(report: &BudgetReport) -> Vec<Block> {
         let rate = if seconds > 0.0 { two(row.messages as f64 / seconds) } else { "-".to_owned() };
         vec![row.phase.to_owned(), count(row.messages), format!("{seconds:.3}"), rate]
     });
-    let fates = report
-        .fates
-        .iter()
-        .filter(|row| row.count > 0)
-        .map(|row| vec![outcome(row.fate), count(row.count), count(row.bytes)]);
+    let fates = report.fates.iter().filter(|row| row.count > 0).map(|row| {
+        vec![
+            outcome(row.fate),
+            count(row.count),
+            if_known(report, Unknown::Bytes, count(row.bytes)),
+        ]
+    });
     vec![
         heading("Messages by phase and outcome"),
         table(&["phase", "messages", "seconds", "per second"], 1, phases.collect()),
@@ -64,7 +68,7 @@ pub fn links(report: &BudgetReport) -> Vec<Block> {
         vec![
             format!("{} to {}", Member(link.from), Member(link.to)),
             count(link.sent),
-            count(link.bytes),
+            if_known(report, Unknown::Bytes, count(link.bytes)),
             of_simulator(link.counted),
             of_simulator(link.unread),
             of_simulator(link.lost),
@@ -115,6 +119,9 @@ pub fn story(report: &BudgetReport) -> Vec<Block> {
 }
 
 pub fn delays(report: &BudgetReport) -> Vec<Block> {
+    if is_unknown(report, Unknown::Batches) {
+        return Vec::new();
+    }
     let trade = &report.trade_off;
     let floor = trade.floor.iter();
     let floor: Vec<String> =

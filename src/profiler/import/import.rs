@@ -1,12 +1,13 @@
 //! Converts log lines to records, so that every command can read another program's run.
 
 mod silence;
+mod unknowns;
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use laconic_raft::{Deposed, Disposition, Event, Kind, Member, Micros, Term, To};
-use laconic_records::archive::Ground;
+use laconic_raft::{Deposed, Disposition, Event, Index, Kind, Member, Micros, Term, To};
+use laconic_records::archive::{Ground, Unknown};
 use laconic_records::{
     ClientRequest, Fact, Fate, OperationKind, Record, SIMULATOR, Sink, request_id,
 };
@@ -19,6 +20,7 @@ use super::states::States;
 use super::symptoms::{Fields, Symptom, SymptomKind, Symptoms};
 
 pub use silence::Silences;
+use unknowns::Unknowns;
 
 /// The maximum number of non-Raft message types that are counted separately.
 const MAX_NAMES: usize = 50;
@@ -93,6 +95,7 @@ pub struct Importer {
     symptoms: Symptoms,
     fields: Fields,
     reign: Reign,
+    unknowns: Unknowns,
 }
 
 /// An ordinary election is shorter than this.
@@ -137,6 +140,8 @@ pub struct Learnt {
     pub pace: Pace,
     /// Its bugs and inefficiencies, worst first.
     pub symptoms: Vec<Symptom>,
+    /// What its messages leave out.
+    pub unknown: BTreeSet<Unknown>,
 }
 
 /// A sink that also reports leader changes to the symptom checks.
@@ -173,6 +178,7 @@ impl Importer {
             symptoms: Symptoms::new(replicas),
             fields: Fields::default(),
             reign: Reign::default(),
+            unknowns: Unknowns::default(),
         }
     }
 
@@ -209,13 +215,16 @@ impl Importer {
     pub fn finish(mut self, records: &mut impl Sink) -> Learnt {
         self.until(Micros::NEVER, records);
         self.tally.ended_at = self.now;
-        let Importer { tally, pace, symptoms, fields, mut reign, .. } = self;
+        let Importer { tally, pace, symptoms, fields, mut reign, unknowns, .. } = self;
         let others = tally.others.values().sum();
         let mut symptoms = symptoms.finish_in_words_of(&fields, tally.ended_at, &pace, others);
         reign.turn(tally.ended_at, None);
         // A failed or late vote request does not end a leadership.
         symptoms.retain(|found| found.disease != SymptomKind::NoLeader || reign.longest > LONG);
-        Learnt { tally, pace, symptoms }
+        if unknowns.are_causes_guessed() {
+            symptoms.retain(|found| !needs_entries(found.disease));
+        }
+        Learnt { tally, pace, symptoms, unknown: unknowns.all() }
     }
 
     /// Processes the pending events up to `at`.
@@ -249,6 +258,7 @@ impl Importer {
         let fate = message.fate.unwrap_or(Fate::Delivered);
         self.tally.counted += u64::from(fate.is_counted());
         message.at = self.now;
+        self.unknowns.note(&message);
         let Some(kind) = message.kind else {
             if !fate.is_counted() {
                 return;
@@ -275,14 +285,15 @@ impl Importer {
         let number = &mut self.numbers[message.from.rank()];
         *number += 1;
         let number = *number;
-        let index = message.index.unwrap_or_default();
+        let first = message.index.map(|index| index + Index::from(kind == Kind::Append));
+        // In place of an unknown number, the record has 0 (see `Unknown`).
         let sent = Fact::Sent {
             to: To::Member(message.to),
             number,
             kind,
             why: sent_for.why,
             term: message.term.unwrap_or_default(),
-            first: if kind == Kind::Append { index + 1 } else { index },
+            first: first.unwrap_or_default(),
             entries: message.entries.unwrap_or_default(),
             bytes: message.bytes.unwrap_or_default(),
         };
@@ -311,8 +322,10 @@ impl Importer {
         } else {
             message.to
         };
-        if self.named.iter().any(|term| *term > 0) {
-            message.term = Some(self.named[asker.rank()]);
+        let newest = self.named.iter().copied().max();
+        if let Some(newest) = newest.filter(|term| *term > 0) {
+            let own = self.named[asker.rank()];
+            message.term = Some(if own > 0 { own } else { newest });
             return;
         }
         let (leader, term) = &mut self.unnamed;
@@ -320,7 +333,7 @@ impl Importer {
             (*leader, *term) = (Some(message.from), *term + 1);
         }
         let stands = matches!(kind, Kind::PreVote | Kind::Vote | Kind::VoteReply);
-        message.term = Some(*term + Term::from(stands));
+        message.term = Some((*term + Term::from(stands)).max(1));
     }
 
     fn on_ended(
@@ -428,6 +441,14 @@ impl Importer {
         }
         records.record(&record);
     }
+}
+
+/// Whether a finding rests on knowing which appends carry which entries.
+const fn needs_entries(kind: SymptomKind) -> bool {
+    use SymptomKind::*;
+    let is_of_batches =
+        matches!(kind, WholeLog | OneEntryAtATime | LostWaiting | WaitsForTimer | MostWaitForTimer);
+    is_of_batches || (kind.is_waste() && !matches!(kind, OtherMessages | AnswersToAll))
 }
 
 fn client_request(request: &Request) -> ClientRequest {

@@ -74,6 +74,8 @@ struct Seen {
     trigger: Option<Trigger>,
     /// Whether reads wait for a proof of leadership.
     has_reads: bool,
+    /// When the newest put came to the sender.
+    put_at: Option<Micros>,
     timing: Timing,
     /// How long answers take.
     trip: Micros,
@@ -132,6 +134,8 @@ struct View {
     trigger: Option<(Micros, Trigger)>,
     /// Reads that were not answered at once wait for a proof of leadership, until one is asked for.
     reads: Reads,
+    /// When the newest put came.
+    put_at: Option<Micros>,
     candidacy: Option<Candidacy>,
     /// The leader that it heard last, and the leader's term.
     leader: Option<(Member, Term)>,
@@ -188,6 +192,8 @@ impl Inference {
         let view = &mut self.members[member.rank()];
         if operation == OperationKind::Get {
             view.reads.since = Some(at);
+        } else {
+            view.put_at = Some(at);
         }
         // What is sent now is sent for the request, not for a message that came before.
         view.trigger = None;
@@ -278,6 +284,7 @@ impl Inference {
                 let seen = Seen {
                     trigger: trigger.map(|(_, trigger)| trigger),
                     has_reads: view.reads.are_asked_for(at, timing.burst),
+                    put_at: view.put_at,
                     timing,
                     trip,
                     beat,
@@ -413,6 +420,11 @@ impl Led {
         };
         if seen.trigger.as_ref().is_some_and(asks) {
             return (Cause::Inquiry, Ground::LifeAsked);
+        }
+        // A leader that has counted entries before only leaves out a zero.
+        let may_carry_put = self.newest.0 == 0 && seen.put_at > follower.sent_at;
+        if message.has_unknown_entries() && (entries > 0 || may_carry_put) {
+            return (Cause::Replicate, Ground::Incomplete);
         }
         if entries > 0 {
             let (newest, newest_at) = self.newest;

@@ -28,6 +28,6 @@ pub mod raft_text;
 mod states;
 pub mod symptoms;
 
-pub use laconic_records::archive::{Ground, Program, datagram};
+pub use laconic_records::archive::{Ground, Program, Unknown, datagram};
 pub use names::Names;
 pub use pace::Pace;

@@ -1,6 +1,6 @@
 //! A message between replicas, as seen on the network.
 
-use laconic_raft::{Index, Kind, Member, Micros, Term, Why};
+use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
 use laconic_records::{Fate, Text};
 
 /// A message to one receiver. Unknown fields are `None`.
@@ -71,6 +71,14 @@ impl SeenMessage {
     pub fn through(&self) -> Option<Index> {
         let entries = if self.kind == Some(Kind::Append) { self.entries? } else { 0 };
         Some(self.index? + Index::from(entries))
+    }
+
+    /// Whether this is an append that may carry entries, but does not say which.
+    pub fn has_unknown_entries(&self) -> bool {
+        let is_for_entries =
+            |why: Why| matches!(why.cause(), Cause::Replicate | Cause::Resend | Cause::CatchUp);
+        let may_carry = self.entries.map_or(self.why.is_none_or(is_for_entries), |count| count > 0);
+        self.kind == Some(Kind::Append) && may_carry && self.through().is_none()
     }
 
     /// Whether it was received.

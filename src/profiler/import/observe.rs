@@ -1,8 +1,9 @@
 //! Converts a run's records to a message log: one line per message, with its fate.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use laconic_raft::{Event, Index, Kind, Micros, Why};
+use laconic_records::archive::Unknown;
 use laconic_records::{Ends, Fact, MessageEnd, MessageId, Record, Trigger};
 use rustc_hash::FxHashMap;
 
@@ -33,6 +34,7 @@ pub struct LogExporter {
     read: Vec<u64>,
     commits: Vec<Index>,
     triggers: Vec<Trigger<Handled>>,
+    unknown: BTreeSet<Unknown>,
 }
 
 #[doc(hidden)]
@@ -49,7 +51,14 @@ impl LogExporter {
             read: vec![0; replicas],
             commits: vec![0; replicas],
             triggers: vec![Trigger::NONE; replicas],
+            unknown: BTreeSet::new(),
         }
+    }
+
+    /// Leaves out the numbers that an imported run does not know.
+    #[must_use]
+    pub fn without(self, unknown: BTreeSet<Unknown>) -> LogExporter {
+        LogExporter { unknown, ..self }
     }
 
     /// Processes a record. Lines that are complete go to `lines`.
@@ -92,21 +101,29 @@ impl LogExporter {
         } else {
             Some(self.commits[rank])
         };
+        let is_known = |what, recorded: u64| recorded > 0 || !self.unknown.contains(&what);
+        let index = if is_append { first.saturating_sub(1) } else { first };
+        let index = is_known(Unknown::Indexes, first).then_some(index);
+        let commit = commit.filter(|commit| is_append && is_known(Unknown::Batches, *commit));
+        let entries = (is_append && is_known(Unknown::Entries, entries.into())).then_some(entries);
+        let bytes = is_known(Unknown::Bytes, bytes.into()).then_some(bytes);
+        let term = (!self.unknown.contains(&Unknown::Terms)).then_some(term);
+
         for id in MessageId::each(from, number, to, self.replicas) {
             let message = SeenMessage {
                 kind: Some(kind),
                 number: Some(number),
-                term: Some(term),
-                index: Some(if is_append { first.saturating_sub(1) } else { first }),
-                entries: is_append.then_some(entries),
-                commit: commit.filter(|_| is_append),
+                term,
+                index,
+                entries,
+                commit,
                 yes: match why {
                     Why::Ack(_) => Some(true),
                     Why::Reject(_) => Some(false),
                     Why::Own(_) | Why::Relay(_) => None,
                 },
                 answers: handled.map(|(number, _)| number).filter(|_| !is_append),
-                bytes: Some(bytes),
+                bytes,
                 why: Some(why),
                 ..SeenMessage::new(record.at, from, id.to)
             };

@@ -76,7 +76,9 @@ impl States {
                 let state = &mut self.members[from.rank()];
                 let through = message.through().unwrap_or_default();
                 if message.entries.unwrap_or_default() > 0 && through > state.batched {
-                    let (first, last) = (state.batched + 1, through);
+                    // The input may begin in the middle of the leader's log.
+                    let before = state.batched.max(message.index.unwrap_or_default());
+                    let (first, last) = (before + 1, through);
                     state.batched = through;
                     state.held = state.held.max(through);
                     state.given = state.given.max(through);

@@ -54,6 +54,8 @@ pub enum Ground {
     LeaderAsked,
     /// An answer to nothing that was seen.
     Unseen,
+    /// An append that lacks its index or its number of entries.
+    Incomplete,
 }
 
 impl Ground {
@@ -62,8 +64,11 @@ impl Ground {
 
     /// Whether the cause is certain, and not only likely.
     pub const fn is_sure(self) -> bool {
-        use Ground::{AnotherWay, LeaderAsked, Nothing, ReadWaits, Silent, Unseen};
-        !matches!(self, AnotherWay | LeaderAsked | Nothing | ReadWaits | Silent | Unseen)
+        use Ground::{AnotherWay, Incomplete, LeaderAsked, Nothing, ReadWaits, Silent, Unseen};
+        !matches!(
+            self,
+            AnotherWay | Incomplete | LeaderAsked | Nothing | ReadWaits | Silent | Unseen
+        )
     }
 
     /// The ground's name in reports.
@@ -90,6 +95,7 @@ impl Ground {
             Ground::LaterRequests => "a candidate's later requests",
             Ground::LeaderAsked => "a question to the leader alone",
             Ground::Unseen => "a reply to an unseen message",
+            Ground::Incomplete => "an append with unknown entries",
         }
     }
 }

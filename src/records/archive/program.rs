@@ -1,11 +1,30 @@
 //! The key `program` in the `run.json` of another program's run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::ground::Ground;
 use super::symptom::Symptom;
+
+/// What the input of an import does not say. Records have no empty numbers, so in such a run a
+/// recorded 0 stands for an unknown index, number of entries or length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Unknown {
+    /// No message names its term. The records count the leaderships from 1 instead.
+    Terms,
+    /// The index of some messages.
+    Indexes,
+    /// The number of entries in some appends.
+    Entries,
+    /// The length of some messages.
+    Bytes,
+    /// Which entries were sent together. The minimum of a commit depends on that.
+    Batches,
+    /// How many puts there were.
+    Puts,
+}
 
 /// The result of analysing a program's messages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -31,6 +50,26 @@ pub struct Program {
     /// Warnings about uncertain results, one sentence each.
     #[serde(default)]
     pub doubts: Vec<String>,
+    /// What the input does not say.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unknown: BTreeSet<Unknown>,
+}
+
+impl Unknown {
+    /// What is unknown in the run with this `run.json`.
+    pub fn of_run(run: &serde_json::Value) -> BTreeSet<Unknown> {
+        BTreeSet::deserialize(&run["program"]["unknown"]).unwrap_or_default()
+    }
+
+    /// The key of a record's JSON in which 0 stands for this unknown number.
+    pub const fn record_key(self) -> Option<&'static str> {
+        match self {
+            Unknown::Indexes => Some("first"),
+            Unknown::Entries => Some("entries"),
+            Unknown::Bytes => Some("bytes"),
+            Unknown::Terms | Unknown::Batches | Unknown::Puts => None,
+        }
+    }
 }
 
 impl Program {

@@ -1,6 +1,7 @@
 //! Hand-written message logs, and invalid ones.
 
 mod raft_text;
+mod unknown;
 
 use std::io::Write;
 use std::path::Path;

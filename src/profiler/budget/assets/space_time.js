@@ -340,8 +340,9 @@ function whySent({ cause, form }) {
 function tell(report, message) {
   const name = (one) =>
     `${replica(one.from)} → ${replica(one.to)}: ${words(one.kind)}, ${one.purpose}`;
-  const carried =
-    message.entries === 0
+  const carried = report.program?.unknown?.includes("batches")
+    ? "entries unknown"
+    : message.entries === 0
       ? `${message.form === "own" || message.form === "relay" ? "no entries" : `up to entry ${message.first}`}`
       : message.entries === 1
         ? `entry ${message.first}`

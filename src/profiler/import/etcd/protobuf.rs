@@ -144,6 +144,15 @@ impl Entry {
     }
 }
 
+/// What the length of a TLS record shows of a message, apart from its type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Estimate {
+    /// It has no entries.
+    Empty,
+    /// It has entries. Small entries share a record, so their number is unknown.
+    WithEntries,
+}
+
 /// A message of etcd's Raft, as far as it is used here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftMessage {
@@ -171,6 +180,8 @@ pub struct RaftMessage {
     pub reject: bool,
     /// The reads that it is for: etcd numbers them.
     pub reads: Option<u64>,
+    /// Set if the message was encrypted. Its indexes and its number of entries are then unknown.
+    pub estimate: Option<Estimate>,
 }
 
 impl RaftMessage {

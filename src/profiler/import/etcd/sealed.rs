@@ -8,8 +8,8 @@
 //! - Answers come in the order of what they answer, heartbeats first: they wait for no disk.
 //!
 //! - `records`: TLS records in a byte stream; `survey`: the first pass, which finds the streams;
-//!   `pieces`: joins the records of a large message; `messages`: classifies records and assigns
-//!   synthetic indexes; `lengths`: what a length means.
+//!   `pieces`: joins the records of a large message; `messages`: classifies records; `lengths`:
+//!   what a length means.
 
 mod lengths;
 mod messages;

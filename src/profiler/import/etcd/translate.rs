@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
 
 use super::frames::{Found, kind};
+use super::protobuf::Estimate;
 use crate::message::SeenMessage;
 
 /// What etcd calls its types, by number.
@@ -98,7 +99,7 @@ impl Translator {
         let mut message = translate(at, from, to, found);
         self.term = self.term.max(found.message.term);
         if found.message.kind == kind::APPEND {
-            message.term = message.term.or(Some(self.term));
+            message.term = message.term.or(Some(self.term).filter(|term| *term > 0));
         }
         let place = |from: Member, to: Member| from.rank() * self.replicas + to.rank();
         match found.message.kind {
@@ -107,7 +108,7 @@ impl Translator {
                 message.number = Some(self.number);
                 let link = &mut self.links[place(from, to)];
                 let newest = &mut self.newest[from.rank()];
-                message.why = link.why(&message, newest).map(Why::Own);
+                message.why = link.why(&message, newest).map(Why::Own).or(message.why);
                 link.open.push_back((self.number, message.through().unwrap_or_default()));
                 if link.open.len() > MAX_OPEN {
                     link.open.pop_front();
@@ -223,6 +224,13 @@ fn translate(at: Micros, from: Member, to: Member, found: &Found) -> SeenMessage
             }
         }
         _ => {}
+    }
+
+    if etcd.estimate.is_some() {
+        (message.index, message.commit) = (None, None);
+    }
+    if etcd.estimate == Some(Estimate::WithEntries) {
+        (message.entries, message.why) = (None, Some(Why::Own(Cause::Replicate)));
     }
     message
 }

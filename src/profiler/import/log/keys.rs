@@ -36,13 +36,13 @@ pub(super) struct MessageLine {
     pub kind: String,
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
     pub n: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "position")]
     pub term: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "position")]
     pub index: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
     pub entries: Option<u32>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "position")]
     pub commit: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yes: Option<bool>,
@@ -111,7 +111,7 @@ fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::
     }
 }
 
-fn moment<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+pub(super) fn moment<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     number(deserializer)?.ok_or_else(|| D::Error::custom("a time is missing"))
 }
 
@@ -133,6 +133,13 @@ fn count<'de, D: Deserializer<'de>, T: TryFrom<u64>>(
     };
     let fits = T::try_from(number).ok();
     fits.map(Some).ok_or_else(|| D::Error::custom(format!("{number} is too large")))
+}
+
+/// A term or an index. Its limit leaves room to add a number of entries.
+pub(super) fn position<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<u64>, D::Error> {
+    Ok(count::<D, i64>(deserializer)?.map(i64::cast_unsigned))
 }
 
 /// A time is read with a fraction and written as whole microseconds.
@@ -161,6 +168,22 @@ pub(super) const MESSAGE_KEYS: [&str; 16] = [
     "form",
     "fate",
     "ended_at_us",
+];
+pub(super) const EVENT_KEYS: [&str; 14] = [
+    "at_us",
+    "event",
+    "fact",
+    "replica",
+    "majority",
+    "term",
+    "index",
+    "commit",
+    "first",
+    "reason",
+    "client",
+    "request",
+    "operation",
+    "answer",
 ];
 pub(super) const REQUEST_KEYS: [&str; 12] = [
     "at_us",

@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
-use laconic_raft::{Deposed, Event, Member, MemberSet};
+use laconic_raft::{Deposed, Event, Index, Member, MemberSet};
 use laconic_records::{Address, AnswerKind, Fact, Record, SIMULATOR, Text, request_id};
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::printable;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::keys::{Header, MESSAGE_KEYS, MessageLine, REQUEST_KEYS, RequestLine, VERSION};
+use super::keys::{
+    EVENT_KEYS, Header, MESSAGE_KEYS, MessageLine, REQUEST_KEYS, RequestLine, VERSION, moment,
+    position,
+};
 use super::line::{Line, Request};
 use super::words::{answer_called, fate, kind_called, micros, parse_word, short, why, word};
 use crate::message::SeenMessage;
@@ -49,6 +52,8 @@ pub struct LogReader<R> {
     unknown: BTreeMap<String, u64>,
     /// What the first line says, unless it is a header.
     first: Option<Value>,
+    /// The highest index that an event has reported as committed.
+    committed: Index,
 }
 
 impl<R: BufRead> LogReader<R> {
@@ -67,6 +72,7 @@ impl<R: BufRead> LogReader<R> {
             run: None,
             unknown: BTreeMap::new(),
             first: None,
+            committed: 0,
         };
         let Some(first) = reader.next_value()? else {
             return Err(reader.wrong("the log is empty"));
@@ -107,7 +113,7 @@ impl<R: BufRead> LogReader<R> {
 
     /// One warning for each unknown key.
     pub fn remarks(&self) -> Vec<String> {
-        let known = || MESSAGE_KEYS.into_iter().chain(REQUEST_KEYS);
+        let known = || MESSAGE_KEYS.into_iter().chain(REQUEST_KEYS).chain(EVENT_KEYS);
         let tell = |(key, line): (&String, &u64)| {
             let hint = did_you_mean(key, known());
             format!("line {line}: unknown key {:?} is ignored{hint}", printable(key))
@@ -183,7 +189,12 @@ impl<R: BufRead> LogReader<R> {
     }
 
     fn message(&mut self, object: Map<String, Value>) -> Result<Line, String> {
-        let line = MessageLine::deserialize(Value::Object(object)).map_err(|e| short(&e))?;
+        let line = MessageLine::deserialize(&object).map_err(|error| {
+            // serde does not name the key of a wrong value.
+            let mut reasons = ["term", "index", "commit"].map(|key| optional(&object, key).err());
+            reasons.iter_mut().find_map(Option::take).unwrap_or_else(|| short(&error))
+        })?;
+        let is_heartbeat = line.kind.to_lowercase().ends_with("heartbeat");
         self.note(line.others.into_keys());
         let why = match &line.cause {
             Some(cause) => Some(why(cause, line.form.as_deref())?),
@@ -199,7 +210,7 @@ impl<R: BufRead> LogReader<R> {
             number: line.n,
             term: line.term,
             index: line.index,
-            entries: line.entries,
+            entries: line.entries.or(is_heartbeat.then_some(0)),
             commit: line.commit,
             yes: line.yes,
             answers: line.answers,
@@ -246,18 +257,18 @@ impl<R: BufRead> LogReader<R> {
     fn fact(&mut self, object: &Map<String, Value>) -> Result<Line, String> {
         let name = object.get("event").or(object.get("fact")).and_then(Value::as_str);
         let name = name.ok_or("an event's name must be a string")?;
-        let number = |key: &str| object.get(key).and_then(Value::as_u64).unwrap_or_default();
-        let at = object.get("at_us").and_then(Value::as_f64).ok_or("an event needs at_us")?;
-        let at = micros(at)?;
+        self.note(object.keys().filter(|key| !EVENT_KEYS.contains(&key.as_str())).cloned());
+        let number = |key: &str| required(object, name, key);
+        let at = moment(object.get("at_us").ok_or("an event needs at_us")?);
+        let at = micros(at.map_err(|error| format!("at_us: {error}"))?)?;
         let replica = object.get("replica");
         let replica = replica.map(|name| self.member(name)).transpose()?;
         let own = |fact: Fact| -> Result<Record, String> {
-            let source = replica.ok_or_else(|| format!("the event {name} needs replica"))?;
+            let source = replica.ok_or_else(|| needs(name, "replica"))?;
             Ok(Record { at, source, fact })
         };
         let state = |event: Event| own(Fact::State(event));
         let by_simulator = |fact| Ok(Record { at, source: SIMULATOR, fact });
-        let (term, index) = (number("term"), number("index"));
         let record = match name {
             "killed" | "ended" => {
                 let member = own(Fact::Woken)?.source;
@@ -271,21 +282,27 @@ impl<R: BufRead> LogReader<R> {
                     names.iter().map(|name| self.member(name)).collect();
                 by_simulator(Fact::Partitioned { majority: majority? })
             }
-            "pre_candidate" => state(Event::BecamePreCandidate { term }),
-            "candidate" => state(Event::BecameCandidate { term }),
+            "pre_candidate" => state(Event::BecamePreCandidate { term: number("term")? }),
+            "candidate" => state(Event::BecameCandidate { term: number("term")? }),
             "leader" => {
-                let heard_commit = number("commit");
-                state(Event::BecameLeader { term, heard_commit, opened: index })
+                // A new leader has at least the entries that are committed.
+                let heard_commit = optional(object, "commit")?.unwrap_or(self.committed);
+                let opened = optional(object, "index")?.unwrap_or(self.committed);
+                state(Event::BecameLeader { term: number("term")?, heard_commit, opened })
             }
             "stepped_down" => {
                 let lost = object.get("reason").and_then(Value::as_str) == Some("no_quorum");
                 let reason = if lost { Deposed::NoQuorum } else { Deposed::HigherTerm };
-                state(Event::SteppedDown { term, reason })
+                state(Event::SteppedDown { term: number("term")?, reason })
             }
-            "committed" => state(Event::Committed { through: index }),
-            "batch" => state(Event::BatchSent { first: number("first"), last: index }),
+            "committed" => {
+                let through = number("index")?;
+                self.committed = self.committed.max(through);
+                state(Event::Committed { through })
+            }
+            "batch" => state(Event::BatchSent { first: number("first")?, last: number("index")? }),
             "woken" => own(Fact::Woken),
-            "asked" | "taken" | "answered" => own(self.request_fact(name, object)?),
+            "asked" | "taken" | "answered" => own(request_fact(name, object)?),
             other => {
                 let known = ["killed", "ended", "partitioned", "healed", "leader", "committed"];
                 Err(format!("no event is called {other:?}{}", did_you_mean(other, known)))
@@ -293,25 +310,40 @@ impl<R: BufRead> LogReader<R> {
         };
         record.map(Line::Fact)
     }
+}
 
-    /// What a replica did with a client's request.
-    fn request_fact(&self, name: &str, object: &Map<String, Value>) -> Result<Fact, String> {
-        let number = |key: &str| object.get(key).and_then(Value::as_u64).unwrap_or_default();
-        let text = |key: &str| object.get(key).and_then(Value::as_str).unwrap_or_default();
-        let client = text("client").parse().map_err(|error| format!("{error}"))?;
-        let request = u64::from_str_radix(text("request"), 16)
-            .unwrap_or_else(|_| request_id(text("request")));
-        let (index, term) = (number("index"), number("term"));
-        Ok(match name {
-            "asked" => {
-                let operation = parse_word(text("operation"), "operation", &["get", "put"])?;
-                Fact::Asked { client, request, operation }
-            }
-            "taken" => Fact::Taken { client, request, index, term },
-            _ => {
-                let outcome = answer_called(text("answer"))?;
-                Fact::Answered { client, request, outcome, index, term }
-            }
-        })
-    }
+/// What a replica did with a client's request.
+fn request_fact(name: &str, object: &Map<String, Value>) -> Result<Fact, String> {
+    let number = |key: &str| required(object, name, key);
+    let text = |key: &str| object.get(key).and_then(word).ok_or_else(|| needs(name, key));
+    let client = text("client")?.parse().map_err(|error| format!("{error}"))?;
+    let request = text("request")?;
+    let request = u64::from_str_radix(&request, 16).unwrap_or_else(|_| request_id(&request));
+    Ok(match name {
+        "asked" => {
+            let operation = parse_word(&text("operation")?, "operation", &["get", "put"])?;
+            Fact::Asked { client, request, operation }
+        }
+        "taken" => Fact::Taken { client, request, index: number("index")?, term: number("term")? },
+        _ => {
+            let outcome = answer_called(&text("answer")?)?;
+            let (index, term) = (number("index")?, number("term")?);
+            Fact::Answered { client, request, outcome, index, term }
+        }
+    })
+}
+
+/// The term or index under `key`, if the line has one.
+fn optional(object: &Map<String, Value>, key: &str) -> Result<Option<u64>, String> {
+    let value = object.get(key).unwrap_or(&Value::Null);
+    position(value).map_err(|error| format!("{key}: {error}"))
+}
+
+/// The term or index under `key`, without which the `event` means nothing.
+fn required(object: &Map<String, Value>, event: &str, key: &str) -> Result<u64, String> {
+    optional(object, key)?.ok_or_else(|| needs(event, key))
+}
+
+fn needs(event: &str, key: &str) -> String {
+    format!("the event {event} needs {key}")
 }

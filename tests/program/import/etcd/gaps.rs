@@ -207,6 +207,12 @@ fn tls_messages_are_classified_by_length() {
     let (_, expected) = imported(&[&kept()]);
     let (told, found) = imported(&[&pcap(&encrypted(&packets()), ETHERNET, false, false)]);
     assert!(told.contains("speak TLS") && told.contains("estimated"), "{told}");
+    // Small writes share a record, so no length tells how many there were.
+    for unknown in [&found["run"]["puts"], &found["run"]["batches"], &found["figures"][0]["value"]]
+    {
+        assert!(unknown.is_null(), "{unknown}");
+    }
+    assert!(found["table"].as_array().unwrap().iter().all(|row| row["per_put"].is_null()));
     let (expected, found) = (causes(&expected), causes(&found));
     let all = expected.values().sum::<u64>();
     let same = |(key, count): (&(String, String, String), &u64)| {

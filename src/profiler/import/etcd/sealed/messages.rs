@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use super::lengths::{ALIVE, CHUNK, FOR_READS, Mix, NOTICES, Stream};
 use super::pieces::Pieces;
 use crate::etcd::frames::kind;
-use crate::etcd::protobuf::RaftMessage;
+use crate::etcd::protobuf::{Estimate, RaftMessage};
 
 /// The maximum number of questions that wait for an answer.
 const MAX_ASKED: usize = 4_096;
@@ -15,8 +15,7 @@ const MAX_ASKED: usize = 4_096;
 /// What a leader has asked a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
-    /// To take entries up to this index.
-    Append(u64),
+    Append,
     Heartbeat,
     /// To confirm leadership for this round of reads.
     Round(u64),
@@ -25,7 +24,6 @@ enum Asked {
 /// What went from one member to another.
 #[derive(Clone, Debug, Default)]
 struct Link {
-    appended: u64,
     rounds: u64,
     /// How many rounds still await an answer. `asked` cannot tell: one answer clears all there.
     unconfirmed: usize,
@@ -43,8 +41,8 @@ pub struct Unsealer {
     pieces: FxHashMap<u64, Pieces>,
     links: FxHashMap<(u64, u64), Link>,
     leader: u64,
+    /// Counts the leaders. The real term is unknown.
     term: u64,
-    committed: u64,
     /// The latest round of reads.
     round: u64,
 }
@@ -53,7 +51,7 @@ impl Unsealer {
     /// For these streams, whose records are `overhead` bytes longer than what is in them.
     pub fn new(overhead: u32, streams: FxHashMap<u64, Stream>, leader: u64) -> Unsealer {
         let (pieces, links) = Default::default();
-        Unsealer { overhead, streams, pieces, links, leader, term: 1, committed: 0, round: 0 }
+        Unsealer { overhead, streams, pieces, links, leader, term: 1, round: 0 }
     }
 
     /// The messages that end in a record of `length` bytes of the stream `number`, each with its
@@ -85,6 +83,7 @@ impl Unsealer {
             from: stream.from,
             to: stream.to,
             term: self.term,
+            estimate: message.estimate.or(Some(Estimate::Empty)),
             ..message
         };
         messages.into_iter().map(|message| (ends(message), each)).collect()
@@ -110,26 +109,17 @@ impl Unsealer {
         }
         if stream.from != self.leader {
             (self.leader, self.term) = (stream.from, self.term + 1);
-            let most = self.links.values().map(|link| link.appended).max().unwrap_or(0);
             self.links.values_mut().for_each(|link| {
-                link.appended = most;
                 link.unconfirmed = 0;
                 link.asked.clear();
             });
         }
         let notices = NOTICES.iter().find(|(known, _)| *known == length).map(|(_, count)| *count);
-        let link = self.link(stream.from, stream.to);
-        link.appended += u64::from(notices.is_none());
-        let last = link.appended;
-        let mut append = RaftMessage { kind: kind::APPEND, index: last, ..RaftMessage::default() };
-        if notices.is_some() {
-            self.committed = self.committed.max(last);
-        } else {
-            (append.index, append.entries, append.writes) = (last - 1, 1, vec![last]);
-        }
-        append.commit = self.committed.min(last);
+        let estimate = if notices.is_some() { Estimate::Empty } else { Estimate::WithEntries };
+        let append =
+            RaftMessage { kind: kind::APPEND, estimate: Some(estimate), ..RaftMessage::default() };
         let count = notices.unwrap_or(1);
-        (0..count).for_each(|_| self.ask(stream, Asked::Append(last)));
+        (0..count).for_each(|_| self.ask(stream, Asked::Append));
         vec![append; count]
     }
 
@@ -156,8 +146,7 @@ impl Unsealer {
         if has_answer {
             told.push(RaftMessage { kind: READ_ANSWER, ..RaftMessage::default() });
         }
-        let commit = self.committed.min(self.link(stream.from, stream.to).appended);
-        let heartbeat = RaftMessage { kind: kind::HEARTBEAT, commit, ..RaftMessage::default() };
+        let heartbeat = RaftMessage { kind: kind::HEARTBEAT, ..RaftMessage::default() };
         for _ in 0..mix.plain {
             self.ask(stream, Asked::Heartbeat);
             told.push(heartbeat.clone());
@@ -228,9 +217,7 @@ impl Unsealer {
         }
         let answer = RaftMessage { kind: kind::HEARTBEAT_REPLY, ..RaftMessage::default() };
         match question {
-            Some(Asked::Append(index)) => {
-                RaftMessage { kind: kind::APPEND_REPLY, index, ..RaftMessage::default() }
-            }
+            Some(Asked::Append) => RaftMessage { kind: kind::APPEND_REPLY, ..answer },
             Some(Asked::Round(round)) => RaftMessage { reads: Some(round), ..answer },
             Some(Asked::Heartbeat) | None => answer,
         }
@@ -270,17 +257,17 @@ mod tests {
         messages.map(|(message, _)| (message.kind, message.reads.is_some())).collect()
     }
 
-    /// The number of entries in each append that TLS 1.3 records with this much content complete.
+    /// For each append that TLS 1.3 records with this much content complete: 1 if it has entries.
     fn entries_in(records: &[u32]) -> Vec<u32> {
         let stream = Stream { from: 1, to: 2, has_appends: true, base: 61 };
         let mut unsealer = Unsealer::new(17, [(TO_FOLLOWER, stream)].into_iter().collect(), 1);
         let appends = records.iter().flat_map(|length| unsealer.read(TO_FOLLOWER, length + 17));
-        appends.map(|(append, _)| append.entries).collect()
+        appends.map(|(append, _)| (append.estimate == Some(Estimate::WithEntries)).into()).collect()
     }
 
     /// Each write is followed by its commit notice. The lengths are from etcd 3.4.23.
     #[test]
-    fn a_write_that_spans_several_records_is_one_entry() {
+    fn a_write_that_spans_several_records_is_one_append() {
         let on_a_new_connection = [4096, 14232, 15418, 16384, 16384, 16384, 16384, 785, 15, 23];
         for records in [
             &[4096, 981, 23][..],
