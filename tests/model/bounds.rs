@@ -82,6 +82,9 @@ pub struct Bounds {
     /// How often a replica may truncate its log behind a snapshot. If this is not 0, all replicas
     /// have disks and are managed (rules R45 and R46).
     pub snapshots: u8,
+    /// How often a leader may announce its synced entries (rule R93). If this is not 0, all
+    /// replicas have disks and are managed, and a follower syncs new entries in a step of its own.
+    pub announcements: u8,
     /// Whether the exploration leaves out what it need not look at.
     pub reduced: bool,
     /// Whether answers to terms and roles that have ended are forgotten. That takes less memory,
@@ -108,6 +111,7 @@ impl Default for Bounds {
             timeouts: 2,
             restarts: 0,
             snapshots: 0,
+            announcements: 0,
             reduced: true,
             forgetful: false,
             large_puts: false,
@@ -128,13 +132,14 @@ impl Bounds {
             (1..self.members).all(|rank| new(rank, *seed).deadline() > soon + soon)
         };
         let seed = (0..).find(is_first).expect("a seed");
-        let node = |rank| match self.restarts + self.snapshots {
-            0 => Node { raft: new(rank, seed), now: Micros(0), disk: None, former: None },
-            _ => {
-                let disk = Stored::default();
-                let raft = self.restored(Member(rank), Micros(0), disk.clone());
-                Node { raft, now: Micros(0), disk: Some(disk), former: None }
-            }
+        let has_disks = self.restarts + self.snapshots + self.announcements > 0;
+        let node = |rank| {
+            let disk = has_disks.then(Stored::default);
+            let raft = match &disk {
+                Some(disk) => self.restored(Member(rank), Micros(0), disk.clone()),
+                None => new(rank, seed),
+            };
+            Node { raft, now: Micros(0), disk, former: None, unsent: Vec::new() }
         };
         (0..self.members).map(node).collect()
     }
@@ -142,7 +147,7 @@ impl Bounds {
     /// A replica that finds this.
     pub fn restored(&self, me: Member, now: Micros, stored: Stored) -> Raft {
         let mut raft = Raft::restore(me, self.members.into(), self.tuning(), 0, now, stored);
-        if self.snapshots > 0 {
+        if self.snapshots + self.announcements > 0 {
             raft.manage();
         }
         self.assume_trips(&mut raft);
@@ -236,6 +241,9 @@ impl fmt::Display for Bounds {
         write!(f, "{timeouts} timeouts")?;
         if self.snapshots > 0 {
             write!(f, ", {} snapshots", self.snapshots)?;
+        }
+        if self.announcements > 0 {
+            write!(f, ", {} announcements", self.announcements)?;
         }
         if *restarts > 0 { write!(f, ", {restarts} restarts") } else { Ok(()) }
     }

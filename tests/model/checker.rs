@@ -247,6 +247,38 @@ fn medium_bounds_with_snapshots() {
     all.iter().for_each(|bounds| must_have_happened(&check(bounds), &SNAPSHOTS, &[]));
 }
 
+/// A leader may announce its synced entries to either follower at any time (R93).
+fn with_announcements() -> Bounds {
+    Bounds { announcements: 1, timeouts: 1, pre_vote: false, ..from_a_leader(Thrifty) }
+}
+
+#[test]
+fn a_follower_commits_before_its_leader_while_a_read_waits() {
+    let explored =
+        check(&Bounds { announcements: 2, reads: 1, timeouts: 0, ..with_announcements() });
+    must_have_happened(&explored, &[Seen::CommittedEarly, Seen::ReadServed], &[]);
+}
+
+fn check_early_commits(bounds: &Bounds) {
+    must_have_happened(&check(bounds), &[Seen::CommittedEarly, Seen::ElectedInTerm2], &[]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_second_leader_where_a_follower_commits_early() {
+    check_early_commits(&with_announcements());
+    check_early_commits(&Bounds { restarts: 1, ..with_announcements() });
+}
+
+/// `star` sends each batch to both followers, as a leader does for the third copy.
+#[test]
+#[ignore = "takes minutes: tests/README.md"]
+fn medium_bounds_with_announcements() {
+    check_early_commits(&Bounds { reads: 1, ..with_announcements() });
+    check_early_commits(&Bounds { proposals: 2, ..with_announcements() });
+    check_early_commits(&Bounds { fan_out: Star, ..with_announcements() });
+}
+
 fn check_shared_acknowledgements(fan_outs: &[FanOut]) {
     for &fan_out in fan_outs {
         let bounds = Bounds { drains: true, timeouts: 1, ..from_a_leader(fan_out) };

@@ -55,6 +55,8 @@ pub enum Seen {
     SnapshotNeeded,
     /// A snapshot replaced a follower's log.
     SnapshotInstalled,
+    /// A follower committed an announced entry that its leader had not committed.
+    CommittedEarly,
 }
 
 /// How much of each bound is used.
@@ -70,6 +72,8 @@ pub struct Used {
     pub restarts: u8,
     /// Snapshots.
     pub snapshots: u8,
+    /// Announcements.
+    pub announcements: u8,
 }
 
 impl Used {
@@ -80,6 +84,7 @@ impl Used {
             && self.timeouts <= other.timeouts
             && self.restarts <= other.restarts
             && self.snapshots <= other.snapshots
+            && self.announcements <= other.announcements
     }
 }
 
@@ -222,6 +227,9 @@ impl Cluster {
             if self.node_of(&state, to).node.is_due() {
                 state = self.at(&state, Action::At(to, Act::Wake));
             }
+            if !self.node_of(&state, to).node.unsent.is_empty() {
+                state = self.at(&state, Action::At(to, Act::Store));
+            }
             letter += 1;
         }
         assert!(self.node_of(&state, 0).node.raft.is_leader(), "rank 0 is elected");
@@ -264,6 +272,9 @@ impl Cluster {
             if used.snapshots < self.bounds.snapshots && node.raft.commit() > 0 {
                 add(Act::Snapshot);
             }
+            if used.announcements < self.bounds.announcements {
+                node.may_announce_to().for_each(|follower| add(Act::Announce(follower)));
+            }
         }
         if !is_free && may_time_out {
             actions.push(Action::Tick);
@@ -293,6 +304,7 @@ impl Cluster {
                     self.seen.insert(Seen::LeaderRestarted);
                 }
             }
+            Act::Announce(_) => next.used.announcements += 1,
             Act::Snapshot => next.used.snapshots += 1,
             Act::Deliver(_) if next.used.snapshots > 0 => {
                 let [old, new] = [before, node].map(|node| &self.nodes.get(node).node.raft);
@@ -361,7 +373,7 @@ impl Cluster {
         let commit = self.nodes.get(before).node.raft.commit();
         let mut ghost = self.ghosts.get(next.ghost).clone();
         if let Act::Read(number) = act {
-            ghost.asked(read_ticket(number));
+            ghost.asked(read_ticket(number), self.nodes.get(before).node.announced());
         }
         ghost.observe(&self.nodes.get(*node).node.raft, commit, facts)?;
         next.ghost = self.ghosts.number(print_of(&ghost), ghost);
@@ -414,10 +426,13 @@ impl Cluster {
                     raft.commit() >= *through
                         && entry.is_some_and(|entry| !entry.command.is_empty())
                 };
+                let is_overtaken =
+                    |node: &Node| (node.raft.commit() + 1..=node.announced()).contains(through);
+                let is_early = self.nodes_of(state).any(is_overtaken);
                 if rafts().any(is_put) {
                     self.seen.insert(Seen::PutCommitted);
                 }
-                Seen::Committed
+                if is_early { Seen::CommittedEarly } else { Seen::Committed }
             }
             _ => return,
         };

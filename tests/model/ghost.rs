@@ -22,9 +22,11 @@ fn holds(raft: &Raft, index: Index, term: Term, command: &[u8]) -> bool {
 }
 
 impl Ghost {
-    /// A read was asked for.
-    pub fn asked(&mut self, ticket: Ticket) {
-        self.reads.push((ticket, self.committed.len() as Index));
+    /// A read was asked for, at a leader that has `announced` this index. The read waits for that
+    /// index in any case (rule R93), so the leader's commit index need only cover what is beyond it.
+    pub fn asked(&mut self, ticket: Ticket, announced: Index) {
+        let committed = self.committed.len() as Index;
+        self.reads.push((ticket, if committed > announced { committed } else { 0 }));
     }
 
     /// Checks what `raft` has just put out; `before` is its commit index before that.

@@ -119,6 +119,10 @@ impl Cluster {
             let base = raft.snapshot_base(raft.commit());
             contents.push((To::Everyone, Content::Snapshot(raft.term(), base)));
         }
+        if let Act::Announce(follower) = act {
+            let announcement = Content::Announcement(raft.term(), raft.announced_to(follower));
+            contents.push((To::Member(follower), announcement));
+        }
         let node = self.node(acted.node);
         let mut facts = Vec::new();
         for output in acted.outputs {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use laconic_raft::log::Log;
 use laconic_raft::{
-    Cause, Input, Member, Message, Micros, Output, Raft, RoleName, Round, Stored, Term,
+    Cause, Index, Input, Member, Message, Micros, Output, Raft, RoleName, Round, Stored, Term, To,
 };
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -59,6 +59,9 @@ pub enum Content {
     Message(Message),
     /// The sender's term, and the base of its snapshot.
     Snapshot(Term, Log),
+    /// The leader of this term has synced its log up to this index (rule R93). The store sends that
+    /// with an append, and remembers it. A message of its own, which may come again, covers that.
+    Announcement(Term, Index),
 }
 
 /// What happens to one replica. Messages are named by their numbers in the cluster.
@@ -82,11 +85,19 @@ pub enum Act {
     Restart,
     /// It truncates its log behind a snapshot. A leader also sends that to all followers.
     Snapshot,
+    /// It announces its synced entries to this follower.
+    Announce(Member),
 }
 
 /// The newest round that a replica had accepted, and its term.
 fn had_accepted(raft: &Rc<Raft>) -> (Term, Round) {
     (raft.term(), raft.promised_round())
+}
+
+/// Whether `act` may happen while a follower syncs. All else waits, and so happens after the sync.
+fn may_come_during_sync(act: Act, letter: Option<&Letter>) -> bool {
+    let is_announcement = matches!(letter, Some(Letter { content: Content::Announcement(..), .. }));
+    is_announcement || matches!(act, Act::Store | Act::Restart)
 }
 
 /// The ticket of a read.
@@ -105,6 +116,8 @@ pub struct Node {
     pub disk: Option<Stored>,
     /// The life that had accepted most of those that have ended.
     pub former: Option<Rc<Raft>>,
+    /// A follower's replies, which wait for its sync.
+    pub unsent: Vec<Output>,
 }
 
 /// What an act led to.
@@ -120,7 +133,11 @@ impl Node {
     pub fn print(&self) -> Print {
         // Keep what it had accepted, to check what leaders credit it with.
         let had = self.former.as_ref().map(had_accepted);
-        print_of(&(&self.raft, self.now, &self.disk, had))
+        let unsent = Vec::from_iter(self.unsent.iter().filter_map(|output| match output {
+            Output::Send { to: To::Member(to), message, .. } => Some((to, message)),
+            _ => None,
+        }));
+        print_of(&(&self.raft, self.now, &self.disk, had, unsent))
     }
 
     /// Whether it is to be woken now.
@@ -138,6 +155,20 @@ impl Node {
         let expires = is_promised.then_some((Act::Expire, true));
         let stores = (!self.raft.is_stored()).then_some((Act::Store, false));
         wakes.into_iter().chain(times_out).chain(expires).chain(stores)
+    }
+
+    /// The followers to which it may announce more than it has.
+    pub fn may_announce_to(&self) -> impl Iterator<Item = Member> {
+        let raft = &self.raft;
+        let synced = raft.synced_through().filter(|_| raft.may_announce());
+        let followers = raft.followers().map(|follower| follower.member);
+        followers.filter(move |member| synced > Some(raft.commit().max(raft.announced_to(*member))))
+    }
+
+    /// The highest index that it has announced. The store's reads wait for that index.
+    pub fn announced(&self) -> Index {
+        let followers = self.raft.followers();
+        followers.map(|follower| self.raft.announced_to(follower.member)).max().unwrap_or(0)
     }
 
     /// What `act` leads to, with `letter` if that is a delivery. Wakes the replica as often as it
@@ -158,6 +189,9 @@ impl Node {
     fn act(&self, bounds: &Bounds, act: Act, letter: Option<&Letter>) -> Result<Acted, String> {
         let mut node = self.clone();
         let mut outputs = Vec::new();
+        if !self.unsent.is_empty() && !may_come_during_sync(act, letter) {
+            return Ok(Acted { node, outputs });
+        }
         let input = match act {
             Act::Deliver(_) => match letter.map(|letter| (letter.from, letter.content.clone())) {
                 Some((from, Content::Message(message))) => Input::Message { from, message },
@@ -167,8 +201,19 @@ impl Node {
                     }
                     Input::Wake
                 }
+                Some((_, Content::Announcement(term, index))) => {
+                    if term == node.raft.term() {
+                        node.raft.commit_announced(node.now, index, &mut outputs);
+                    }
+                    return Ok(Acted { node, outputs });
+                }
                 None => Input::Wake,
             },
+            Act::Announce(follower) => {
+                let synced = node.raft.synced_through().expect("it has something to announce");
+                node.raft.announce(node.now, follower, synced, &mut outputs);
+                return Ok(Acted { node, outputs });
+            }
             Act::Snapshot => {
                 node.raft.truncate_front(node.raft.commit());
                 return Ok(Acted { node, outputs });
@@ -195,6 +240,7 @@ impl Node {
                 let (me, stored) = (node.raft.member(), node.disk.clone().unwrap_or_default());
                 let next = bounds.restored(me, node.now, stored);
                 let ended = Rc::new(std::mem::replace(&mut node.raft, next));
+                node.unsent.clear();
                 node.former = node.former.into_iter().chain([ended]).max_by_key(had_accepted);
                 return Ok(Acted { node, outputs });
             }
@@ -212,7 +258,12 @@ impl Node {
             node.raft.step(node.now, Input::Wake, &mut outputs);
             bounds.assume_trips(&mut node.raft);
         }
-        if !node.may_wait_for_disk(&outputs) {
+        let has_new_entries = node.raft.log().last() != self.raft.log().last();
+        if bounds.announcements > 0 && has_new_entries && !node.raft.is_leader() {
+            // An announcement may overtake this sync.
+            let is_send = |output: &mut Output| matches!(output, Output::Send { .. });
+            node.unsent.extend(outputs.extract_if(.., is_send));
+        } else if !node.may_wait_for_disk(&outputs) {
             node.store(&mut outputs);
         }
         Ok(Acted { node, outputs })
@@ -229,8 +280,9 @@ impl Node {
         self.raft.is_leader() && outputs.iter().all(may_leave)
     }
 
-    /// Stores all that there is to be stored.
+    /// Stores all that there is to be stored, and sends what has waited for that.
     fn store(&mut self, outputs: &mut Vec<Output>) {
+        outputs.append(&mut self.unsent);
         while let Some(unstored) = self.raft.take_unstored() {
             self.disk.iter_mut().for_each(|disk| disk.take_in(&unstored));
             self.raft.on_stored(self.now, outputs);

@@ -6,7 +6,7 @@ use laconic_raft::tuning::FanOut::{self, Star, Thrifty};
 use crate::bounds::Bounds;
 use crate::explore::explore;
 use crate::with_bug::with_bug;
-use crate::{from_a_leader, under_a_lease, without_pre_votes};
+use crate::{from_a_leader, under_a_lease, with_announcements, without_pre_votes};
 
 /// Starts with a leader and no pre-votes, and allows `terms` terms and `timeouts` timeouts.
 fn terms(fan_out: FanOut, terms: u64, timeouts: u8) -> Bounds {
@@ -50,6 +50,7 @@ fn bugs() -> Vec<(&'static str, Bounds, &'static str)> {
         ("read_of_older_round", read(), "answers a read from commit"),
         ("vote_not_stored", dies(fresh()), "both elected in term 1"),
         ("own_copy_counted_at_once", dies(two_terms()), "without committed entry"),
+        ("follower_commits_before_sync", dies(with_announcements()), "without committed entry"),
     ]
 }
 

@@ -42,8 +42,12 @@ fn line(cluster: &Cluster, state: &State, action: Action) -> String {
         (_, Some(letter)) => match &letter.content {
             Content::Message(message) => format!("{} to {rank}: {}", letter.from.0, brief(message)),
             Content::Snapshot(_, base) => format!("{rank} gets a snapshot up to {:?}", base.last()),
+            Content::Announcement(term, index) => {
+                format!("{rank} hears that the leader of term {term} has synced entry {index}")
+            }
         },
         (Act::Snapshot, _) => format!("{rank} truncates its log behind a snapshot"),
+        (Act::Announce(to), _) => format!("{rank} announces its synced entries to {}", to.0),
         (Act::TimeOut, _) => format!("{rank} times out"),
         (Act::Expire, _) => format!("{rank}'s promise runs out"),
         (Act::Propose(_), _) => format!("{rank} is asked to put"),
