@@ -45,16 +45,17 @@ struct Arguments {
     /// Try the sample of the log and the store, in place of that of the Raft core.
     #[arg(long)]
     store: bool,
-    /// Selects the sample.
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
+    /// Selects the sample. By default the commit does, so that no tests are written for it.
+    #[arg(long)]
+    seed: Option<u64>,
     /// The number of mutants in the sample.
     #[arg(long, default_value = "150")]
     size: NonZeroUsize,
     /// Exit with status 1 if the score is lower than this.
     #[arg(long, value_name = "PERCENT", default_value_t = 0)]
     floor: u8,
-    /// Try the survivors again, for example after you have added tests.
+    /// Try the survivors again, for example after you have added tests. Give the first run's
+    /// --seed if you have committed since.
     #[arg(long)]
     again: bool,
     /// The number of tests that run at a time.
@@ -84,8 +85,9 @@ fn run(arguments: &Arguments) -> Result<Score, Problem> {
         .map_err(|error| Problem(format!("{}: {error}", project.display())))?;
     let place = project.join("target/mutants");
 
+    let seed = arguments.seed.map_or_else(|| sample::seed_of_commit(&project), Ok)?;
     let (listed, texts) = list::list(&project, &place)?;
-    let mutants = draw_candidates(arguments, listed, &texts)?;
+    let mutants = draw_candidates(arguments, seed, listed, &texts)?;
     let mut results = Results::open(&place.join("results.jsonl"))?;
     let mut tree = Tree::copy(&project, &place, texts)?;
     let compiling = settle(&mut tree, &mutants, &mut results)?;
@@ -113,7 +115,7 @@ fn run(arguments: &Arguments) -> Result<Score, Problem> {
         }
     }
     let score = Score::of(sample().map(|mutant| results.of(mutant)));
-    println!("{}, {size} mutants of seed {}: {score}", subject.name, arguments.seed);
+    println!("{}, {size} mutants of seed {seed}: {score}", subject.name);
     Ok(score)
 }
 
@@ -121,6 +123,7 @@ fn run(arguments: &Arguments) -> Result<Score, Problem> {
 /// the number of its switch.
 fn draw_candidates(
     arguments: &Arguments,
+    seed: u64,
     mut listed: Vec<Mutant>,
     texts: &HashMap<String, String>,
 ) -> Result<Vec<Mutant>, Problem> {
@@ -138,7 +141,7 @@ fn draw_candidates(
     for subject in SUBJECTS {
         let of_subject = || listed.iter().filter(|mutant| subject.contains(mutant));
         eprintln!("{} has {} mutants", subject.name, of_subject().count());
-        candidates.extend(sample::draw(of_subject(), arguments.seed, count));
+        candidates.extend(sample::draw(of_subject(), seed, count));
     }
     Ok(candidates)
 }

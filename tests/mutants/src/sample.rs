@@ -1,8 +1,19 @@
 //! Draws a seeded sample of the mutants.
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use std::path::Path;
+use std::process::Command;
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::list::Mutant;
+use crate::problem::{Problem, output_of};
+
+/// The seed of the commit that is checked out in `project`. With a fixed seed, the tests that are
+/// written for its survivors would raise the score without making the other tests better.
+pub fn seed_of_commit(project: &Path) -> Result<u64, Problem> {
+    let commit = output_of(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(project))?;
+    Ok(xxh3_64(&commit))
+}
 
 /// The first `count` mutants in a random order that `seed` selects.
 ///
@@ -28,6 +39,23 @@ mod tests {
         assert_eq!(drawn(0..1_000, 1).len(), 20);
         assert_eq!(drawn(0..1_000, 1), drawn(0..1_000, 1));
         assert_ne!(drawn(0..1_000, 1), drawn(0..1_000, 2));
+    }
+
+    #[test]
+    fn each_commit_has_a_sample_of_its_own() {
+        let project = tempfile::tempdir().unwrap();
+        let git = |words: &str| {
+            let mut git = Command::new("git");
+            git.args(["-c", "user.name=test", "-c", "user.email=test@localhost"]);
+            output_of(git.args(words.split(' ')).current_dir(&project)).unwrap();
+        };
+        let sample = || drawn(0..1_000, seed_of_commit(project.path()).unwrap());
+        git("init --quiet");
+        git("commit --allow-empty --no-gpg-sign --message first");
+        let first = sample();
+        assert_eq!(sample(), first);
+        git("commit --allow-empty --no-gpg-sign --message second");
+        assert_ne!(sample(), first);
     }
 
     #[test]
