@@ -1,9 +1,9 @@
 //! `laconic calibrate`: measures, in real runs, how long things take on this machine, and writes
 //! the model from which virtual runs draw their delays.
 
+use std::io;
 use std::path::PathBuf;
 use std::time::Instant;
-use std::{fs, io};
 
 use clap::Args;
 use laconic_raft::Micros;
@@ -81,7 +81,7 @@ fn lines(delays: &Delays) -> String {
 
 /// How long the disk of the current directory takes to store a batch, as a replica's store does it.
 fn syncs() -> Result<Syncs, Failure> {
-    let path = PathBuf::from(format!("syncs-{}", std::process::id()));
+    let scratch = tempfile::TempDir::with_prefix_in("syncs-", ".").map_err(Failure::environment)?;
     let measure = |mut directory: Directory| {
         directory.create(BATCHES, SYNCS * BATCH_BYTES)?;
         directory.sync(BATCHES)?;
@@ -93,13 +93,8 @@ fn syncs() -> Result<Syncs, Failure> {
         };
         (0..SYNCS).map(store).collect::<io::Result<Vec<u64>>>()
     };
-    let times = Directory::take(&path).map_err(Failure::environment).and_then(|directory| {
-        let failed = |error| Failure::io(&path, error);
-        measure(directory).map_err(failed)
-    });
-    // The directory may not exist.
-    let _ = fs::remove_dir_all(&path);
-    times.map(Syncs::of)
+    let directory = Directory::take(scratch.path()).map_err(Failure::environment)?;
+    measure(directory).map(Syncs::of).map_err(|error| Failure::io(scratch.path(), error))
 }
 
 /// How late a replica's timers go off, in microseconds.

@@ -48,10 +48,8 @@ pub use served::run;
 
 #[cfg(feature = "serve")]
 mod served {
-    use std::fs::{self, File};
     use std::io::{self, Write};
-    use std::os::unix::fs::OpenOptionsExt;
-    use std::time::{Duration, SystemTime};
+    use std::time::Duration;
 
     use laconic_store_budget::console::Console;
 
@@ -66,15 +64,14 @@ mod served {
     /// Opens `link` in the browser. Every user can read the arguments of a process, so the browser
     /// gets a private file that leads there.
     fn open_secretly(link: &str) -> io::Result<()> {
-        let unique = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let path = std::env::temp_dir().join(format!("laconic-console-{unique:x}.html"));
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        let mut file =
+            tempfile::Builder::new().prefix("laconic-console-").suffix(".html").tempfile()?;
         writeln!(file, "<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={link}\">")?;
-        open(&path);
+        open(file.path());
         std::thread::spawn(move || {
             std::thread::sleep(BROWSER_START);
             // Its link is useless once this process has ended.
-            let _ = fs::remove_file(path);
+            drop(file);
         });
         Ok(())
     }

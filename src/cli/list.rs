@@ -3,7 +3,7 @@
 use clap::Args;
 use laconic_model::tuning_file::ExplainedProfile;
 use laconic_sim::scenario::{Scenario, names};
-use laconic_util::columns::Columns;
+use laconic_util::columns::aligned;
 use serde_json::json;
 
 use super::failure::{ExitStatus, Failure};
@@ -48,17 +48,15 @@ fn as_text(scenarios: &[Scenario], profiles: &[ExplainedProfile]) -> String {
         ["", "replicas", "requests", "seconds", "lost", "events"].map(str::to_owned).to_vec();
     let lines: Vec<Vec<String>> =
         [head].into_iter().chain(scenarios.iter().map(scenario)).collect();
-    let columns = Columns::fitting(&lines, 1);
     let mut text = "Scenarios (laconic sim NAME)\n".to_owned();
-    text.extend(lines.iter().map(|line| format!("  {}", columns.row(line))));
+    text.extend(aligned(&lines, 1).iter().map(|line| format!("  {line}\n")));
     text += "Profiles (--profile NAME)\n";
     let row = |profile: &ExplainedProfile| {
         let base = profile.base.as_ref().map(|base| format!(" (base: {base})"));
         [profile.name.clone(), format!("{}{}", summary(profile), base.unwrap_or_default())]
     };
     let profiles: Vec<_> = profiles.iter().map(row).collect();
-    let columns = Columns::fitting(&profiles, 2);
-    text.extend(profiles.iter().map(|line| format!("  {}", columns.row(line))));
+    text.extend(aligned(&profiles, 2).iter().map(|line| format!("  {line}\n")));
     text
 }
 

@@ -1,8 +1,9 @@
 //! The flags that choose a part of a cluster's past.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::Args;
+use laconic_util::dates;
 
 /// A point in time, as the user gave it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,32 +31,14 @@ impl PeriodFlags {
     }
 }
 
-/// The seconds by which the zone at the end of `text` is ahead of UTC, and the text before it.
-fn split_zone(text: &str) -> Option<(i64, &str)> {
-    let (time, zone) = text.split_at_checked(text.len().checked_sub(6)?)?;
-    let (hours, minutes) = zone.strip_prefix(['+', '-'])?.split_once(':')?;
-    let seconds =
-        i64::from(hours.parse::<u8>().ok()?) * 3_600 + i64::from(minutes.parse::<u8>().ok()?) * 60;
-    Some((if zone.starts_with('-') { -seconds } else { seconds }, time))
-}
-
-fn parse_time(text: &str) -> Option<Duration> {
-    let text = text.to_uppercase();
-    let plain = text.trim_end_matches("UTC").trim_end_matches('Z').trim_end();
-    let (ahead, time) = split_zone(plain).unwrap_or((0, plain));
-    // The seconds, or the whole time of day, may be left out.
-    let completed = ["", ":00", " 00:00:00"].map(|rest| format!("{time}{rest}"));
-    let time = completed.iter().find_map(|text| humantime::parse_rfc3339_weak(text).ok())?;
-    let local = time.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    Some(Duration::new(local.as_secs().checked_add_signed(-ahead)?, local.subsec_nanos()))
-}
-
 fn parse_moment(text: &str) -> Result<Moment, String> {
     let text = text.trim();
     let length = text.trim_end_matches(" ago");
     let ago = humantime::parse_duration(length)
         .or_else(|_| humantime::parse_duration(&format!("{length}s")));
-    let moment = parse_time(text).map(Moment::At).or(ago.ok().map(Moment::Ago));
+    // Reports write their times with this word.
+    let at = dates::parse(text.to_uppercase().trim_end_matches("UTC").trim_end());
+    let moment = at.map(Moment::At).or(ago.ok().map(Moment::Ago));
     moment.ok_or("must be a time ago, such as 2h, or one such as 2026-01-31T09:41:00Z".into())
 }
 

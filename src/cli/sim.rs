@@ -11,7 +11,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use laconic_sim::directory::{self, Scratch};
+use laconic_sim::directory;
 use laconic_sim::scenario::{COURSE, ExtendedScenario};
 use laconic_util::text_file::shell_word;
 
@@ -108,7 +108,7 @@ fn run_one(
         return print_result(arguments, engine, job, engine.run(job)?);
     };
     // The trace is drawn from the files in the run's directory.
-    let scratch = Scratch::unused();
+    let scratch = directory::scratch().map_err(Failure::environment)?;
     let directory = job.out.get_or_insert_with(|| scratch.path().to_owned()).clone();
     let done = engine.run(job)?;
     let (_, problems) = draw_run(&directory, output, DrawingOptions::whole(output))?;

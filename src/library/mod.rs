@@ -203,11 +203,6 @@ pub mod top {
     };
 }
 
-/// Aligned text.
-pub mod columns {
-    pub use laconic_util::columns::Columns;
-}
-
 /// Ctrl-C and other signals.
 pub mod interrupt {
     pub use laconic_util::interrupt::{seen, survive_file_size_limit, watch};

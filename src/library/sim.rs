@@ -122,7 +122,7 @@ pub mod fold {
 /// Writes a run to a directory.
 pub mod folder {
     pub use laconic_sim::directory::{
-        DirectoryError as FolderError, PRINTED, Scratch, Tuned, begin, clear, client_requests,
+        DirectoryError as FolderError, PRINTED, Tuned, begin, clear, client_requests,
         files_of_a_run, finish, run_json, run_json_before,
     };
 }

@@ -2,6 +2,7 @@
 
 pub mod blocks;
 pub mod columns;
+pub mod dates;
 pub mod http;
 pub mod http_client;
 pub mod interrupt;
@@ -9,6 +10,7 @@ pub mod journal;
 pub mod local_page;
 pub mod lock;
 pub mod nearest;
+pub mod packing;
 pub mod private;
 pub mod supervision;
 pub mod terminal;

@@ -11,7 +11,7 @@ use std::string::FromUtf8Error;
 use serde_json::error::Category;
 
 pub use escape::{is_unprintable, printable, printable_lines};
-pub use stream::{Stream, is_tar, open, open_text, read_line};
+pub use stream::{Stream, decoded, open, open_text, read_line};
 
 /// How much is read of a pipe or a device, in MB: some devices have no end. A regular file is read
 /// as a whole.
@@ -30,27 +30,9 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
         let words = format!("more than {MAX_MB} MB from a pipe or device");
         return Err(io::Error::new(ErrorKind::FileTooLarge, words));
     }
-    let mut text = decode(bytes).map_err(|words| io::Error::new(ErrorKind::InvalidData, words))?;
-    if text.starts_with(BYTE_ORDER_MARK) {
-        text.drain(..BYTE_ORDER_MARK.len_utf8());
-    }
-    Ok(text)
-}
-
-const BYTE_ORDER_MARK: char = '\u{feff}';
-
-/// Decodes UTF-8 or UTF-16. The text is assumed to begin with a byte-order mark or an ASCII
-/// character; either reveals UTF-16 and its byte order.
-fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    let unit = match bytes[..] {
-        [0xff, 0xfe, ..] | [1..=255, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, 1..=255, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8(bytes).map_err(|error| not_utf_8(&error)),
-    };
-    let (pairs, odd) = bytes.as_chunks();
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    let text = String::from_utf16(&units).ok().filter(|_| odd.is_empty());
-    text.ok_or_else(|| "damaged UTF-16: save it as UTF-8".to_owned())
+    let mut text = Vec::new();
+    decoded(&bytes[..]).read_to_end(&mut text)?;
+    String::from_utf8(text).map_err(|it| io::Error::new(ErrorKind::InvalidData, not_utf_8(&it)))
 }
 
 /// An error with the line of the first invalid byte, and that byte's meaning in Windows-1252.
@@ -67,11 +49,8 @@ fn not_utf_8(error: &FromUtf8Error) -> String {
 
 /// `word` as a shell reads it: in quotes, unless it is plain.
 pub fn shell_word(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_alphanumeric() || "._-/+,:@%".contains(letter);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a NUL can be refused").into_owned()
 }
 
 /// Describes a JSON error. Syntax errors get the prefix "not JSON".
@@ -101,16 +80,16 @@ mod tests {
 
     #[test]
     fn utf_16_is_read_and_another_encoding_is_named_with_its_line() {
-        let told = |bytes: &[u8]| decode(bytes.to_vec());
-        let utf_16 = |order: fn(u16) -> [u8; 2], text: &str| -> Vec<u8> {
-            text.encode_utf16().flat_map(order).collect()
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let told = |bytes: &[u8]| {
+            std::fs::write(&file, bytes).unwrap();
+            read(&file).map_err(|error| error.to_string())
         };
-        for text in ["\u{feff}{\"é\": \"日\"}", "{\"é\": 1}"] {
-            assert_eq!(told(&utf_16(u16::to_le_bytes, text)).as_deref(), Ok(text));
-            assert_eq!(told(&utf_16(u16::to_be_bytes, text)).as_deref(), Ok(text));
-            assert_eq!(told(text.as_bytes()).as_deref(), Ok(text));
+        let text = "{\"é\": \"日\"}";
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let utf_16 = Vec::from_iter(format!("\u{feff}{text}").encode_utf16().flat_map(order));
+            assert_eq!(told(&utf_16).as_deref(), Ok(text));
         }
-        assert!(told(b"\xff\xfe{").unwrap_err().contains("UTF-16"));
         let latin = told(b"linger_us = 1\n# f\xfcr\n").unwrap_err();
         assert!(latin.starts_with("line 2: ") && latin.contains("Windows-1252 ('ü'"), "{latin}");
         assert!(told(b"\x93a\x94").unwrap_err().starts_with("line 1: "));

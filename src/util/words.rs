@@ -1,24 +1,19 @@
 //! Formats numbers and phrases for people.
 
 use serde_json::Value;
+use textwrap::{Options, WordSplitter};
+
+/// Stands for a space at which [`wrap`] does not break. Unicode reserves it for such internal use.
+pub(crate) const KEPT_SPACE: &str = "\u{fdd0}";
 
 /// Breaks `text` at its spaces into lines of at most `width` columns, each with a line feed. The
 /// first line starts with `first`, and the others with `rest`.
 pub fn wrap(text: &str, width: usize, first: &str, rest: &str) -> String {
     // A per cent sign stays with its number.
-    let parts = Vec::from_iter(text.split(' '));
-    let mut words = parts.chunk_by(|_, next| next.starts_with('%')).map(|parts| parts.join(" "));
-
-    let mut out = String::new();
-    let mut line = first.to_owned() + &words.next().unwrap_or_default();
-    for word in words {
-        if line.chars().count() + 1 + word.chars().count() > width {
-            out += &(std::mem::replace(&mut line, [rest, &word].concat()) + "\n");
-        } else {
-            line.extend([" ", &word]);
-        }
-    }
-    out + &line + "\n"
+    let text = text.replace(" %", &format!("{KEPT_SPACE}%"));
+    let options = Options::new(width).initial_indent(first).subsequent_indent(rest);
+    let options = options.break_words(false).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(&text, options).replace(KEPT_SPACE, " ") + "\n"
 }
 
 /// A number with groups of three digits and at most `decimals` decimals, without trailing zeros. A

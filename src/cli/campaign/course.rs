@@ -4,17 +4,16 @@ use indicatif::HumanCount;
 use laconic_campaign::results::Found;
 use laconic_sim::campaign::driver::ENOUGH_RUNS;
 use laconic_sim::campaign::{Options, Tally};
-use laconic_util::columns::Columns;
 
 use super::progress::{Printed, failures};
 
 impl Printed for Options {
     fn results(found: &Found<Tally>) -> String {
         let tally = &found.tally;
-        let columns = Columns::of(&[11, 0], 2);
-        let mut text = columns.row(&["runs with", "a branch of the core (src/raft/state/mark.rs)"]);
+        let row = |runs: &str, branch: &str| format!("{runs:<11}  {branch}\n");
+        let mut text = row("runs with", "a branch of the core (src/raft/state/mark.rs)");
         for (mark, count) in tally.rarest_first() {
-            text += &columns.row(&[HumanCount(count).to_string().as_str(), mark.name()]);
+            text += &row(&HumanCount(count).to_string(), mark.name());
         }
         text += &failures(found);
         let missing: Vec<&str> = tally.missing().into_iter().map(|mark| mark.name()).collect();

@@ -7,7 +7,6 @@ use laconic_campaign::results::{Found, Tally};
 use laconic_campaign::{Shrinker, Subject};
 use laconic_raft::Micros;
 use laconic_store_sim::{Case, Violation};
-use laconic_util::columns::Columns;
 use serde::{Deserialize, Serialize};
 
 use super::progress::{Printed, failures};
@@ -79,9 +78,9 @@ impl Subject for Store {
 
 impl Printed for Store {
     fn results(found: &Found<Sums>) -> String {
-        let columns = Columns::of(&[13, 0], 2);
-        let row =
-            |(name, count): (&String, &u64)| columns.row(&[&HumanCount(*count).to_string(), name]);
+        let row = |(name, count): (&String, &u64)| {
+            format!("{:<13}  {name}\n", HumanCount(*count).to_string())
+        };
         let table: String = found.tally.counts.iter().map(row).collect();
         let [good, wrong] = [found.tally.runs, found.failures.len() as u64].map(HumanCount);
         format!("{table}{}{good} runs good, {wrong} wrong\n", failures(found))

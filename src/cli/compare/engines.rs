@@ -11,7 +11,6 @@ use laconic_sim::fold::MessageTable;
 use laconic_sim::real::RealOptions;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{self, Keep, VirtualOptions};
-use laconic_util::columns::Columns;
 
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::print;
@@ -77,10 +76,12 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
     };
     laconic_process::check_inherited().map_err(Failure::input)?;
     // Each line takes minutes, so it is printed as soon as it is known.
-    let columns = Columns::of(&[12, 8, 7, 7, 9, 7, 7, 6], 1);
+    let row = |[a, b, c, d, e, f, g, h]: [String; 8]| {
+        format!("{a:<12}  {b:>8}  {c:>7}  {d:>7}  {e:>9}  {f:>7}  {g:>7}  {h:>6}\n")
+    };
     let head = ["scenario", "messages", "virtual", "diff", "median us", "virtual", "diff", "share"];
     let machines = format!("on {}, delays of {}", machine(), delays.measured_on);
-    print(&format!("Virtual against real, {machines}\n{}", columns.row(&head)))?;
+    print(&format!("Virtual against real, {machines}\n{}", row(head.map(str::to_owned))))?;
     let mut status = ExitStatus::Good;
     for name in SCENARIOS {
         let scenario = Scenario::load(name).map_err(Failure::input)?;
@@ -98,7 +99,7 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
         if !agrees {
             status = ExitStatus::CheckFailed;
         }
-        print(&columns.row(&[
+        print(&row([
             name.to_owned(),
             format!("{:.0}", real.messages),
             format!("{:.0}", virtual_time.messages),

@@ -16,7 +16,7 @@ use laconic_raft::Tuning;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Record, Sink};
 use laconic_sim::delays::Delays;
-use laconic_sim::directory::{self, Scratch, Tuned};
+use laconic_sim::directory::{self, Tuned};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::real::{self, RealError, RealOptions, RealRun};
 use laconic_sim::scenario::{COURSE, Scenario};
@@ -178,7 +178,7 @@ impl Engine {
     pub fn run(&self, job: &Job) -> Result<Done, Failure> {
         if self.setup.foreign && job.out.is_none() {
             // Another program is analysed from its saved datagrams, so it needs a directory.
-            let scratch = Scratch::unused();
+            let scratch = directory::scratch().map_err(Failure::environment)?;
             let out = Some(scratch.path().to_owned());
             return self.run(&Job { out, ..job.clone() });
         }

@@ -3,7 +3,6 @@
 use indicatif::ProgressBar;
 use laconic_sim::outcome::RunOutcome;
 use laconic_sim::report::Line;
-use laconic_util::columns::Columns;
 use laconic_util::interrupt;
 use rayon::prelude::*;
 
@@ -207,13 +206,13 @@ fn group_line(group: &[RunOutcome]) -> String {
 }
 
 /// Fixed widths: a line is printed when its scenario is done, before the next ones are known.
-fn columns(cells: [&str; 9]) -> String {
-    Columns::of(&[12, 6, 14, 2, 2, 15, 2, 4, 5], 1).row(&cells)
+fn columns([a, b, c, d, e, f, g, h, i]: [&str; 9]) -> String {
+    format!("{a:<12}  {b:>6}  {c:>14}  {d:>2}  {e:>2}  {f:>15}  {g:>2}  {h:>4}  {i:>5}\n")
 }
 
 /// One run in one line, after its name.
 fn named_line(name: &str, outcome: &RunOutcome) -> String {
-    Columns::of(&[12, 0], 2).row(&[name, &Line(outcome).to_string()])
+    format!("{name:<12}  {}\n", Line(outcome))
 }
 
 fn seed_line(outcome: &RunOutcome) -> String {

@@ -7,7 +7,6 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_model::limits::Limits;
 use laconic_raft::Tuning;
@@ -15,6 +14,7 @@ use laconic_records::archive::datagram;
 use laconic_records::{Address, ClientRequest, OperationKind, request_id};
 use serde::Serialize;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::history::{Action, ClientOperation};
 use super::outcome::{RunOutcome, SCHEMA, Setup};
@@ -30,35 +30,12 @@ pub struct DirectoryError {
     pub source: io::Error,
 }
 
-/// A directory for a run that is not kept. It is removed when this value is dropped, and is not
-/// created here.
-#[derive(Debug)]
-pub struct Scratch(PathBuf);
-
-impl Scratch {
-    /// A directory that no other run uses. If a killed process left one of this name, it is
-    /// removed.
-    pub fn unused() -> Scratch {
-        static RUNS: AtomicU64 = AtomicU64::new(0);
-        let run = RUNS.fetch_add(1, Ordering::Relaxed);
-        let name = format!("laconic-{}-{run}", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        // Usually there is none.
-        let _ = std::fs::remove_dir_all(&path);
-        Scratch(path)
-    }
-
-    /// Where it is.
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // If something stays behind, it is in the system's directory for temporary files.
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
+/// A new directory for a run that is not kept. It is removed when the value is dropped.
+///
+/// # Errors
+/// If the system's directory for temporary files cannot be written.
+pub fn scratch() -> io::Result<TempDir> {
+    TempDir::with_prefix("laconic-")
 }
 
 /// Where in a run's directory the files of its replicas are, and their endings. An empty name is

@@ -3,7 +3,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use laconic_util::columns::Columns;
+use laconic_util::columns::aligned;
 use laconic_util::words::counted;
 
 use super::course::score::{Duplicate, Unanswered};
@@ -139,8 +139,7 @@ fn write_lines<const COLUMNS: usize>(
     lines: &[[String; COLUMNS]],
     left: usize,
 ) -> fmt::Result {
-    let columns = Columns::fitting(lines, left);
-    lines.iter().try_for_each(|line| write!(f, "  {}", columns.row(line)))
+    aligned(lines, left).iter().try_for_each(|line| writeln!(f, "  {line}"))
 }
 
 /// Writes a foreign program's messages by type, since their causes are not known.

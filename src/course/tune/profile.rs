@@ -3,7 +3,7 @@
 
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_records::{KnobChange, changed_knobs};
-use laconic_util::columns::Columns;
+use laconic_util::columns::aligned;
 
 use super::figures::Objective;
 use super::found::{Found, FrontMember, change_percent};
@@ -70,8 +70,7 @@ fn provenance(search: &Search, found: &Found, picked: &FrontMember) -> String {
         ]
     });
     let rows: Vec<[String; 7]> = std::iter::once(head).chain(rows).collect();
-    let columns = Columns::fitting(&rows, 1);
-    lines.extend(rows.iter().map(|row| format!("  {}", columns.row(row).trim_end())));
+    lines.extend(aligned(&rows, 1).iter().map(|row| format!("  {row}")));
     let floors = format!(
         "The minimum of messages per commit is {:.2} if all followers must notice a dead leader, \
          and {:.2} if only those of a majority must. The course's simulator demands {:.2}.",

@@ -1,20 +1,20 @@
 //! Asks a replica for its status and its metrics.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use laconic_util::{http_client, text_file};
 use serde::Deserialize;
+use tokio::net::TcpStream;
+use tokio::runtime::Builder;
+use tokio::time::timeout;
 
 use laconic_instruments::metrics::exposition::{Series, by_series};
 
 /// How long to wait for an answer. A dead replica must not stop the view.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// The longest answer that is read, in bytes.
-const LONGEST_ANSWER: usize = 4 << 20;
 
 /// A replica to ask.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,58 +94,29 @@ pub struct Scrape {
 
 /// Asks `target`.
 pub fn scrape(target: &Target) -> Scrape {
-    let reading =
-        get(target, "status").and_then(|status| Reading::parse(&status, &get(target, "metrics")?));
+    let reading = get(target, "/status")
+        .and_then(|status| Reading::parse(&status, &get(target, "/metrics")?));
     Scrape { target: target.clone(), reading }
 }
 
-fn get(target: &Target, what: &str) -> Result<String, String> {
-    let request = http_client::request(&target.address, &format!("/{what}"));
-    let response = exchange(&target.address, &request).map_err(|error| reason(&error))?;
-    http_client::page(&response).map_err(|cause| cause.to_string())
-}
-
-fn connect(address: &str) -> io::Result<TcpStream> {
+fn get(target: &Target, path: &str) -> Result<String, String> {
     // As in a URL, an address without a port means port 80.
-    let has_port = address.contains(':') && !address.ends_with(']');
-    let address = if has_port { address } else { &format!("{address}:80") };
-    let mut connected = Err(io::Error::other("no connection"));
-    for address in address.to_socket_addrs()? {
-        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE));
-    }
-    connected
-}
-
-/// Sends `request`, and reads until the replica closes the connection.
-fn exchange(address: &str, request: &str) -> io::Result<Vec<u8>> {
-    let mut stream = connect(address)?;
-    let began = Instant::now();
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.write_all(request.as_bytes())?;
-    let mut response = Vec::new();
-    let mut buffer = [0; 16 << 10];
-    while began.elapsed() < PATIENCE {
-        match stream.read(&mut buffer) {
-            Ok(0) => return Ok(response),
-            Ok(count) => response.extend(&buffer[..count]),
-            // A change of the terminal's size is a signal.
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-        if response.len() > LONGEST_ANSWER {
-            return Err(io::Error::other("its answer is too large"));
-        }
-    }
-    Err(ErrorKind::TimedOut.into())
+    let host = &target.address;
+    let has_port = host.contains(':') && !host.ends_with(']');
+    let address = if has_port { host } else { &format!("{host}:80") };
+    let fetch = async {
+        let stream = TcpStream::connect(address).await.map_err(|error| reason(&error))?;
+        http_client::get(stream, host, path).await.map_err(|cause| cause.to_string())
+    };
+    let runtime = Builder::new_current_thread().enable_all().build().map_err(|it| reason(&it))?;
+    let page = runtime.block_on(async { timeout(PATIENCE, fetch).await });
+    page.map_err(|_| format!("no answer within {} ms", PATIENCE.as_millis()))?
 }
 
 /// A short reason for the failure, to show beside the replica's name.
 fn reason(error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => "connection refused: no process listens there".to_owned(),
-        ErrorKind::TimedOut | ErrorKind::WouldBlock => {
-            format!("no answer within {} ms", PATIENCE.as_millis())
-        }
         _ => error.to_string(),
     }
 }

@@ -9,6 +9,7 @@ use std::io::{self, BufReader, Read, Seek, Write};
 use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
+use laconic_util::packing::Packing;
 use zip::ZipArchive;
 
 use crate::failure::Failure;
@@ -17,16 +18,6 @@ use crate::failure::Failure;
 const FORMAT_DETECTION_BYTES: u64 = 512;
 /// The most layers of compression. A backup job may pack a file that k3s has packed already.
 const MAX_LAYERS: usize = 3;
-const GZIP: &[u8] = b"\x1f\x8b\x08";
-const ZIP: &[u8] = b"PK\x03\x04";
-/// Formats that the operator must unpack: a name, and the offset and bytes that show it.
-const UNSUPPORTED_FORMATS: [(&str, usize, &[u8]); 5] = [
-    ("xz", 0, b"\xfd7zXZ"),
-    ("zstd", 0, b"\x28\xb5\x2f\xfd"),
-    ("bzip2", 0, b"BZh"),
-    ("lz4", 0, b"\x04\x22\x4d\x18"),
-    ("tar", 257, b"ustar"),
-];
 
 /// Reads the first bytes of `file`, and rewinds it.
 pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
@@ -42,11 +33,6 @@ pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
 pub fn is_added_by_macos(name: &[u8]) -> bool {
     let file = name.rsplit(|byte| *byte == b'/').next().unwrap_or(name);
     name.starts_with(b"__MACOSX/") || file.starts_with(b"._") || file == b".DS_Store"
-}
-
-fn other_format(start: &[u8]) -> Option<&'static str> {
-    let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
-    UNSUPPORTED_FORMATS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)
 }
 
 /// The unpacked content of `path`. If that needs a copy, it is made in the directory `scratch`.
@@ -71,17 +57,15 @@ pub fn unpack_with_reserve(
     }
     for _ in 0..=MAX_LAYERS {
         let start = start_of(&mut file).map_err(|error| source.input_error(error))?;
-        if start.starts_with(GZIP) {
-            file = source.copy(MultiGzDecoder::new(BufReader::new(file)))?;
-        } else if start.starts_with(ZIP) {
-            file = source.unzip(file)?;
-        } else if let Some(name) = other_format(&start) {
-            return Err(
-                source.input_error(format!("is packed with {name}: unpack it, also into a pipe"))
-            );
-        } else {
-            return Ok(file);
-        }
+        file = match Packing::of(&start) {
+            None => return Ok(file),
+            Some(Packing::Gzip) => source.copy(MultiGzDecoder::new(BufReader::new(file)))?,
+            Some(Packing::Zip) => source.unzip(file)?,
+            Some(other) => {
+                let cause = format!("is packed with {other}: unpack it, also into a pipe");
+                return Err(source.input_error(cause));
+            }
+        };
     }
     Err(source.input_error(format!("is packed more than {MAX_LAYERS} times: unpack it")))
 }

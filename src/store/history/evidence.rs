@@ -8,6 +8,7 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
+use laconic_util::packing::Packing;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::Observation;
@@ -19,7 +20,6 @@ use crate::slice::Slice;
 
 /// The version of a saved file. Version 1 is still written for Laconic, so that 0.3 reads it.
 const VERSION: u32 = 2;
-const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 const MAX_JSON_BYTES: u64 = 256 << 20;
 
 /// One member's history of measurements and events.
@@ -204,7 +204,8 @@ impl Evidence {
     pub fn decode(mut input: impl io::BufRead) -> Result<Evidence, String> {
         const NOT_AN_EVIDENCE_FILE: &str = "not a file of `laconic doctor --out`";
 
-        let is_packed = input.fill_buf().map_err(|it| it.to_string())?.starts_with(&GZIP_MAGIC);
+        let start = input.fill_buf().map_err(|it| it.to_string())?;
+        let is_packed = Packing::of(start) == Some(Packing::Gzip);
         let input: Box<dyn Read> =
             if is_packed { Box::new(MultiGzDecoder::new(input)) } else { Box::new(input) };
         let mut json = Vec::new();

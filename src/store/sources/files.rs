@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use flate2::read::MultiGzDecoder;
 use laconic_common::unpacking::is_added_by_macos;
 use laconic_mvcc::etcd_file::is_database;
-use laconic_util::text_file::{Stream, is_tar, open_text, printable};
-use tempfile::NamedTempFile;
+use laconic_util::packing::Packing;
+use laconic_util::text_file::{Stream, decoded, open_text, printable};
 use zip::ZipArchive;
 
 /// The most layers of gzip, tar and zip around a text, besides the gzip of the file itself.
@@ -18,8 +18,7 @@ const MAX_DIRECTORY_DEPTH: usize = 32;
 const MAX_FILES: u64 = 200_000;
 /// The bytes that all layers of all archives may yield.
 const MAX_UNPACKED_BYTES: u64 = 16 << 30;
-/// The most bytes of a temporary copy. A zip or a text in UTF-16 needs such a copy if it is inside
-/// an archive.
+/// The most bytes of a temporary copy. A zip needs such a copy if it is inside an archive.
 const MAX_COPY_BYTES: u64 = 256 << 20;
 const FORMAT_DETECTION_BYTES: u64 = 4_096;
 
@@ -64,8 +63,8 @@ pub fn is_zip_of_logs(path: &Path) -> bool {
     })
 }
 
-fn temporary_copy(content: &mut dyn Read) -> io::Result<NamedTempFile> {
-    let mut copy = NamedTempFile::new()?;
+fn temporary_copy(content: &mut dyn Read) -> io::Result<File> {
+    let mut copy = tempfile::tempfile()?;
     if io::copy(&mut content.take(MAX_COPY_BYTES), &mut copy)? == MAX_COPY_BYTES {
         return Err(io::Error::other("it has over 256 MB, so unpack the archive around it first"));
     }
@@ -144,7 +143,8 @@ impl Search<'_> {
     }
 
     fn file(&mut self, path: &Path, content: &mut dyn Read) -> io::Result<()> {
-        let is_zip = path.is_file() && start_of(&mut File::open(path)?)?.starts_with(b"PK\x03\x04");
+        let is_zip =
+            path.is_file() && Packing::of(&start_of(&mut File::open(path)?)?) == Some(Packing::Zip);
         if is_zip { self.zip(path, &File::open(path)?, 0) } else { self.content(path, content, 0) }
     }
 
@@ -156,23 +156,17 @@ impl Search<'_> {
         // A log can begin with zeros after it was truncated.
         let is_binary = start.iter().skip_while(|byte| **byte == 0).any(|byte| *byte == 0);
 
-        match start[..] {
-            [0x1f, 0x8b, ..] => self.unpack(path, &mut MultiGzDecoder::new(all), layers),
-            [b'P', b'K', 3, 4, ..] => self.zip(path, temporary_copy(&mut all)?.as_file(), layers),
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
-                let copy = temporary_copy(&mut all)?;
-                self.unpack(path, &mut open_text(copy.path())?, layers)
-            }
-            [0xfd, b'7', b'z', ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [b'B', b'Z', b'h', ..] => {
-                Err(io::Error::other("only gzip, tar and zip are read, so unpack it first"))
-            }
-            _ if is_tar(&start) => self.read_tar(path, &mut all, layers),
-            _ if is_database(&start) => {
+        match Packing::of(&start) {
+            Some(Packing::Gzip) => self.unpack(path, &mut MultiGzDecoder::new(all), layers),
+            Some(Packing::Zip) => self.zip(path, &temporary_copy(&mut all)?, layers),
+            Some(Packing::Tar) => self.read_tar(path, &mut all, layers),
+            Some(_) => Err(io::Error::other("only gzip, tar and zip are read, so unpack it first")),
+            None if is_database(&start) => {
                 let unpack = if layers > 0 { "unpack it and " } else { "" };
                 Err(io::Error::other(format!("it is a snapshot, so {unpack}give its own path")))
             }
-            _ if is_binary && !is_named_by_user => Ok(()),
-            _ => {
+            None if is_binary && !is_named_by_user => Ok(()),
+            None => {
                 (self.visit)(TextFile { path, is_named_by_user, content: &mut BufReader::new(all) })
             }
         }
@@ -184,7 +178,7 @@ impl Search<'_> {
             return Err(io::Error::other(format!("it is packed more than {MAX_LAYERS} times")));
         }
         let allowed = MAX_UNPACKED_BYTES.saturating_sub(self.unpacked_bytes);
-        let mut limited = content.take(allowed);
+        let mut limited = decoded(content).take(allowed);
         let result = self.content(path, &mut limited, layers + 1);
 
         self.files += 1;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use laconic_common::Failure;
 use laconic_mvcc::etcd_file::is_database;
+use laconic_util::packing::Packing;
 use laconic_util::text_file::{Stream, open_text};
 use rustix::fs::{FlockOperation, flock};
 
@@ -13,10 +14,6 @@ use crate::files::{LogSource, is_zip_of_logs, start_of};
 
 /// Where the database is, below a data directory or one of its parts.
 const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
-/// The magic bytes of zip, gzip, xz, zstd and bzip2. They are checked after one layer of gzip is
-/// removed.
-const COMPRESSION_MAGICS: [&[u8]; 5] =
-    [b"PK\x03\x04", b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"BZh"];
 
 /// A file or directory that was given to the doctor.
 pub enum Input {
@@ -64,9 +61,10 @@ impl Input {
         let start = start_of(&mut text).map_err(|error| {
             Failure::input(path.display(), format!("cannot be read to its end: {error}"))
         })?;
+        // One layer of gzip is removed by now.
+        let is_compressed = Packing::of(&start).is_some_and(|packing| packing != Packing::Tar);
         let is_snapshot = is_database(&start)
-            || (COMPRESSION_MAGICS.iter().any(|magic| start.starts_with(magic))
-                && !is_zip_of_logs(path))
+            || (is_compressed && !is_zip_of_logs(path))
             || path.extension().is_some_and(|ending| ending == "db");
         if is_snapshot && !path.is_file() {
             let cause = "a snapshot must be a file, and no pipe; if this is a log, unpack it first";

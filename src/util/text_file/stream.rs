@@ -2,22 +2,17 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
-use std::ops::Range;
 use std::path::Path;
 
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::bufread::MultiGzDecoder;
+
+use crate::packing::Packing;
 
 /// A file that is being read.
 pub type Stream = Box<dyn BufRead + Send>;
 
 const ROOM: usize = 1 << 18;
-/// Where a tar has its mark.
-const TAR_MARK: Range<usize> = 257..262;
-
-/// Whether a file with this `start` is a tar.
-pub fn is_tar(start: &[u8]) -> bool {
-    start.get(TAR_MARK) == Some(b"ustar")
-}
 
 /// Returns up to `count` leading bytes of `input`, and the whole stream.
 fn peek(mut input: Stream, count: usize) -> io::Result<(Vec<u8>, Stream)> {
@@ -38,34 +33,23 @@ pub fn open(path: &Path) -> io::Result<Stream> {
         Box::new(BufReader::new(File::open(path)?))
     };
     let (first, all) = peek(input, 3)?;
-    let is_packed = first.starts_with(&[0x1f, 0x8b]);
+    let is_packed = Packing::of(&first) == Some(Packing::Gzip);
     let unpack = |all| Box::new(BufReader::with_capacity(ROOM, MultiGzDecoder::new(all)));
     Ok(if is_packed { unpack(all) } else { all })
 }
 
-/// Like [`open`], but also converts UTF-16 to UTF-8 and strips a byte-order mark.
+/// Like [`open`], but the text is also [`decoded`].
 ///
 /// # Errors
 /// If it cannot be read.
 pub fn open_text(path: &Path) -> io::Result<Stream> {
-    let (first, mut all) = peek(open(path)?, 3)?;
-    let unit = match first[..] {
-        [0xef, 0xbb, 0xbf] => {
-            all.read_exact(&mut [0; 3])?;
-            return Ok(all);
-        }
-        [0xff, 0xfe, ..] | [1..=255, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, 1..=255, ..] => u16::from_be_bytes,
-        _ => return Ok(all),
-    };
+    Ok(Box::new(BufReader::with_capacity(ROOM, decoded(open(path)?))))
+}
 
-    // A tar whose first name has one character begins like UTF-16.
-    let (start, all) = peek(all, TAR_MARK.end)?;
-    if is_tar(&start) {
-        return Ok(all);
-    }
-    let text = Utf16 { input: all, unit, high: None, text: Cursor::default(), has_begun: false };
-    Ok(Box::new(BufReader::with_capacity(ROOM, text)))
+/// `input` without its byte-order mark, and in UTF-8 if that mark is UTF-16's. Other input, which
+/// may be an archive, stays as it is.
+pub fn decoded(input: impl Read) -> impl Read {
+    DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(input)
 }
 
 /// Appends the next line of `input` to `line`, without its terminator and up to `most` bytes. LF
@@ -97,35 +81,6 @@ pub fn read_line(input: &mut impl BufRead, line: &mut Vec<u8>, most: usize) -> i
     }
 }
 
-/// Converts UTF-16 to UTF-8. Invalid units become the replacement character.
-struct Utf16 {
-    input: Stream,
-    unit: fn([u8; 2]) -> u16,
-    /// A high surrogate whose partner has not been read yet.
-    high: Option<u16>,
-    text: Cursor<Vec<u8>>,
-    has_begun: bool,
-}
-
-impl Read for Utf16 {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.text.position() == self.text.get_ref().len() as u64 {
-            let mut bytes = Vec::with_capacity(1 << 14);
-            if self.input.by_ref().take(1 << 14).read_to_end(&mut bytes)? == 0 {
-                return Ok(0);
-            }
-            let units = bytes.as_chunks().0.iter().copied().map(self.unit);
-            let mut units: Vec<u16> = self.high.take().into_iter().chain(units).collect();
-            self.high = units.pop_if(|last| (0xd800..0xdc00).contains(last));
-            let text = String::from_utf16_lossy(&units);
-            let mark = if self.has_begun { "" } else { "\u{feff}" };
-            self.has_begun = true;
-            self.text = Cursor::new(text.strip_prefix(mark).unwrap_or(&text).as_bytes().to_vec());
-        }
-        self.text.read(out)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Write;
@@ -148,7 +103,7 @@ mod tests {
         };
         let mut forms = vec![text.clone().into_bytes(), marked.clone().into_bytes()];
         for order in [u16::to_le_bytes, u16::to_be_bytes] {
-            forms.extend([utf_16(order, &text), utf_16(order, &marked)]);
+            forms.push(utf_16(order, &marked));
         }
         forms.extend(forms.clone().iter().map(|bytes| pack(bytes)));
         // Rotated logs are often packed one by one and put together.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use laconic_records::archive::{FileHeader, RecordFile, RecordFileError, RunRecords};
 use laconic_records::{MonotonicClock, Record, SIMULATOR};
 
-use crate::directory::Scratch;
+use crate::directory::scratch;
 
 /// The directory for the replicas' black boxes, within a run's directory.
 pub(super) const BOXES: &str = "boxes";
@@ -13,14 +13,16 @@ pub(super) const BOXES: &str = "boxes";
 /// The directory with the records of a run.
 pub(super) struct Recordings {
     directory: PathBuf,
-    _scratch: Option<Scratch>,
+    _scratch: Option<tempfile::TempDir>,
 }
 
 impl Recordings {
     /// In `out`, or else in a new empty directory. The caller makes sure that `out` holds no other
     /// run ([`crate::directory`]).
     pub fn prepare(out: Option<&Path>) -> Result<Recordings, RecordFileError> {
-        let scratch = out.is_none().then(Scratch::unused);
+        let scratch = out.is_none().then(scratch).transpose();
+        let scratch =
+            scratch.map_err(|source| RecordFileError::Io { path: std::env::temp_dir(), source })?;
         let directory = scratch.as_ref().map(|scratch| scratch.path().to_owned());
         let directory = directory.unwrap_or_else(|| out.unwrap_or(Path::new(".")).to_owned());
         let recordings = Recordings { directory, _scratch: scratch };

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, Read};
 
+use laconic_util::packing::Packing;
 use pcap_parser::nom::{self, IResult, Needed};
 use pcap_parser::{
     Block, EPB_MAGIC, IDB_MAGIC, InterfaceDescriptionBlock, PcapError, SHB_MAGIC, parse_block_be,
@@ -77,13 +78,17 @@ pub struct Capture<R> {
 /// Guesses the type of a file that is not a capture, from its first bytes.
 fn other_kind(start: &[u8]) -> &'static str {
     let is_text = |byte: &u8| matches!(byte, b'\t' | b'\n' | b'\r' | b' '..=b'~' | 0x80..);
+    match Packing::of(start) {
+        Some(Packing::Gzip) => return "compressed: gunzip it first",
+        Some(Packing::Zstd) => return "compressed: unzstd it first",
+        Some(Packing::Xz) => return "compressed: unxz it first",
+        Some(Packing::Bzip2) => return "compressed: bunzip2 it first",
+        Some(Packing::Lz4) => return "compressed: unlz4 it first",
+        Some(Packing::Zip | Packing::Tar) => return "an archive: unpack it first",
+        None => {}
+    }
     match start {
         [] => "empty",
-        [0x1f, 0x8b, ..] => "compressed: gunzip it first",
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => "compressed: unzstd it first",
-        [0xfd, b'7', b'z', b'X', ..] => "compressed: unxz it first",
-        [b'B', b'Z', b'h', ..] => "compressed: bunzip2 it first",
-        [b'P', b'K', 3, 4, ..] => "a zip archive: unzip it first",
         [b'{' | b'[', ..] => "JSON: laconic import reads a message log without the word etcd",
         _ if std::str::from_utf8(start).is_ok() && start.iter().all(is_text) => {
             "a text: tcpdump writes a capture with -w FILE"

@@ -48,8 +48,8 @@ impl Gaps {
         add(
             sealed,
             "The members speak TLS: message types are estimated from their lengths, with about 95 \
-             % accuracy. Terms, indexes and entries are unknown, and so are the puts and all figures \
-             per commit."
+             % accuracy. Terms, indexes and entries are unknown, and so are the puts and all \
+             figures per commit."
                 .to_owned(),
         );
         let cut = overview.cut_segments;

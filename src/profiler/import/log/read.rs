@@ -159,6 +159,7 @@ impl<R: BufRead> LogReader<R> {
                 return Err(self.wrong("longer than 1 MB: this is not a message log"));
             }
             let text = self.text.trim_ascii();
+            // Logs that were joined have the byte-order mark of each part.
             let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
             if !text.is_empty() {
                 let value = serde_json::from_slice(text);

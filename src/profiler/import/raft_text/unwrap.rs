@@ -36,13 +36,7 @@ fn plain(line: &str) -> Cow<'_, str> {
     let has = |text: &str| memchr::memmem::find(line.as_bytes(), text.as_bytes()).is_some();
     let mut plain = Cow::Borrowed(line);
     if has("\u{1b}[") {
-        let mut pieces = line.split("\u{1b}[");
-        let mut text = pieces.next().unwrap_or_default().to_owned();
-        for piece in pieces {
-            let end = piece.find(|letter: char| ('@'..='~').contains(&letter));
-            text += end.map_or("", |end| &piece[end + 1..]);
-        }
-        plain = Cow::Owned(text);
+        plain = Cow::Owned(anstream::adapter::strip_str(line).to_string());
     }
     for escaped in ["u003e", "u003E", "x3e", "x3E"] {
         if has(escaped) && plain.contains(&format!("\\{escaped}")) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use laconic_util::columns::Columns;
+use laconic_util::columns::aligned;
 
 use super::postmortem::{Later, OpenRequest, Postmortem, Registered, ReplicaState, Where};
 
@@ -64,10 +64,9 @@ impl Postmortem {
 
     fn write_replicas(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let head = ["replica", "role", "box ends", "term", "last index", "commit", "last n"];
-        let lines: Vec<[String; 7]> = self.replicas.iter().map(ReplicaState::cells).collect();
-        let columns = Columns::fitting([&head.map(str::to_owned)].into_iter().chain(&lines), 3);
-        write!(f, "\n{}", columns.row(&head))?;
-        lines.iter().try_for_each(|line| f.write_str(&columns.row(line)))
+        let mut rows = vec![head.map(str::to_owned)];
+        rows.extend(self.replicas.iter().map(ReplicaState::cells));
+        writeln!(f, "\n{}", aligned(&rows, 3).join("\n"))
     }
 
     fn write_in_flight(&self, f: &mut Formatter<'_>) -> fmt::Result {

@@ -1,7 +1,6 @@
 //! The few parts of certificates, keys and signatures that the TLS library does not hand out.
 
-use std::time::SystemTime;
-
+use laconic_util::dates;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::sign::Signer;
 use yasna::models::{ObjectIdentifier, TaggedDerValue};
@@ -54,7 +53,7 @@ pub struct Validity {
 /// Parses a time in a certificate, as seconds since 1970. An earlier time counts as 1970.
 fn parse_unix_time(der: &[u8]) -> Option<u64> {
     let time = yasna::parse_der(der, |it| it.read_tagged_der()).ok()?;
-    let digits = str::from_utf8(time.value()).ok().filter(|digits| digits.is_ascii())?;
+    let digits = str::from_utf8(time.value()).ok()?;
     // Up to 2049, a year has two digits.
     let full = match digits.len() {
         13 if digits < "50" => format!("20{digits}"),
@@ -62,10 +61,7 @@ fn parse_unix_time(der: &[u8]) -> Option<u64> {
         15 => digits.to_owned(),
         _ => return None,
     };
-    let [month, day, hour, minute, second] = [4, 6, 8, 10, 12].map(|at| &full[at..at + 2]);
-    let text = format!("{}-{month}-{day}T{hour}:{minute}:{second}Z", &full[..4]);
-    let time = humantime::parse_rfc3339(&text).unwrap_or(SystemTime::UNIX_EPOCH);
-    Some(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs())
+    Some(dates::parse_as("%Y%m%d%H%M%SZ", &full).unwrap_or_default().as_secs())
 }
 
 /// When `certificate` is valid.

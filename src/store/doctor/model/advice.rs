@@ -3,6 +3,7 @@
 use std::fmt;
 
 use laconic_history::counts::bytes_of;
+use laconic_util::text_file::shell_word;
 
 /// A shell expression that yields the current revision.
 pub const CURRENT_REVISION_EXPRESSION: &str =
@@ -81,13 +82,11 @@ impl fmt::Display for Advice {
 
 /// Quotes `word` for a shell. A backtick is escaped too, because it ends a command in a step.
 pub fn shell_quote(word: &[u8]) -> String {
-    let is_plain = |letter: char| letter.is_alphanumeric() || "/:._-+=@,".contains(letter);
     let is_visible = |letter: char| {
         letter == ' ' || letter.is_alphanumeric() || (letter.is_ascii_graphic() && letter != '`')
     };
     match str::from_utf8(word) {
-        Ok(text) if !text.is_empty() && text.chars().all(is_plain) => text.to_owned(),
-        Ok(text) if text.chars().all(is_visible) => format!("'{}'", text.replace('\'', r"'\''")),
+        Ok(text) if text.chars().all(is_visible) => shell_word(text),
         _ => format!("$'{}'", word.escape_ascii().to_string().replace('`', r"\x60")),
     }
 }

@@ -9,7 +9,7 @@ use serde::Deserializer;
 use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::times::parse_duration;
+use super::times::{parse_duration, parse_seconds};
 use crate::registry::parse_id;
 
 /// Each name, and its value as it is written.
@@ -110,9 +110,6 @@ impl<'a> Fields<'a> {
     /// The duration in the field `name`, in microseconds. Programs that embed etcd log seconds.
     pub fn micros(&self, name: &str) -> Option<u64> {
         let value = self.whole(name)?;
-        if value.parse::<f64>().is_ok() {
-            return parse_duration(&format!("{value}s"));
-        }
-        parse_duration(&value)
+        parse_seconds(&value).or_else(|| parse_duration(&value))
     }
 }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use laconic_raft::Micros;
 
-use super::times::{is_date, month_number, parse_time, time_without_year};
+use super::times::{is_date, is_month, parse_time, time_without_year};
 
 /// The words that occur in the prefixes of all members, and so identify none.
 const GENERIC_WORDS: [&str; 7] = ["stderr", "stdout", "F", "P", "UTC", "AM", "PM"];
@@ -77,7 +77,7 @@ impl<'a> Prefix<'a> {
             let word =
                 program_in(word).unwrap_or(word).trim_matches(|it: char| !it.is_alphanumeric());
             let name = if is_address(word) { word } else { word.split(':').next()? };
-            let is_time = is_date(name) || month_number(name).is_some() || WEEKDAYS.contains(&name);
+            let is_time = is_date(name) || is_month(name) || WEEKDAYS.contains(&name);
             let is_word =
                 name.contains(char::is_alphabetic) && !is_time && !GENERIC_WORDS.contains(&name);
             (is_word || is_address(name)).then_some(name)
@@ -109,7 +109,7 @@ impl<'a> Prefix<'a> {
 
     /// The prefix's time in the journal's usual form, such as `Jan 31 09:41:07`.
     pub fn time_without_year(self) -> Option<Micros> {
-        let mut words = self.words().skip_while(|word| month_number(word).is_none());
-        time_without_year(month_number(words.next()?)?, words.next()?.parse().ok()?, words.next()?)
+        let mut words = self.words().skip_while(|word| !is_month(word));
+        time_without_year(words.next()?, words.next()?, words.next()?)
     }
 }

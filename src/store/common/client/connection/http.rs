@@ -10,7 +10,7 @@ use laconic_history::time_of_day;
 use laconic_raft::Micros;
 use laconic_util::http_client;
 use prost::bytes::Bytes;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::{self, CertificateError};
@@ -94,14 +94,14 @@ async fn open_with(
     }
 }
 
-/// Fetches `path` with HTTP/1.0. Without TLS, etcd takes all of HTTP/2 for gRPC.
+/// Fetches `path` with HTTP/1. Without TLS, etcd takes all of HTTP/2 for gRPC.
 pub async fn fetch_page(
     url: &Url,
     connector: Option<TlsConnector>,
     path: &str,
 ) -> Result<String, Error> {
     let stream = net::connect(&url.host, url.port).await?;
-    let mut stream: Box<dyn Stream> = match connector.filter(|_| url.is_tls) {
+    let stream: Box<dyn Stream> = match connector.filter(|_| url.is_tls) {
         Some(connector) => {
             let mut config = rustls::ClientConfig::clone(connector.config());
             config.alpn_protocols.clear();
@@ -113,15 +113,7 @@ pub async fn fetch_page(
     };
     let url = url.to_string();
     let host = url.rsplit('/').next().unwrap_or_default();
-    stream.write_all(http_client::request(host, path).as_bytes()).await?;
-    stream.flush().await?;
-    let mut bytes = Vec::new();
-    match stream.take(MAX_ANSWER_BYTES as u64).read_to_end(&mut bytes).await {
-        // A proxy may close the connection without TLS's last message.
-        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error.into()),
-        _ => {}
-    }
-    Ok(http_client::page(&bytes).map_err(|cause| format!("it {cause}"))?)
+    Ok(http_client::get(stream, host, path).await.map_err(|cause| format!("it {cause}"))?)
 }
 
 async fn start_http(stream: impl Stream + 'static) -> Result<Sender, Error> {
