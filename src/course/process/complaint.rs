@@ -7,9 +7,5 @@ use laconic_util::text_file::printable;
 /// Prints one line about an instrument that failed. The replica goes on without it.
 pub(super) fn complain(words: &str) {
     // If stderr is closed, the line is lost.
-    let _ = writeln!(
-        io::stderr(),
-        "laconic replica: {}; continuing without it",
-        printable(&words.to_string())
-    );
+    let _ = writeln!(io::stderr(), "laconic replica: {}; continuing without it", printable(words));
 }
