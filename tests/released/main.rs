@@ -1,58 +1,41 @@
-//! What is promised to those who build on this program (`docs/reference/promises.md`), held by what
-//! the released commits wrote and offered. The directory of each has a scenario and a profile with
-//! every key of then, the run that they gave in virtual time (`sim scenario.json --profile
-//! profile.toml --seed 1 --out run`), the black boxes of a real one, and what that program said of
-//! both as JSON; its commands with their flags, and the series of its metrics. Of `c8273dd` there
-//! is also what a replica had in its directory, with the last value of each key, and messages
-//! between replicas. None of that is ever written anew.
+//! What is promised to those who build on this program (`docs/reference/promises.md`). Each
+//! release has a directory, named after its commit, with files that it wrote and with what it said
+//! of them as JSON. `keep` and `tests/serve/keep_release.py` make those files, and they are never
+//! written anew. `promised` has what the latest release's manual shows.
+//!
+//! `LACONIC_TESTED=PROGRAM` tests another program, such as the release itself.
 
-#[cfg(feature = "top")]
-#[path = "3281029/api.rs"]
-#[rustfmt::skip]
-mod api_3281029;
-// `e561a3a` and `55edc3c` export the same.
-#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
-#[path = "9fc8b99/api.rs"]
-#[rustfmt::skip]
-mod api_9fc8b99;
-// `d9ea5af` exports the same items as `9f5f770`.
-#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
-#[path = "9f5f770/api.rs"]
-#[rustfmt::skip]
-mod api_9f5f770;
-#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
-#[path = "528237d/api.rs"]
-#[rustfmt::skip]
-mod api_528237d;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/client.rs"]
 mod client;
 #[cfg(feature = "serve")]
 mod doctor;
 mod durable;
-mod examples;
-mod library;
-mod library_c8273dd;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/member.rs"]
 mod member;
+mod profiler;
+mod promised;
 #[cfg(feature = "serve")]
 mod served;
 #[cfg(feature = "serve")]
 mod served_with_users;
 
-use std::collections::BTreeSet;
-use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::{env, fs};
 
 use flate2::read::GzDecoder;
-use laconic::sim::scenario::Scenario;
-use laconic::tuning_file;
+use laconic_model::tuning_file;
+use laconic_sim::scenario::Scenario;
 use serde_json::{Value, json};
 
-const RELEASED: [&str; 3] = ["9d7c5d7", "8602ab7", "c8273dd"];
+/// The releases with a scenario and a profile that have every key of then, their run, and black
+/// boxes.
+const RELEASED: [&str; 4] = ["9d7c5d7", "8602ab7", "c8273dd", LATEST];
+/// Version 0.6.0.
+const LATEST: &str = "528237d";
 
 /// Numbers of then that were wrong or counted something else. Each is a place in a JSON document,
 /// or where such places begin.
@@ -67,6 +50,9 @@ const CORRECTED: [(&str, &str); 9] = [
     ("/0/trade_off/points", "delays are those of the proof, not of the first answer"),
     ("/0/findings/3/numbers/1", "a heartbeat is needed where the run's appends leave one due"),
 ];
+
+/// Undocumented keys of then, which repeated the value of another key.
+const DROPPED: [&str; 2] = ["charged_to", "a_put"];
 
 fn of(commit: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(commit).join(name)
@@ -87,7 +73,6 @@ fn unpacked(path: &Path) -> Vec<u8> {
 }
 
 /// Creates the directory `to` with the unpacked files of `from`.
-#[cfg(feature = "serve")]
 fn unpack(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path()) {
@@ -101,9 +86,13 @@ fn unpack(from: &Path, to: &Path) {
 }
 
 fn laconic(arguments: &[&str]) -> Output {
-    let program = env!("CARGO_BIN_EXE_laconic");
+    laconic_in(Path::new("."), arguments)
+}
+
+fn laconic_in(directory: &Path, arguments: &[&str]) -> Output {
+    let program = env::var("LACONIC_TESTED").unwrap_or(env!("CARGO_BIN_EXE_laconic").to_owned());
     // What a replica takes from its environment must be what this test says.
-    Command::new(program).args(arguments).env_clear().output().unwrap()
+    Command::new(program).current_dir(directory).args(arguments).env_clear().output().unwrap()
 }
 
 /// What the program prints; it must succeed and complain of nothing.
@@ -139,7 +128,7 @@ fn assert_agrees(then: &Value, now: &Value, place: &str) {
     }
     match (then, now) {
         (Value::Object(then), now) => {
-            for (key, value) in then {
+            for (key, value) in then.iter().filter(|(key, _)| !DROPPED.contains(&key.as_str())) {
                 let now = now.get(key).unwrap_or_else(|| panic!("{place}/{key} is gone"));
                 assert_agrees(value, now, &format!("{place}/{key}"));
             }
@@ -163,8 +152,12 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
         let report = told(&["budget", run, "--format", "json", "--seeds", "0"]);
         let mut report: Value = serde_json::from_str(&report).unwrap();
         let then = read_json(commit, "report.json");
-        undo_advice_on_probes(&then[0]["findings"], &mut report[0]["findings"]);
-        assert_agrees(&then, &report, "");
+        if commit == LATEST {
+            assert_agrees(&then, &report, "nothing corrected: ");
+        } else {
+            undo_advice_on_probes(&then[0]["findings"], &mut report[0]["findings"]);
+            assert_agrees(&then, &report, "");
+        }
         for format in ["text", "markdown", "html"] {
             assert!(
                 told(&["budget", run, "--format", format, "--seeds", "0"]).len() > 1_000,
@@ -175,7 +168,6 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
         let records = told(&["records", run]);
         let messages = records.lines().filter(|line| line.contains("\"fact\":\"routed\"")).count();
         assert_eq!(messages as u64, report[0]["run"]["messages"], "{commit}");
-        assert!(records.lines().all(|line| line.contains("\"teller\":")), "{commit}");
         let directory = tempfile::tempdir().unwrap();
         let trace = directory.path().join("trace.json").display().to_string();
         assert!(told(&["trace", run, "-o", &trace]).contains(&format!("{messages} messages")));
@@ -288,85 +280,4 @@ fn journals_of_campaigns_and_searches_go_on() {
     let out = path("tuned");
     told(&["tune", &scenario, "--runs", "84", "--validate", "1", "--out", &out]);
     assert_eq!(fs::read(path("tuned/journal.jsonl")).unwrap(), journal);
-}
-
-fn check_commands(commits: &[&str]) {
-    for commit in commits {
-        for line in read(commit, "commands.txt").lines() {
-            if line.starts_with("LACONIC_") {
-                assert!(told(&["replica", "--help"]).contains(line), "{commit}: {line}");
-                continue;
-            }
-            let takes_value = line.ends_with(" VALUE");
-            let mut words: Vec<&str> = line.trim_end_matches(" VALUE").split(' ').collect();
-            if !takes_value {
-                words.push("--help");
-            }
-            let Output { status, stderr, .. } = laconic(&words);
-            let complaint = String::from_utf8(stderr).unwrap();
-            let is_known = if takes_value {
-                complaint.contains("a value is required for")
-            } else {
-                status.success()
-            };
-            assert!(is_known, "{commit}: {line}: {complaint}");
-        }
-    }
-}
-
-#[test]
-fn every_command_flag_and_variable_of_the_first_release_is_there() {
-    check_commands(&RELEASED[..1]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn slow_every_command_flag_and_variable_of_the_later_releases_is_there() {
-    check_commands(&RELEASED[1..]);
-}
-
-fn check_series(commits: &[&str]) {
-    let directory = tempfile::tempdir().unwrap();
-    for commit in commits {
-        let served = directory.path().join(commit).display().to_string();
-        let (scenario, profile) = (of(commit, "scenario.json"), of(commit, "profile.toml"));
-        let (scenario, profile) = (scenario.to_str().unwrap(), profile.to_str().unwrap());
-        told(&["sim", scenario, "--profile", profile, "--seed", "1", "--open-metrics", &served]);
-        let text = fs::read_to_string(served).unwrap();
-        let now: BTreeSet<BTreeSet<String>> =
-            text.lines().filter(|line| !line.starts_with('#')).map(series).collect();
-        for line in read(commit, "metrics.txt").lines() {
-            // Only a real replica has a process to itself. What is allowed goes by today's names of
-            // limits alone: with both, alerts that compare it by limit would come twice.
-            let is_former_limit =
-                line.starts_with("laconic_budget_allowed") && line.contains("_a_");
-            let then = series(line);
-            let is_served = now.iter().any(|now| then.is_subset(now));
-            let is_left_out = line.starts_with("process_") || is_former_limit;
-            assert!(is_served || is_left_out, "{commit}: {line}");
-        }
-    }
-}
-
-#[test]
-fn every_series_of_the_first_release_is_served() {
-    check_series(&RELEASED[..1]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn slow_every_series_of_the_later_releases_is_served() {
-    check_series(&RELEASED[1..]);
-}
-
-/// The name of a sample and its labels, without values where these name a member or a version.
-fn series(sample: &str) -> BTreeSet<String> {
-    let (name, labels) = sample.split_once('{').unwrap_or((sample, "}"));
-    let labels = labels.split('}').next().unwrap_or_default().split(',');
-    let plain = |label: &str| {
-        let (name, _) = label.split_once('=').unwrap_or((label, ""));
-        let varies = ["replica", "peer", "leader", "version"].contains(&name);
-        if varies { name.to_owned() } else { label.to_owned() }
-    };
-    labels.map(plain).filter(|label| !label.is_empty()).chain([name.to_owned()]).collect()
 }

@@ -6,10 +6,9 @@ use clap::Args;
 use laconic_budget::page;
 use laconic_model::limits::Limits;
 use laconic_model::tuning_file;
-use laconic_sim::scenario::{COURSE, ExtendedScenario};
+use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_tune::{
-    ComparedProfile, Comparison, Experiment, ExtendedExperiment, Judge, Scorecard,
-    compare_extended, scorecard_table,
+    ComparedProfile, Comparison, Experiment, Judge, Scorecard, compare, scorecard_table,
 };
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
@@ -37,7 +36,7 @@ messages, the latency with 2 % loss, and both kinds of failover.
 
 JSON (--json): seed, repeat, profiles, rows (scenario, objective, profile, p10,
 median, p90, change_percent, less_on, more_on), variants (scenario, profile,
-seeds, figures).")]
+seeds, figures, notes).")]
 pub struct ProfilesArguments {
     /// Built-in profiles or TOML files; the first is the baseline
     #[arg(required = true, num_args = 2.., value_name = "PROFILE")]
@@ -81,6 +80,9 @@ struct Judged {
     profile: String,
     seeds: usize,
     figures: Scorecard,
+    /// What the reruns could not measure.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
 }
 
 /// A comparison with the judge's figures, by scenario and then by profile.
@@ -92,21 +94,19 @@ struct Compared {
 }
 
 impl Compared {
-    fn of(
-        experiments: Vec<ExtendedExperiment>,
-        profiles: &[ComparedProfile],
-    ) -> Result<Compared, Failure> {
-        let comparison = compare_extended(&experiments, profiles).map_err(Failure::environment)?;
+    fn of(experiments: Vec<Experiment>, profiles: &[ComparedProfile]) -> Result<Compared, Failure> {
+        let comparison = compare(&experiments, profiles).map_err(Failure::environment)?;
         let mut variants = Vec::new();
         for mut subject in experiments {
-            subject.experiment.seeds.truncate(MAX_JUDGED_SEEDS);
-            let scenario = subject.experiment.scenario.name.clone();
+            subject.seeds.truncate(MAX_JUDGED_SEEDS);
+            let scenario = subject.scenario.name.clone();
             let judge = Judge::new(subject, Limits::default());
             variants.extend(profiles.iter().map(|profile| Judged {
                 scenario: scenario.clone(),
                 profile: profile.name.clone(),
                 seeds: judge.seeds().len(),
                 figures: judge.scorecard(&profile.tuning),
+                notes: judge.gaps(&profile.tuning),
             }));
         }
         Ok(Compared { comparison, variants })
@@ -116,11 +116,14 @@ impl Compared {
         let mut blocks = self.comparison.document();
         for of_scenario in self.variants.chunks(self.comparison.profiles.len()) {
             let first = &of_scenario[0];
-            for Judged { scenario, profile, seeds, figures } in &of_scenario[1..] {
+            for Judged { scenario, profile, seeds, figures, .. } in &of_scenario[1..] {
                 let title =
                     format!("From {} to {profile}: {scenario}, {seeds} seeds", first.profile);
                 blocks.push(Block::Heading(title));
                 blocks.push(scorecard_table(&[("before", &first.figures), ("after", figures)]));
+            }
+            for Judged { profile, notes, .. } in of_scenario {
+                blocks.extend(notes.iter().map(|it| Block::Paragraph(format!("{profile}: {it}"))));
             }
         }
         blocks
@@ -141,10 +144,9 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let scenarios = load_scenarios(&arguments.scenario, &overrides)?;
     let seeds: Vec<u64> =
         (0..arguments.repeat).map(|place| arguments.seed.wrapping_add(place)).collect();
-    let experiments = scenarios.into_iter().map(|ExtendedScenario { scenario, extensions }| {
+    let experiments = scenarios.into_iter().map(|scenario| {
         let (tuning, precise) = (profiles[0].tuning.clone(), arguments.precise);
-        let experiment = Experiment { scenario, tuning, precise, seeds: seeds.clone() };
-        ExtendedExperiment { experiment, extensions }
+        Experiment { scenario, tuning, precise, seeds: seeds.clone() }
     });
     let comparison = Compared::of(experiments.collect(), &profiles)?;
     if arguments.json {
@@ -166,7 +168,7 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
 pub(in crate::cli) fn load_scenarios(
     names: &[String],
     overrides: &Overrides,
-) -> Result<Vec<ExtendedScenario>, Failure> {
+) -> Result<Vec<Scenario>, Failure> {
     let names = names.iter().flat_map(|name| match name.as_str() {
         "all" => COURSE.to_vec(),
         name => vec![name],

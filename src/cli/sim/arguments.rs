@@ -1,9 +1,10 @@
 //! The arguments of `laconic sim`.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
-use laconic_sim::scenario::{Extensions, Scenario};
+use laconic_sim::scenario::Scenario;
 use serde_json::Value;
 
 use crate::cli::overrides::parse_override;
@@ -136,8 +137,7 @@ pub struct SimArguments {
 /// One run to do.
 #[derive(Clone)]
 pub(super) struct Job {
-    pub scenario: Scenario,
-    pub extensions: Extensions,
+    pub scenario: Arc<Scenario>,
     pub seed: u64,
     pub out: Option<PathBuf>,
 }

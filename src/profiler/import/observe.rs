@@ -37,9 +37,6 @@ pub struct LogExporter {
     unknown: BTreeSet<Unknown>,
 }
 
-#[doc(hidden)]
-pub type Observer = LogExporter;
-
 impl LogExporter {
     /// For a run of `replicas` replicas.
     pub fn new(replicas: usize) -> LogExporter {
