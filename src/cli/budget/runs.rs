@@ -290,6 +290,9 @@ fn model_of(directory: &Path, report: &BudgetReport) -> Result<Model, Failure> {
         let words = "--model is for imported runs: use --verify for Laconic's own runs";
         return Err(Failure::input_at(directory, words));
     }
+    if laconic_budget::foreign::is_unknown(report, laconic_import::Unknown::Puts) {
+        return Err(Failure::input_at(directory, "--model needs the puts, which TLS hides"));
+    }
     let (run, facts) = read_facts(directory, &mut Vec::new())?;
     let requests = run.requests().map_err(Failure::input)?;
     model(report, &facts.tuning, &requests).map_err(Failure::environment)

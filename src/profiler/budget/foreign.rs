@@ -49,7 +49,7 @@ pub(super) fn report(mut report: BudgetReport, program: Program) -> BudgetReport
 }
 
 /// Whether the input of an imported run has left `what` unknown.
-pub(super) fn is_unknown(report: &BudgetReport, what: Unknown) -> bool {
+pub fn is_unknown(report: &BudgetReport, what: Unknown) -> bool {
     report.program.as_ref().is_some_and(|program| program.unknown.contains(&what))
 }
 

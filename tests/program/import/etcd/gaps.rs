@@ -243,3 +243,15 @@ fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
     );
     assert!(!delayed(265_000).contains("--election-timeout="));
 }
+
+#[test]
+fn the_model_does_not_replay_puts_that_tls_hides() {
+    let directory = tempfile::tempdir().unwrap();
+    let (capture, run) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
+    std::fs::write(&capture, pcap(&encrypted(&packets()), ETHERNET, false, false)).unwrap();
+    assert!(import(&capture, &run, &[]).status.success());
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_laconic"));
+    let refused = command.arg("budget").arg(&run).arg("--model").output().unwrap();
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("needs the puts"));
+}
