@@ -7,8 +7,8 @@ use jiff::fmt::strtime;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 
-/// The time since 1970 of an ISO 8601 `text`, such as `2026-01-31T09:41:00.5+01:00`. The seconds, or
-/// the whole time of day, may be left out.
+/// The time since 1970 of an ISO 8601 `text`, such as `2026-01-31T09:41:00.5+01:00`. The seconds,
+/// or the whole time of day, may be left out.
 pub fn parse(text: &str) -> Option<Duration> {
     let pieces = Pieces::parse(text).ok()?;
     let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());

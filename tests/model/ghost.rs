@@ -23,7 +23,7 @@ fn holds(raft: &Raft, index: Index, term: Term, command: &[u8]) -> bool {
 
 impl Ghost {
     /// A read was asked for, at a leader that has `announced` this index. The read waits for that
-    /// index in any case (rule R93), so the leader's commit index need only cover what is beyond it.
+    /// index in any case (rule R93), so the leader's commit index need only cover the rest.
     pub fn asked(&mut self, ticket: Ticket, announced: Index) {
         let committed = self.committed.len() as Index;
         self.reads.push((ticket, if committed > announced { committed } else { 0 }));

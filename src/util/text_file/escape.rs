@@ -1,7 +1,7 @@
 //! Escapes the characters that a terminal or a browser would obey instead of showing them.
 //!
-//! File names, logs, keys and members' answers may contain anything. Such text could hide, recolour,
-//! overwrite or reorder a report. So whatever writes for people calls this module last.
+//! File names, logs, keys and members' answers may contain anything. Such text could hide,
+//! recolour, overwrite or reorder a report. So whatever writes for people calls this module last.
 
 use std::borrow::Cow;
 

@@ -101,7 +101,8 @@ fn a_limit_that_has_not_held_is_named() {
 #[test]
 fn a_name_that_needs_quotes_gets_them() {
     let advice = |key| rewriting(key, false).trouble().advice;
-    assert!(advice("my job's").contains(r#"`laconic limit "my job's" --bytes=25MB --writes=1`"#));
+    let quoted = advice("my job's");
+    assert!(quoted.contains(r#"`laconic limit "my job's" --bytes=25MB --writes=1`"#), "{quoted:?}");
     assert!(advice(r"-a\n").contains(r"`laconic limit --bytes=25MB --writes=1 -- $'-a\n'`"));
 }
 

@@ -130,8 +130,11 @@ pub fn suggest_limit_command(
 
 /// The step of the advice that sets this limit.
 pub fn advice_step(SuggestedLimit { arguments, share }: &SuggestedLimit) -> String {
-    let command =
-        Vec::from_iter(arguments.iter().map(|word| shell_quote(word.as_bytes()))).join(" ");
+    // An equals sign needs no quotes in an argument, and `--bytes=25MB` reads better without them.
+    let quote = |word: &String| {
+        Vec::from_iter(word.split('=').map(|part| shell_quote(part.as_bytes()))).join("=")
+    };
+    let command = Vec::from_iter(arguments.iter().map(quote)).join(" ");
     format!(
         "Until that writer is corrected, contain it with `{command}`. That limit covers {} of the \
          bytes that were written. It does not stop puts to other keys, or the four further updates \
