@@ -205,11 +205,14 @@ impl Budget for RunBudget {
             advice: self.results.advice.as_ref(),
             throughput: self.throughput,
         };
-        if !is_external(&self.report.run) {
+        if !is_external(&self.report.run) && self.report.program.is_none() {
             return serde_json::to_string(&whole);
         }
         let mut json = serde_json::to_value(whole)?;
-        mark_unknown(&self.report.run, &mut json);
+        match self.report.program {
+            Some(_) => laconic_budget::foreign::mark_unknown(&self.report, &mut json),
+            None => mark_unknown(&self.report.run, &mut json),
+        }
         Ok(json.to_string())
     }
 
@@ -281,6 +284,9 @@ fn model_of(directory: &Path, report: &BudgetReport) -> Result<Model, Failure> {
     if report.run.engine != "imported" {
         let words = "--model is for imported runs: use --verify for Laconic's own runs";
         return Err(Failure::input_at(directory, words));
+    }
+    if laconic_budget::foreign::is_unknown(report, laconic_import::Unknown::Puts) {
+        return Err(Failure::input_at(directory, "--model needs the puts, which TLS hides"));
     }
     let (run, facts) = read_facts(directory, &mut Vec::new())?;
     let requests = run.requests().map_err(Failure::input)?;

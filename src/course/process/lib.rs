@@ -45,6 +45,7 @@ use std::process::ExitCode;
 use laconic_model::tuning_file;
 use laconic_records::MonotonicClock;
 use laconic_replica::wire::fit_appends;
+use laconic_util::text_file::printable;
 use laconic_util::udp::default_send_buffer_bytes;
 use laconic_wal::StoreError;
 
@@ -76,7 +77,7 @@ pub fn run_with_data(arguments: &[OsString], data: Option<PathBuf>, joins: bool)
         Ok(false) => ExitCode::from(4),
         Err(error) => {
             // If stderr is closed, the line is lost.
-            let _ = writeln!(io::stderr(), "laconic replica: {error}");
+            let _ = writeln!(io::stderr(), "laconic replica: {}", printable(&error.to_string()));
             ExitCode::from(error.exit_status())
         }
     }

@@ -14,7 +14,9 @@ use laconic_common::net::{FailedAttempt, OpenConnection, Race};
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{MemberSlot, Members};
 use prost::Message;
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::stalemate::{LogEnd, PeerStatus};
@@ -31,6 +33,10 @@ pub const HANDSHAKE_UNANSWERED: ErrorKind = ErrorKind::ResourceBusy;
 /// How long one address may take to accept a connection, and then to answer the handshake. Looking
 /// up its name does not count.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why a member with an earlier version of the protocol is refused.
+pub const TOO_OLD: &str = "each member must be newer than 0.3: first upgrade all members to \
+                           Laconic 0.6.0, one at a time";
 
 /// The kind of traffic that a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +60,7 @@ pub struct Hello {
     /// `HelloResponse`.
     #[prost(message, optional, tag = "4")]
     pub slot: Option<MemberSlot>,
-    /// The caller's version of the protocol; 0 means 1.
+    /// The caller's version of the protocol.
     #[prost(uint32, tag = "5")]
     pub version: u32,
     #[prost(message, required, tag = "6")]
@@ -104,7 +110,7 @@ pub struct HelloResponse {
     pub initial: Members,
     #[prost(message, required, tag = "5")]
     pub members: Members,
-    /// The version that both will use; 0 means 1.
+    /// The lower of both members' versions of the protocol.
     #[prost(uint32, tag = "6")]
     pub version: u32,
     #[prost(message, required, tag = "7")]
@@ -153,7 +159,6 @@ pub struct DialledConnection {
 pub struct OutgoingConnection {
     pub to: MemberSlot,
     pub stream: BufStream<Connection>,
-    pub version: u32,
     pub dial_kind: DialKind,
 }
 
@@ -167,14 +172,9 @@ pub enum DialKind {
 impl OutgoingConnection {
     pub fn dialled(
         to: &MemberSlot,
-        DialledConnection { stream, hello_response, socket, .. }: DialledConnection,
+        DialledConnection { stream, socket, .. }: DialledConnection,
     ) -> OutgoingConnection {
-        OutgoingConnection {
-            to: to.clone(),
-            stream,
-            version: hello_response.version,
-            dial_kind: DialKind::Dialled(socket),
-        }
+        OutgoingConnection { to: to.clone(), stream, dial_kind: DialKind::Dialled(socket) }
     }
 }
 
@@ -227,6 +227,17 @@ pub async fn dial_again(
     Err(io::Error::new(error.kind(), format!("{}: {error}", urls[host])))
 }
 
+/// Lets the kernel close a connection whose packets have been lost for 5 s, also an idle one (rule
+/// R53). A connection between followers is idle until an election needs it.
+fn detect_dead_path(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, Duration::from_secs(2))?;
+    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(1))?;
+    // After a partition, a new connection works sooner than TCP's next retransmission.
+    #[cfg(target_os = "linux")]
+    sockopt::set_tcp_user_timeout(stream, 5_000)?;
+    Ok(())
+}
+
 async fn handshake(
     OpenConnection { stream, address, .. }: OpenConnection,
     url: &Url,
@@ -234,9 +245,7 @@ async fn handshake(
     hello: &Hello,
 ) -> io::Result<DialledConnection> {
     set_socket_options(&stream)?;
-    // After a partition, a new connection works sooner than TCP's next retransmission.
-    #[cfg(target_os = "linux")]
-    rustix::net::sockopt::set_tcp_user_timeout(&stream, 5_000)?;
+    detect_dead_path(&stream)?;
     let socket = stream.as_fd().try_clone_to_owned()?;
     let mut stream: BufStream<Connection> = BufStream::new(if url.is_tls {
         let tls = tls.ok_or_else(|| io::Error::other("https needs --peer-cert-file"))?;

@@ -22,8 +22,8 @@ struct Outbound {
     /// The connection's TCP statistics and its socket. This keeps the socket open, so it must be
     /// dropped with the connection.
     tcp: Option<(TcpMeter, OwnedFd)>,
-    /// Whether the other member answers probes.
-    has_receipts: bool,
+    /// Whether a callback carries the frames.
+    has_callback: bool,
 }
 
 impl Outbound {
@@ -65,25 +65,29 @@ impl LinkMeter {
         });
     }
 
-    /// A connection with this `version` of the protocol has opened on `socket`.
-    pub fn on_open(&self, now: Micros, socket: OwnedFd, version: u32) {
+    /// A connection has opened on `socket`.
+    pub fn on_open(&self, now: Micros, socket: OwnedFd) {
         let mut outbound = locked(&self.outbound);
         outbound.probes.on_open(now);
         outbound.tcp = Some((TcpMeter::new(&socket), socket));
-        outbound.has_receipts = version > 1;
+        outbound.has_callback = false;
+    }
+
+    pub fn on_callback(&self) {
+        locked(&self.outbound).has_callback = true;
     }
 
     pub fn on_closed(&self, now: Micros) {
         let mut outbound = locked(&self.outbound);
         outbound.read_kernel();
         outbound.tcp = None;
+        outbound.has_callback = false;
         outbound.probes.on_closed(now);
     }
 
     /// Whether to send a probe now. If so, its timer starts.
     pub fn begin_probe(&self, now: Micros) -> bool {
-        let mut outbound = locked(&self.outbound);
-        outbound.has_receipts && outbound.probes.begin_probe(now)
+        locked(&self.outbound).probes.begin_probe(now)
     }
 
     pub fn on_receipt(&self, now: Micros) {
@@ -112,6 +116,7 @@ impl LinkMeter {
             sent_bytes: self.sent_bytes.swap(0, Ordering::Relaxed),
             received_bytes: self.received_bytes.swap(0, Ordering::Relaxed),
             backlog_bytes: link.backlog_bytes + queue,
+            callback_us: if outbound.has_callback { link.down_us } else { 0 },
             ..link
         }
     }

@@ -207,6 +207,12 @@ fn tls_messages_are_classified_by_length() {
     let (_, expected) = imported(&[&kept()]);
     let (told, found) = imported(&[&pcap(&encrypted(&packets()), ETHERNET, false, false)]);
     assert!(told.contains("speak TLS") && told.contains("estimated"), "{told}");
+    // Small writes share a record, so no length tells how many there were.
+    for unknown in [&found["run"]["puts"], &found["run"]["batches"], &found["figures"][0]["value"]]
+    {
+        assert!(unknown.is_null(), "{unknown}");
+    }
+    assert!(found["table"].as_array().unwrap().iter().all(|row| row["per_put"].is_null()));
     let (expected, found) = (causes(&expected), causes(&found));
     let all = expected.values().sum::<u64>();
     let same = |(key, count): (&(String, String, String), &u64)| {
@@ -236,4 +242,16 @@ fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
         "{told}"
     );
     assert!(!delayed(265_000).contains("--election-timeout="));
+}
+
+#[test]
+fn the_model_does_not_replay_puts_that_tls_hides() {
+    let directory = tempfile::tempdir().unwrap();
+    let (capture, run) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
+    std::fs::write(&capture, pcap(&encrypted(&packets()), ETHERNET, false, false)).unwrap();
+    assert!(import(&capture, &run, &[]).status.success());
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_laconic"));
+    let refused = command.arg("budget").arg(&run).arg("--model").output().unwrap();
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("needs the puts"));
 }

@@ -49,8 +49,7 @@ pub fn status(error: Error) -> Status {
         | Error::PermissionNotGranted
         | Error::AuthNotEnabled
         | Error::FilesInUse
-        | Error::NotUpgraded
-        | Error::LimitsNeedUpgrade
+        | Error::BackupMayBeStale
         | Error::BadTransferee => Code::FailedPrecondition,
         Error::NotForLearner
         | Error::NoLeader
