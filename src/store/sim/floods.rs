@@ -82,10 +82,10 @@ impl Frontend {
             if !waits {
                 let cost = cost_of(put.bytes);
                 let latency = cluster.now.since(at);
-                let batch_time = cluster.node(self.host).batch_time();
+                let path = cluster.node(self.host).write_path();
                 self.gate.on_write_completed(
                     cluster.now,
-                    CompletedWrite { cost, concurrent_cost, latency, batch_time },
+                    CompletedWrite { cost, concurrent_cost, latency, path },
                 );
                 self.gate.release(cost, |put| next.push(put));
                 answered.push(put);
@@ -362,4 +362,32 @@ fn r87_a_flood_of_large_puts_delays_no_quiet_client_and_expires_no_lease() {
         front.send(&mut cluster, GREEDY_FLOW, 500_000);
     }
     write_quietly(&mut cluster, &mut front, Flow { client: 2, subflow: 0 });
+}
+
+#[test]
+fn r87_writes_that_each_fill_the_leaders_link_do_not_overlap() {
+    let (mut cluster, mut front) = follower_behind_thin_links(Micros::from_millis(60));
+    front.host = cluster.leader().unwrap();
+    for (flow, bytes) in [(Flow { client: 2, subflow: 0 }, 0), (GREEDY_FLOW, 1_400_000)] {
+        for _ in 0..8 {
+            front.send(&mut cluster, flow, bytes);
+        }
+        while !front.admitted.is_empty() {
+            assert!(bytes == 0 || front.admitted.len() == 1, "a quiet write would wait longer");
+            cluster.run_for(STEP);
+            front.take_answered(&mut cluster);
+        }
+    }
+}
+
+#[test]
+fn r87_a_distant_followers_first_large_puts_overlap() {
+    let (mut cluster, mut front) = follower_behind_thin_links(Micros::from_millis(300));
+    front.send(&mut cluster, GREEDY_FLOW, 0);
+    cluster.run_for(Micros::from_seconds(1));
+    front.take_answered(&mut cluster);
+    for _ in 0..3 {
+        front.send(&mut cluster, GREEDY_FLOW, 1_400_000);
+    }
+    assert_eq!(front.admitted.len(), 2);
 }

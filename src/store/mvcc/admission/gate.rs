@@ -24,6 +24,9 @@ pub struct AdmissionGate<T> {
     window: ConcurrencyLimit,
     /// The total cost of the admitted requests that have not finished.
     cost_in_progress: u64,
+    /// The largest cost among those requests. It is 0 again once a request of that cost has
+    /// finished.
+    largest_cost: u64,
     queue: FairQueue<WaitingRequest<T>>,
     waiting_bytes: u64,
 }
@@ -31,7 +34,13 @@ pub struct AdmissionGate<T> {
 impl<T> AdmissionGate<T> {
     /// An idle gate.
     pub fn new(window: ConcurrencyLimit) -> AdmissionGate<T> {
-        AdmissionGate { window, cost_in_progress: 0, queue: FairQueue::default(), waiting_bytes: 0 }
+        AdmissionGate {
+            window,
+            cost_in_progress: 0,
+            largest_cost: 0,
+            queue: FairQueue::default(),
+            waiting_bytes: 0,
+        }
     }
 
     /// How many requests wait.
@@ -49,7 +58,7 @@ impl<T> AdmissionGate<T> {
         assert!(cost > 0, "a request costs nothing");
         let is_admitted = self.has_capacity() && self.queue_length() == 0;
         if is_admitted {
-            self.cost_in_progress += cost;
+            self.charge(cost);
         }
         is_admitted
     }
@@ -82,26 +91,30 @@ impl<T> AdmissionGate<T> {
         self.window.on_write_completed(now, ended, waiting_cost > self.window.size());
     }
 
-    /// Adds `cost` to an admitted request that has turned out to be more expensive than estimated.
-    pub const fn charge(&mut self, cost: u64) {
+    /// Counts a request of this `cost` as in progress, even if there is no room for it.
+    pub fn charge(&mut self, cost: u64) {
         self.cost_in_progress += cost;
+        self.largest_cost = self.largest_cost.max(cost);
     }
 
     /// Frees the `cost` of a finished request, and calls `admit` for each waiting request that now
     /// fits.
     pub fn release(&mut self, cost: u64, mut admit: impl FnMut(T)) {
         self.cost_in_progress -= cost;
+        if cost == self.largest_cost {
+            self.largest_cost = 0;
+        }
         while self.has_capacity()
             && let Some(WaitingRequest { cost, bytes, request }) = self.queue.pop()
         {
-            self.cost_in_progress += cost;
+            self.charge(cost);
             self.waiting_bytes -= bytes;
             admit(request);
         }
     }
 
-    const fn has_capacity(&self) -> bool {
-        self.cost_in_progress < self.window.size()
+    fn has_capacity(&self) -> bool {
+        self.cost_in_progress < self.window.size_beside(self.largest_cost)
     }
 
     fn is_overfull(&self) -> bool {

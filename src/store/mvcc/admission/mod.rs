@@ -8,6 +8,7 @@
 mod cost;
 mod gate;
 mod own_latency;
+mod period;
 mod queue;
 mod rates;
 mod window;
@@ -18,4 +19,4 @@ pub use cost::{
 pub use gate::{AdmissionGate, MAX_WAITING, MAX_WAITING_BYTES};
 pub use queue::{FairQueue, Flow, QueuePosition};
 pub use rates::RateLimiter;
-pub use window::{CompletedWrite, ConcurrencyLimit};
+pub use window::{CompletedWrite, ConcurrencyLimit, WritePath};

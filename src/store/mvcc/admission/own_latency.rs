@@ -12,6 +12,11 @@ pub struct OwnLatencies([Micros; u64::BITS as usize]);
 impl OwnLatencies {
     pub const UNKNOWN: OwnLatencies = OwnLatencies([Micros::NEVER; u64::BITS as usize]);
 
+    /// The own latency of the smallest writes, or [`Micros::NEVER`] if there was none.
+    pub const fn of_small_writes(&self) -> Micros {
+        self.0[0]
+    }
+
     /// Learns from `write`, and returns the own latency of such a write.
     ///
     /// At one extreme the write has waited for no other. At the other extreme it has waited for all

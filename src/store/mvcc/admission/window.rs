@@ -3,6 +3,7 @@
 use laconic_raft::Micros;
 
 use super::own_latency::OwnLatencies;
+use super::period::{Period, RESIZE_PERIOD};
 
 /// The smallest window is large enough for a cluster whose quickest request takes at most this
 /// long.
@@ -14,6 +15,8 @@ const MAX_BACKLOG_TIME: Micros = Micros::from_millis(400);
 /// progress, for its own, and at times for the closing of a segment. So the backlog may last this
 /// many fsyncs.
 const MAX_BACKLOG_SYNCS: u64 = 3;
+/// A path is long if even its quickest write takes this time.
+const LONG_PATH: Micros = Micros::from_millis(50);
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
 const MAX_WRITES: u64 = 4_096;
@@ -21,8 +24,6 @@ const MAX_WRITES: u64 = 4_096;
 /// write. This much is about the 7 MB that can be in flight to a follower (rule R52). More would
 /// only wait at the leader for a further fsync, and delay every client with a light load.
 const MAX_EXCESS_COST: u64 = 1_200;
-/// The window's size is recomputed at this interval.
-const RESIZE_PERIOD: Micros = Micros::from_millis(100);
 /// With the smallest window, a request is assumed to take at most this many times its latency
 /// without load. Any further delay shows that the disk or the network has become slower.
 const MAX_SLOWDOWN: u64 = 4;
@@ -36,62 +37,17 @@ pub struct CompletedWrite {
     pub concurrent_cost: u64,
     /// The write's time since its admission.
     pub latency: Micros,
-    /// How long a batch can now wait for more writes, plus the usual time of its sync.
+    /// What the node knows of the write's path.
+    pub path: WritePath,
+}
+
+/// The path that a member's writes now take.
+#[derive(Clone, Copy, Debug)]
+pub struct WritePath {
+    /// How long a batch can wait for more writes, plus the usual time of its sync.
     pub batch_time: Micros,
-}
-
-/// The writes that have finished since the window's size was last computed.
-#[derive(Debug)]
-struct Period {
-    began: Micros,
-    min_latency: Micros,
-    cost: u64,
-    /// The part of `cost` that exceeds the cost of small writes.
-    excess_cost: u64,
-    /// The sum of each write's cost times its own latency.
-    weighted_own_latency: u64,
-    /// For how long a write was in progress. Idle time says nothing about the cluster's capacity.
-    busy_time: Micros,
-    last_completed_at: Micros,
-}
-
-impl Period {
-    const fn starting_at(began: Micros) -> Period {
-        Period {
-            began,
-            min_latency: Micros::NEVER,
-            cost: 0,
-            excess_cost: 0,
-            weighted_own_latency: 0,
-            busy_time: Micros(0),
-            last_completed_at: began,
-        }
-    }
-
-    fn add(&mut self, now: Micros, write: CompletedWrite, own_latency: Micros) {
-        self.min_latency = self.min_latency.min(write.latency);
-        self.cost += write.cost;
-        self.excess_cost += write.cost - 1;
-        self.weighted_own_latency += write.cost * own_latency.0;
-        self.busy_time += write.latency.min(now.since(self.last_completed_at));
-        self.last_completed_at = now;
-    }
-
-    /// Whether the period is long enough. Writes finish in batches, so the throughput must be
-    /// measured over at least one write's latency.
-    fn has_ended(&self, now: Micros) -> bool {
-        now.since(self.began) >= RESIZE_PERIOD.max(self.min_latency)
-    }
-
-    /// The own latency of the writes that have made up most of the cost.
-    const fn own_latency(&self) -> Micros {
-        Micros(self.weighted_own_latency / self.cost)
-    }
-
-    /// The cost that the cluster finishes in `time`, at this period's throughput.
-    fn cost_in(&self, time: Micros) -> u64 {
-        self.cost * time.0 / self.busy_time.0.max(1)
-    }
+    /// How many links a write crosses in turn: one from the leader, and two from a follower.
+    pub links: u64,
 }
 
 /// An adaptive limit on the total cost of the requests in progress. The limit keeps the CPUs busy,
@@ -107,9 +63,11 @@ pub struct ConcurrencyLimit {
     max: u64,
     max_excess_cost: u64,
     size: u64,
+    /// Whether writes cross several links, and those are long.
+    has_long_pipeline: bool,
     period: Period,
     own_latencies: OwnLatencies,
-    /// How long a write takes when it waits behind no other, and its [`CompletedWrite::batch_time`]
+    /// How long a write takes when it waits behind no other, and its [`WritePath::batch_time`]
     /// then.
     base_latency: Micros,
     batch_time: Micros,
@@ -126,6 +84,7 @@ impl ConcurrencyLimit {
             max,
             max_excess_cost: max,
             size: min,
+            has_long_pipeline: false,
             period: Period::starting_at(Micros(0)),
             own_latencies: OwnLatencies::UNKNOWN,
             base_latency: Micros(0),
@@ -153,6 +112,13 @@ impl ConcurrencyLimit {
         self.size
     }
 
+    /// The window's size while a write of the cost `largest` is in progress. One large write can
+    /// fill the window, but only one link at a time. So on a long path the next write may follow it
+    /// at once, because the first one's result would adapt the window only seconds later.
+    pub fn size_beside(&self, largest: u64) -> u64 {
+        if self.has_long_pipeline { self.size.max(self.min + largest) } else { self.size }
+    }
+
     /// Adapts the window to a write that has finished at `now`. `is_flooded` is set if more writes
     /// wait than the window can hold.
     pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite, is_flooded: bool) {
@@ -161,7 +127,8 @@ impl ConcurrencyLimit {
         if !self.period.has_ended(now) {
             return;
         }
-        self.update_estimates(ended.batch_time, is_flooded);
+        self.update_estimates(ended.path.batch_time, is_flooded);
+        self.has_long_pipeline = ended.path.links > 1 && self.base_latency >= LONG_PATH;
 
         // The window size at which the excess cost of large writes reaches `max_excess_cost`, if
         // future writes resemble those of this period.
@@ -171,7 +138,8 @@ impl ConcurrencyLimit {
         // At most double the size per period, so that a single stall cannot cause a whole overload
         // to be admitted. One write can be larger than the whole window.
         let doubled = 2 * self.size.max(ended.cost);
-        let wanted = self.size_for_latency().min(self.max_backlog());
+        let wanted =
+            self.size_for_latency().min(self.max_backlog().max(self.size_for_overlap(ended.path)));
         self.size = wanted.min(for_excess_cost).min(doubled).clamp(self.min, self.max);
         self.period = Period::starting_at(now);
     }
@@ -189,15 +157,27 @@ impl ConcurrencyLimit {
         self.min.saturating_mul(path + self.time_for_syncs().0) / MAX_BASE_LATENCY.0
     }
 
+    /// The size at which slow writes overlap. A large write on a long link can take longer than
+    /// `MAX_BACKLOG_TIME` by itself, and then that limit alone would never admit a second write.
+    fn size_for_overlap(&self, path: WritePath) -> u64 {
+        let own_latency = self.period.own_latency();
+        let growth = Micros(own_latency.0 / 2).min(MAX_BACKLOG_TIME);
+        let wanted = self.period.cost_in(own_latency + growth);
+
+        // Writes cannot overlap in the time for which their bytes occupy a link. So admit only as
+        // many as wait at most `MAX_BACKLOG_TIME` for each other.
+        let time_on_link = own_latency.since(self.own_latencies.of_small_writes()).0 / path.links;
+        let Some(writes) = (own_latency + MAX_BACKLOG_TIME).0.checked_div(time_on_link) else {
+            return wanted;
+        };
+        wanted.min(writes * self.period.usual_cost())
+    }
+
     /// The most cost that may be in progress, so that a quiet client's write is not delayed for
     /// long.
     fn max_backlog(&self) -> u64 {
-        // A large write on a long link can take longer than `MAX_BACKLOG_TIME` by itself. The
-        // backlog must last longer than one write, or a second write would never join the first.
-        let own_latency = self.period.own_latency();
-        let for_overlap = own_latency + Micros(own_latency.0 / 2).min(MAX_BACKLOG_TIME);
         let for_syncs = self.time_for_syncs();
-        let backlog = self.period.cost_in(MAX_BACKLOG_TIME.max(for_syncs).max(for_overlap));
+        let backlog = self.period.cost_in(MAX_BACKLOG_TIME.max(for_syncs));
         if self.period.min_latency > for_syncs {
             return backlog;
         }

@@ -6,6 +6,7 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
 use super::action::Action;
+use crate::admission::WritePath;
 use crate::control::{BatchRate, Budget, BudgetController, GoalBounds};
 use crate::frame::{DiskCounters, Frame};
 
@@ -18,9 +19,12 @@ impl Node {
             .filter(|_| !self.settings.goals.budget.is_empty())
     }
 
-    /// How long a batch can wait for more writes, plus this member's usual fsync time.
-    pub fn batch_time(&self) -> Micros {
-        self.longest_wait(Micros(0)) + self.timers.sync_time()
+    /// The path that this member's writes now take.
+    pub fn write_path(&self) -> WritePath {
+        WritePath {
+            batch_time: self.longest_wait(Micros(0)) + self.timers.sync_time(),
+            links: if self.raft.is_leader() { 1 } else { 2 },
+        }
     }
 
     /// Creates the budget controller for a newly elected leader. `None` if no write may be delayed.

@@ -501,7 +501,7 @@ impl Driver {
             }
             Action::Apply(job) => self.apply(job),
             Action::ReplyToWrite(id, result, timeline) => {
-                self.waiting_clients.on_written(id, result, timeline, self.node.batch_time());
+                self.waiting_clients.on_written(id, result, timeline, self.node.write_path());
             }
             Action::ReplyToRead(id, result, timeline) => {
                 self.waiting_clients.on_read(id, result, timeline)

@@ -1,11 +1,11 @@
 //! The clients that wait for the node's answers.
 
 use laconic_mvcc::Error;
+use laconic_mvcc::admission::WritePath;
 use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::RequestTimeline;
 use laconic_mvcc::node::RequestId;
 use laconic_mvcc::state::Outcome;
-use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -16,15 +16,15 @@ use crate::telemetry::metrics::SERIES;
 
 /// The node's answer to one client.
 enum Answer {
-    Write(Waiter<Outcome>, Result<Outcome, Error>, RequestTimeline, Micros),
+    Write(Waiter<Outcome>, Result<Outcome, Error>, RequestTimeline, WritePath),
     Read(Waiter<ReadResult>, Result<ReadResult, Error>, RequestTimeline),
 }
 
 impl Answer {
     fn deliver(self) {
         match self {
-            Answer::Write(waiter, result, timeline, batch_time) => {
-                waiter.answer_write(result, timeline, batch_time)
+            Answer::Write(waiter, result, timeline, path) => {
+                waiter.answer_write(result, timeline, path)
             }
             Answer::Read(waiter, result, timeline) => waiter.answer_read(result, timeline),
         }
@@ -94,7 +94,7 @@ impl WaitingClients {
         id: RequestId,
         result: Result<Outcome, Error>,
         timeline: RequestTimeline,
-        batch_time: Micros,
+        path: WritePath,
     ) {
         let is_overloaded = matches!(result, Err(Error::Timeout | Error::TooManyRequests));
         if is_overloaded || self.is_abandoned(id) {
@@ -102,7 +102,7 @@ impl WaitingClients {
         }
         // The node's own writes have no client.
         if let Some(waiter) = self.writes.remove(&id) {
-            self.answer(waiter.is_client(), Answer::Write(waiter, result, timeline, batch_time));
+            self.answer(waiter.is_client(), Answer::Write(waiter, result, timeline, path));
         }
     }
 

@@ -6,6 +6,7 @@ use laconic_common::Failure;
 use laconic_history::counts::Observation;
 use laconic_instruments::metrics::MetricsHandle;
 use laconic_mvcc::Error;
+use laconic_mvcc::admission::WritePath;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::frame::{Frame, Query, ReadResult};
 use laconic_mvcc::measure::RequestTimeline;
@@ -75,19 +76,19 @@ impl<T> Waiter<T> {
         self.reply.is_closed()
     }
 
-    /// Sends the result of a write. The admission gate needs the node's `batch_time` to size its
+    /// Sends the result of a write. The admission gate needs the write's `path` to size its
     /// window.
     pub fn answer_write(
         self,
         result: Result<T, Error>,
         timeline: RequestTimeline,
-        batch_time: Micros,
+        path: WritePath,
     ) {
         if let Some(account) = self.billed_to.into_account() {
             account.served().add_write(timeline);
         }
         if let Some(ticket) = self.ticket.filter(|_| result.is_ok()) {
-            ticket.finish(batch_time);
+            ticket.finish(path);
         }
         self.reply.send(result);
     }

@@ -7,7 +7,9 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{self, CompletedWrite, ConcurrencyLimit, Flow, QueuePosition};
+use laconic_mvcc::admission::{
+    self, CompletedWrite, ConcurrencyLimit, Flow, QueuePosition, WritePath,
+};
 use laconic_raft::Micros;
 use tokio::sync::oneshot;
 
@@ -127,8 +129,8 @@ impl AdmissionTicket {
     }
 
     /// Reports that the request's write has succeeded. The gate adapts its concurrency limit to the
-    /// write's latency and the node's `batch_time`.
-    pub fn finish(mut self, batch_time: Micros) {
+    /// write's latency and its `path`.
+    pub fn finish(mut self, path: WritePath) {
         let TicketState::Admitted { at, concurrent_cost } =
             std::mem::replace(&mut self.state, TicketState::Ended)
         else {
@@ -140,7 +142,7 @@ impl AdmissionTicket {
         let mut state = locked(&self.gate.0);
         state.on_write_completed(
             micros(now - *CLOCK_ORIGIN),
-            CompletedWrite { cost: self.cost, concurrent_cost, latency: took, batch_time },
+            CompletedWrite { cost: self.cost, concurrent_cost, latency: took, path },
         );
         state.release(self.cost, wake);
     }

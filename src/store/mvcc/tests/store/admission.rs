@@ -1,6 +1,6 @@
 //! The order in which waiting requests are admitted.
 
-use laconic_mvcc::admission::{CompletedWrite, ConcurrencyLimit, FairQueue, Flow};
+use laconic_mvcc::admission::{CompletedWrite, ConcurrencyLimit, FairQueue, Flow, WritePath};
 use laconic_raft::Micros;
 
 const GREEDY: Flow = Flow { client: 1, subflow: 0 };
@@ -48,11 +48,16 @@ fn r87_clients_get_equal_shares_whatever_their_sizes_and_connections() {
     assert!(shares(&flows)[20].abs_diff(5_000) <= 20);
 }
 
+/// The path from a follower.
+const fn path(batch_time: Micros) -> WritePath {
+    WritePath { batch_time, links: 2 }
+}
+
 /// A write of this `cost` that took this many `millis` in the full `window`, on a disk whose syncs
 /// take no time.
 fn write(window: &ConcurrencyLimit, cost: u64, millis: u64) -> CompletedWrite {
     let latency = Micros::from_millis(millis);
-    CompletedWrite { cost, concurrent_cost: window.size(), latency, batch_time: Micros(0) }
+    CompletedWrite { cost, concurrent_cost: window.size(), latency, path: path(Micros(0)) }
 }
 
 #[test]
@@ -88,7 +93,7 @@ fn r87_a_window_grows_on_a_disk_whose_syncs_are_longer_than_the_usual_backlog() 
     let sync = Micros::from_millis(300);
     // Each sync carries half of the window, however large that is.
     for round in 1..=100 {
-        let ended = CompletedWrite { batch_time: sync, ..write(&window, window.size() / 2, 600) };
+        let ended = CompletedWrite { path: path(sync), ..write(&window, window.size() / 2, 600) };
         window.on_write_completed(Micros(round * sync.0), ended, true);
     }
     assert_eq!(window.size(), 4_000);
@@ -102,7 +107,7 @@ fn r87_a_window_admits_no_more_bytes_than_a_follower_can_take() {
         let mut window = ConcurrencyLimit::for_writes(2);
         for round in 1..=100 {
             for _ in 0..window.size().div_ceil(2 * cost) {
-                let ended = CompletedWrite { batch_time: sync, ..write(&window, cost, 600) };
+                let ended = CompletedWrite { path: path(sync), ..write(&window, cost, 600) };
                 window.on_write_completed(Micros(round * sync.0), ended, true);
             }
         }
@@ -143,7 +148,10 @@ fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
             let batch_time = Micros::from_millis(delay_millis + took / 8);
             window.on_write_completed(
                 now,
-                CompletedWrite { batch_time, ..write(&window, 16, delay_millis + took) },
+                CompletedWrite {
+                    path: path(batch_time),
+                    ..write(&window, 16, delay_millis + took)
+                },
                 true,
             );
         }
@@ -164,7 +172,7 @@ fn r87_a_window_lets_writes_overlap_that_each_take_longer_than_the_usual_backlog
             let latency = Micros::from_millis(own_millis.max(in_progress * link_millis));
             now += Micros(latency.0 / in_progress);
             let concurrent_cost = in_progress * cost;
-            let ended = CompletedWrite { cost, concurrent_cost, latency, batch_time: Micros(0) };
+            let ended = CompletedWrite { cost, concurrent_cost, latency, path: path(Micros(0)) };
             window.on_write_completed(now, ended, true);
         }
         assert_eq!(window.size().div_ceil(cost), writes);
