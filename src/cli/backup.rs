@@ -25,7 +25,7 @@ pub struct BackupArguments {
     /// How many backups stay
     #[arg(long, value_name = "N", default_value = "8")]
     keep: NonZeroUsize,
-    /// If no endpoint has a quorum, back up the first that answers; it may lack the latest writes
+    /// If no endpoint has a quorum, back up the newest member anyway; it may lack the latest writes
     #[arg(long)]
     allow_stale: bool,
     /// Use the URL and the certificates of the member that runs as this process; 0 means none

@@ -40,6 +40,10 @@ def test_r57_a_member_that_is_cut_off_gives_a_backup_only_on_purpose(lab: Lab) -
     assert "may lack" not in back_up(lonely, others[0], flags=["--allow-stale"])
     assert revisions(lab) == [early, late]
 
+    # Of two survivors, the newer one is saved.
+    stop(others[1])
+    assert f"revision {late}," in back_up(lonely, others[0], flags=["--allow-stale"])
+
 
 def test_r57_an_election_only_delays_a_backup(lab: Lab) -> None:
     leader, member, _ = lab.cluster()

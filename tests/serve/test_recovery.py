@@ -7,7 +7,7 @@ import stat
 import pytest
 
 from disks import PAGE, zero
-from members import Lab, Member, assert_same_keys, found, initial_cluster, run, stop, until
+from members import LACONIC, Lab, Member, assert_same_keys, found, initial_cluster, run, stop, until
 from rpc import ALL, Watch
 from snapshots import save_stale
 
@@ -55,6 +55,8 @@ def test_r57_a_plain_restore_makes_a_watcher_list_again(lab: Lab) -> None:
     assert members[0].client.put(b"new") == saved + 10**9 + 1
     for member in members:
         assert Watch(member.client, start_revision=seen + 1, **ALL).next().compact_revision > seen
+    verify = LACONIC, "move", "verify", restore.removeprefix("--restore=")
+    assert "has the snapshot" in run(*verify, f"--endpoints={members[0].url}")
     assert_same_keys(members)
 
 

@@ -1,5 +1,6 @@
 //! Saves checked backups, and keeps the latest in a directory.
 
+use std::cmp::Reverse;
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::num::NonZeroUsize;
@@ -84,12 +85,13 @@ pub fn rotate(
     }
     fs::create_dir(&unfinished).map_err(failed)?;
     let earlier = backups_in(directory).map_err(failed)?;
-    let mut download =
-        |freshness| download_from_any(&mut clients, &unfinished, &earlier, freshness);
     // A stale backup is only the last resort, because another endpoint may have a quorum.
-    let ((file, state), caveat) = match download(Freshness::Current) {
-        Err(_) if freshness == Freshness::MayBeStale => (download(freshness)?, STALE_CAVEAT),
-        current => (current?, ""),
+    let current = download_from_any(&mut clients, &unfinished, &earlier, Freshness::Current);
+    let ((file, state), caveat) = if current.is_err() && freshness == Freshness::MayBeStale {
+        let mut clients = newest_first(clients);
+        (download_from_any(&mut clients, &unfinished, &earlier, freshness)?, STALE_CAVEAT)
+    } else {
+        (current?, "")
     };
 
     let new = BackupName::now(state.keys.revision());
@@ -97,6 +99,17 @@ pub fn rotate(
     fs::remove_dir(&unfinished).map_err(failed)?;
     let saved = format!("{}: {}{caveat}\n", new.path_in(directory).display(), describe(&state));
     Ok(saved + &delete_old(directory, &new, kept).map_err(failed)?)
+}
+
+/// Sorts `clients` by the revisions of their members. Those that do not answer come last.
+fn newest_first(clients: Vec<Client>) -> Vec<Client> {
+    let with_revision = |mut client: Client| {
+        let header = status(&mut client).ok().and_then(|status| status.header);
+        (header.map(|header| header.revision), client)
+    };
+    let mut clients = Vec::from_iter(clients.into_iter().map(with_revision));
+    clients.sort_by_key(|(revision, _)| Reverse(*revision));
+    clients.into_iter().map(|(_, client)| client).collect()
 }
 
 /// Downloads a backup into `directory` from the first of the `clients` that can give one. The disk

@@ -56,10 +56,12 @@ fn of_keys(saved: &State, running: &State) -> Option<String> {
     if current < revision || (current > revision && running.alarms.is_closed()) {
         return Some(format!("it is at revision {current}, and the snapshot at {revision}"));
     }
-    if running.keys.compacted() > revision {
+    // A restore compacts the snapshot's revision, but its first revision has the same keys.
+    let readable = revision.max(running.keys.compacted());
+    let keys = differing_keys(&digests(&saved.keys, revision), &digests(&running.keys, readable));
+    if readable > revision && !keys.is_empty() {
         return Some(format!("it has compacted revision {revision}, so no key can be compared"));
     }
-    let keys = differing_keys(&digests(&saved.keys, revision), &digests(&running.keys, revision));
     summary("keys", keys.into_iter().map(printable))
 }
 
