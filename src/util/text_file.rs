@@ -29,17 +29,30 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 
 /// Like [`read`], for a file of at most `max_mb` MB. Some devices have no end, so they get less.
 pub fn read_up_to(path: impl AsRef<Path>, max_mb: u64) -> io::Result<String> {
+    let mut text = Vec::new();
+    decoded(&bytes_up_to(path.as_ref(), max_mb)?[..]).read_to_end(&mut text)?;
+    String::from_utf8(text).map_err(|it| io::Error::new(ErrorKind::InvalidData, not_utf_8(&it)))
+}
+
+/// Like [`read`], for a file that may be binary, such as a certificate.
+pub fn read_bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    bytes_up_to(path.as_ref(), MAX_MB)
+}
+
+fn bytes_up_to(path: &Path, max_mb: u64) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;
     let max_mb = if metadata.is_file() { max_mb } else { max_mb.min(64) };
-    let (most, mut bytes) = (max_mb << 20, Vec::new());
-    if metadata.len() > most || file.take(most + 1).read_to_end(&mut bytes)? as u64 > most {
+    let most = max_mb << 20;
+    let mut bytes = Vec::new();
+    if metadata.len() <= most {
+        file.take(most + 1).read_to_end(&mut bytes)?;
+    }
+    if metadata.len().max(bytes.len() as u64) > most {
         let words = format!("more than {max_mb} MB, the limit for such a file");
         return Err(io::Error::new(ErrorKind::FileTooLarge, words));
     }
-    let mut text = Vec::new();
-    decoded(&bytes[..]).read_to_end(&mut text)?;
-    String::from_utf8(text).map_err(|it| io::Error::new(ErrorKind::InvalidData, not_utf_8(&it)))
+    Ok(bytes)
 }
 
 /// An error with the line of the first invalid byte, and that byte's meaning in Windows-1252.

@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use laconic_model::limits::Limits;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::{Membership, Observable, Record, Sink};
+use laconic_util::text_file::printable;
 
 use super::exposition::{Format, Series, escaped, samples};
 use super::family::{FAMILIES, Family, FamilyKind};
@@ -57,7 +58,7 @@ impl OpenMetrics {
     /// [`OpenMetrics::join`]. The series have the labels `job` and `cluster`, as if a Prometheus
     /// had scraped them.
     pub fn new(cluster: &str, limits: Limits) -> OpenMetrics {
-        let target = format!("job=\"laconic\",cluster=\"{}\"", escaped(cluster));
+        let target = format!("job=\"laconic\",cluster=\"{}\"", escaped(&printable(cluster)));
         OpenMetrics {
             target,
             limits,

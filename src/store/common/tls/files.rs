@@ -46,7 +46,7 @@ pub fn advice(error: &Error) -> Option<String> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| Failure::input(path.display(), error))
+    laconic_util::text_file::read_bytes(path).map_err(|error| Failure::input(path.display(), error))
 }
 
 /// The private key in a PEM file.

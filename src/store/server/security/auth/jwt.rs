@@ -41,7 +41,7 @@ pub struct Jwt {
 
 fn shared(algorithm: hmac::Algorithm, path: Option<&str>) -> Result<Keys, String> {
     let path = path.ok_or("this sign-method needs priv-key")?;
-    match std::fs::read(path) {
+    match laconic_util::text_file::read_bytes(path) {
         Ok(secret) if secret.is_empty() => Err(format!("{path} is empty")),
         Ok(secret) => Ok(Keys::Shared(hmac::Key::new(algorithm, &secret))),
         Err(error) => Err(format!("{path}: {error}")),
@@ -50,7 +50,8 @@ fn shared(algorithm: hmac::Algorithm, path: Option<&str>) -> Result<Keys, String
 
 /// The key in a PEM file with a public key or a certificate.
 fn public_key(path: &str) -> Result<Vec<u8>, String> {
-    let text = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
+    let text =
+        laconic_util::text_file::read_bytes(path).map_err(|error| format!("{path}: {error}"))?;
     let info = SubjectPublicKeyInfoDer::from_pem_slice(&text).ok().map(|info| info.to_vec());
     let info = info.or_else(|| der::key_info(&CertificateDer::from_pem_slice(&text).ok()?));
     let key = info.and_then(|info| der::bare_key(&info));
