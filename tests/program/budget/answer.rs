@@ -74,7 +74,7 @@ fn slow_advice_says_what_it_cannot_repair() {
     case.workdir.run("budget run -o page.html --seeds 2");
     let page = case.read("page.html");
     assert!(page.contains("the run still fails: too few"));
-    assert!(!page.contains("no setting helps at a low price"));
+    assert!(page.contains("no setting repairs that") && !page.contains("no setting helps"));
     assert!(page.contains("Election timeout: every value fails") && !page.contains("now, advised"));
 
     let case = Case::new("idle.json --set lifetime=5 --set budget.leaderless_us=1");

@@ -56,6 +56,10 @@ pub fn first_screen(report: &BudgetReport, judge: &Judge, advice: &Advice) -> Fi
 /// What the advice does for a run in trouble, as a clause.
 fn remedy(judge: &Judge, advice: &Advice) -> String {
     let Some(choice) = &advice.recommended else {
+        let may_repair = advice.second_choice.as_ref().is_some_and(|choice| choice.repairs);
+        if advice.unsolved.is_some() && !may_repair {
+            return "no setting repairs that".to_owned();
+        }
         return "no setting helps at a low price".to_owned();
     };
     if advice.unsolved.is_some() {
