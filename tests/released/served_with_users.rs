@@ -143,7 +143,7 @@ fn restore(commit: &str) {
     let directory = tempfile::tempdir().unwrap();
     let backup = directory.path().join("backup");
     fs::write(&backup, unpacked(&of(commit, "served/backup/backup.gz"))).unwrap();
-    let flags = ["--restore", backup.to_str().unwrap()];
+    let flags = ["--restore", backup.to_str().unwrap(), "--bump-revision=0"];
     let mut member = Member::start(directory.path(), "m1", &free_address(), &flags);
     check_and_continue(&mut member, commit, "backup");
 }
