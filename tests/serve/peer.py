@@ -29,4 +29,5 @@ def refusal(member: Member, version: int = 5) -> str:
         with connection.makefile("rb") as answer:
             (length,) = struct.unpack(">I", answer.read(4))
             fields = UnknownFieldSet(Empty.FromString(answer.read(length)))
-    return "".join(one.data.decode() for one in fields if one.field_number == 1)
+    first = fields[0]
+    return str(first.data.decode()) if first.field_number == 1 else ""
