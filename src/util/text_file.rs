@@ -18,13 +18,21 @@ const MAX_MB: u64 = 8;
 /// The largest file that Laconic saves and reads whole, such as `run.json` or a journal, in MB.
 pub const MAX_SAVED_MB: u64 = 512;
 
+/// Why a file that should be text is not read.
+pub const HAS_ZERO_BYTES: &str =
+    "it has zero bytes, so it is no text, or UTF-16 without a byte-order mark";
+
 /// The text in the file `path`, without a byte-order mark. UTF-16, which some editors call Unicode,
 /// is read as well.
 ///
 /// # Errors
 /// If it cannot be read, is in another encoding, or is larger than a file that people write.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
-    read_up_to(path, MAX_MB)
+    let text = read_up_to(path, MAX_MB)?;
+    if text.contains('\0') {
+        return Err(io::Error::new(ErrorKind::InvalidData, HAS_ZERO_BYTES));
+    }
+    Ok(text)
 }
 
 /// Like [`read`], for a file of at most `max_mb` MB. Some devices have no end, so they get less.
@@ -110,6 +118,7 @@ mod tests {
             let utf_16 = Vec::from_iter(format!("\u{feff}{text}").encode_utf16().flat_map(order));
             assert_eq!(told(&utf_16).as_deref(), Ok(text));
         }
+        assert_eq!(told(b"{\0}\0"), Err(HAS_ZERO_BYTES.to_owned()));
         let latin = told(b"linger_us = 1\n# f\xfcr\n").unwrap_err();
         assert!(latin.starts_with("line 2: ") && latin.contains("Windows-1252 ('ü'"), "{latin}");
         assert!(told(b"\x93a\x94").unwrap_err().starts_with("line 1: "));

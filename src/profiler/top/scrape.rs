@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -104,13 +105,23 @@ fn get(target: &Target, path: &str) -> Result<String, String> {
     let host = &target.address;
     let has_port = host.contains(':') && !host.ends_with(']');
     let address = if has_port { host } else { &format!("{host}:80") };
-    let fetch = async {
-        let stream = TcpStream::connect(address).await.map_err(|error| reason(&error))?;
-        http_client::get(stream, host, path).await.map_err(|cause| cause.to_string())
-    };
     let runtime = Builder::new_current_thread().enable_all().build().map_err(|it| reason(&it))?;
-    let page = runtime.block_on(async { timeout(PATIENCE, fetch).await });
-    page.map_err(|_| format!("no answer within {} ms", PATIENCE.as_millis()))?
+
+    // Each address gets the whole time, because a name's first one may be silent, as with broken
+    // IPv6.
+    let mut page = Err("the name has no address".to_owned());
+    for address in address.to_socket_addrs().map_err(|error| reason(&error))? {
+        let fetch = async {
+            let stream = TcpStream::connect(address).await.map_err(|error| reason(&error))?;
+            http_client::get(stream, host, path).await.map_err(|cause| cause.to_string())
+        };
+        let fetched = runtime.block_on(async { timeout(PATIENCE, fetch).await });
+        page = fetched.unwrap_or(Err(format!("no answer within {} ms", PATIENCE.as_millis())));
+        if page.is_ok() {
+            break;
+        }
+    }
+    page
 }
 
 /// A short reason for the failure, to show beside the replica's name.

@@ -9,7 +9,7 @@ use flate2::read::MultiGzDecoder;
 use laconic_common::unpacking::is_added_by_macos;
 use laconic_mvcc::etcd_file::is_database;
 use laconic_util::packing::Packing;
-use laconic_util::text_file::{Stream, decoded, open_text, printable};
+use laconic_util::text_file::{HAS_ZERO_BYTES, Stream, decoded, open_text, printable};
 use zip::ZipArchive;
 
 /// The most layers of gzip, tar and zip around a text, besides the gzip of the file itself.
@@ -61,6 +61,11 @@ pub fn is_zip_of_logs(path: &Path) -> bool {
         let start = entry.and_then(|mut entry| start_of(&mut entry).ok());
         start.is_some_and(|start| !start.is_empty() && !is_database(&start))
     })
+}
+
+fn is_named_like_a_log(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.contains(".log") && !is_added_by_macos(name.as_bytes())
 }
 
 fn temporary_copy(content: &mut dyn Read) -> io::Result<File> {
@@ -155,6 +160,7 @@ impl Search<'_> {
         let is_named_by_user = path == self.root_path;
         // A log can begin with zeros after it was truncated.
         let is_binary = start.iter().skip_while(|byte| **byte == 0).any(|byte| *byte == 0);
+        let is_skipped = is_binary && !is_named_by_user;
 
         match Packing::of(&start) {
             Some(Packing::Gzip) => self.unpack(path, &mut MultiGzDecoder::new(all), layers),
@@ -165,7 +171,11 @@ impl Search<'_> {
                 let unpack = if layers > 0 { "unpack it and " } else { "" };
                 Err(io::Error::other(format!("it is a snapshot, so {unpack}give its own path")))
             }
-            None if is_binary && !is_named_by_user => Ok(()),
+            // A diagnosis must not lack one member's log silently.
+            None if is_skipped && is_named_like_a_log(path) => {
+                Err(io::Error::other(HAS_ZERO_BYTES))
+            }
+            None if is_skipped => Ok(()),
             None => {
                 (self.visit)(TextFile { path, is_named_by_user, content: &mut BufReader::new(all) })
             }

@@ -253,3 +253,18 @@ fn a_long_log_in_any_order_gets_coarser_and_keeps_its_counts() {
     assert!(slices.len() <= 2_000 && Evidence::decode(&evidence.encode()[..]).is_ok());
     assert_eq!(evidence.etcd.unwrap().remarks.iter().map(|it| it.count).sum::<u64>(), 33_000);
 }
+
+#[test]
+fn a_log_that_is_no_text_is_named() {
+    let directory = tempfile::tempdir().unwrap();
+    let utf_16 = Vec::from_iter(slow_sync(0).encode_utf16().flat_map(u16::to_le_bytes));
+    fs::write(directory.path().join("one.log"), ready(9)).unwrap();
+    for name in ["two.log", "._one.log", "program"] {
+        fs::write(directory.path().join(name), &utf_16).unwrap();
+    }
+
+    let mut evidence = Evidence::default();
+    add_logs(&mut evidence, vec![LogSource::Directory(directory.path().into())]).unwrap();
+    let [problem] = &evidence.problems[..] else { panic!("{:?}", evidence.problems) };
+    assert!(problem.contains("two.log") && problem.contains("byte-order mark"), "{problem}");
+}
