@@ -13,8 +13,8 @@ import pytest
 
 from disks import PAGE, used_bytes
 from load import balanced
-from members import Lab, Member, assert_same_keys, leader_first, run, stop, until
-from rpc import PATIENCE, fails, put
+from members import LACONIC, Lab, Member, assert_same_keys, leader_first, run, stop, until
+from rpc import put
 
 KINDS = [
     "newest segment",
@@ -237,8 +237,9 @@ def test_r67_entry_without_a_copy_stops_the_cluster_until_it_is_given_up(lab: La
     members[0].process.wait_for("If no copy is left, use --force-new-cluster")
     assert not any(member.client.call("Status").leader for member in members)
     stop(*members[1:])
-    with fails("UNAVAILABLE", "no leader"):
-        list(members[0].client.method("Snapshot")(iter([{}]), PATIENCE))
+    # A damaged log gives not even a stale backup.
+    backup = LACONIC, "backup", lab.directory / "backups", f"--endpoints={members[0].url}"
+    assert "no leader" in run(*backup, "--allow-stale", status=4)
     stop(members[0])
     members[0].start("--force-new-cluster")
     assert_filled(members[0], 4)
