@@ -32,8 +32,6 @@ const STANDING_BACKLOG_SHARE: f64 = 2.0 / 3.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
-    /// Only one of the two members can connect, and it calls the other back (rule R95).
-    OnlyCallback,
     Rejected,
     DropsLargePackets,
     Cut,
@@ -156,6 +154,10 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     }
 }
 
+const fn works_by_callback(link: &Link) -> bool {
+    2 * link.callback_us > link.down_us
+}
+
 /// The fault of a link that has stopped delivering, if its figures fit one.
 fn outage_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     // The peer must have been running. Otherwise the peer itself may have stopped, and not the
@@ -174,12 +176,12 @@ fn outage_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
         all.longest_probe_us >= context.us(if is_doubtful { LONG_SILENCE } else { SHORT_SILENCE });
     // If connection attempts are refused or accepted, the packets get through.
     let is_rejected = all.refusals + all.unanswered + all.rejections > all.timeouts;
+    // They do so too if a callback carries the frames (rule R95).
+    let fails_only_calls = is_rejected || (works_by_callback(&all) && all.timeouts > 0);
     // A connection attempt that is still in progress proves nothing while bytes arrive from the
     // peer.
     let is_undecided = all.timeouts + all.tcp_retransmissions == 0 && all.received_bytes > 0;
-    if all.down_us >= DELAY_PER_CLOSE_US && 2 * all.callback_us > all.down_us {
-        Some(Fault::OnlyCallback)
-    } else if all.down_us >= DELAY_PER_CLOSE_US && is_rejected {
+    if all.down_us >= DELAY_PER_CLOSE_US && fails_only_calls {
         Some(Fault::Rejected)
     } else if (all.down_us >= DELAY_PER_CLOSE_US / 2 && !is_undecided) || is_long {
         Some(Fault::Cut)
@@ -204,7 +206,6 @@ fn faulty(context: &Context, fault: Fault, run: &[LinkSample]) -> FaultyLink {
         Fault::Saturated => link.backlog_bytes,
         Fault::Lossy => link.tcp_retransmissions,
         Fault::Distant => link.probes,
-        Fault::OnlyCallback => link.callback_us,
         Fault::DropsLargePackets => link.closes,
         Fault::Rejected | Fault::Cut | Fault::Flapping => link.down_us + link.longest_probe_us,
     });
@@ -284,23 +285,17 @@ fn explain(
     let check =
         format!("Check the network {links}: firewall (peer port), routes, MTU and proxies.");
     match worst.fault {
-        Fault::OnlyCallback => {
-            let words = format!(
-                "No connection opens {links}, but the link works, because {to} calls back. A call \
-                 from {from} to {to} ends with: {}.",
-                link.error
-            );
-            let advice = format!("Check the peer URL of {to}, and the firewall for calls to it.");
-            (Kind::PeerUnreachable, words, advice)
-        }
         Fault::Rejected => {
             let odd = odd.map(|rank| context.name(rank));
             let (why, advice) = rejection(&link.error, &to, odd.as_deref());
-            let words = format!(
+            let mut words = format!(
                 "No connection opens {links}, although they are running: {why}. A call from {from} \
                  to {to} ends with: {}.",
                 link.error
             );
+            if works_by_callback(link) {
+                words += &format!(" But the link works, because {to} calls back.");
+            }
             (Kind::PeerUnreachable, words, advice)
         }
         Fault::DropsLargePackets => {
@@ -411,7 +406,7 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
         description,
         advice: advice.into(),
         severity: warning_if(!is_short && !is_false_loss),
-        errors: if matches!(worst.fault, Fault::Rejected | Fault::OnlyCallback) {
+        errors: if worst.fault == Fault::Rejected {
             &[ErrorKind::Tls, ErrorKind::Stranger]
         } else {
             &[]
