@@ -5,7 +5,8 @@ use laconic_raft::Micros;
 
 use super::cost::cost_of;
 use super::queue::{FairQueue, Flow, QueuePosition};
-use super::window::{CompletedWrite, ConcurrencyLimit};
+use super::window::ConcurrencyLimit;
+use super::write::CompletedWrite;
 
 /// The most requests that may wait at a gate.
 pub const MAX_WAITING: usize = 10_000;

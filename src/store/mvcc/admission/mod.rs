@@ -12,6 +12,7 @@ mod period;
 mod queue;
 mod rates;
 mod window;
+mod write;
 
 pub use cost::{
     LARGE_VALUE_BYTES, cost_of, cost_to_apply, has_large_response, is_large_sort, memory_of,
@@ -19,4 +20,5 @@ pub use cost::{
 pub use gate::{AdmissionGate, MAX_WAITING, MAX_WAITING_BYTES};
 pub use queue::{FairQueue, Flow, QueuePosition};
 pub use rates::RateLimiter;
-pub use window::{CompletedWrite, ConcurrencyLimit, WritePath};
+pub use window::ConcurrencyLimit;
+pub use write::{CompletedWrite, WritePath};

@@ -2,7 +2,7 @@
 
 use laconic_raft::Micros;
 
-use super::window::CompletedWrite;
+use super::write::CompletedWrite;
 
 /// One estimate for each power of two of a write's cost. A single estimate would not do, because a
 /// large write crosses the same links many times more slowly than a small one.

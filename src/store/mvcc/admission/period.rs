@@ -2,7 +2,7 @@
 
 use laconic_raft::Micros;
 
-use super::window::CompletedWrite;
+use super::write::CompletedWrite;
 
 /// The window's size is recomputed at this interval.
 pub const RESIZE_PERIOD: Micros = Micros::from_millis(100);

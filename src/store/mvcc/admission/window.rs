@@ -4,6 +4,7 @@ use laconic_raft::Micros;
 
 use super::own_latency::OwnLatencies;
 use super::period::{Period, RESIZE_PERIOD};
+use super::write::{CompletedWrite, WritePath};
 
 /// The smallest window is large enough for a cluster whose quickest request takes at most this
 /// long.
@@ -27,28 +28,6 @@ const MAX_EXCESS_COST: u64 = 1_200;
 /// With the smallest window, a request is assumed to take at most this many times its latency
 /// without load. Any further delay shows that the disk or the network has become slower.
 const MAX_SLOWDOWN: u64 = 4;
-
-/// A write that has succeeded.
-#[derive(Clone, Copy, Debug)]
-pub struct CompletedWrite {
-    /// The cost of the write.
-    pub cost: u64,
-    /// The cost of all writes that were in progress together with this one, including its own.
-    pub concurrent_cost: u64,
-    /// The write's time since its admission.
-    pub latency: Micros,
-    /// What the node knows of the write's path.
-    pub path: WritePath,
-}
-
-/// The path that a member's writes now take.
-#[derive(Clone, Copy, Debug)]
-pub struct WritePath {
-    /// How long a batch can wait for more writes, plus the usual time of its sync.
-    pub batch_time: Micros,
-    /// How many links a write crosses in turn: one from the leader, and two from a follower.
-    pub links: u64,
-}
 
 /// An adaptive limit on the total cost of the requests in progress. The limit keeps the CPUs busy,
 /// and leaves little to queue up in the log. A slow disk, a long link or a batching delay slows
