@@ -34,7 +34,8 @@ fuzz_target!(|bytes: &[u8]| {
         assert_eq!(asked.keys.digest(), other.keys.digest());
     }
     let (snapshot, mut file) = (snapshot_from_backup(asked, &other.members), Vec::new());
-    snapshot.encode(|piece| std::io::Write::write_all(&mut file, piece)).expect("in memory");
+    let load = |version: &_| Some(snapshot.state.keys.load(version).expect("in memory"));
+    snapshot.encode(load, |piece| std::io::Write::write_all(&mut file, piece)).expect("in memory");
     let copy = Snapshot::decode(&*file, None).expect("a state survives its snapshot").state;
     assert!(copy.keys.versions().map(Result::ok).eq(other.keys.versions().map(Result::ok)));
 });

@@ -19,6 +19,7 @@ fuzz_target!(|bytes: &[u8]| {
     for snapshot in [bytes, &mended].into_iter().flat_map(|it| Snapshot::decode(it, None)) {
         let first = snapshot_from_backup(snapshot.state, &Members::default());
         initial_state_hash(&first.state);
-        first.encode(|_| Ok(())).expect("nothing is written");
+        let load = |version: &_| Some(first.state.keys.load(version).expect("in memory"));
+        first.encode(load, |_| Ok(())).expect("nothing is written");
     }
 });

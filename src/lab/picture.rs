@@ -137,7 +137,7 @@ fn drawn(settings: &Settings, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome),
         return Err(NoPicture::Refused(format!("{rule}; laconic sim does larger ones")));
     }
     let examined = experiment.examine(&experiment.tuning, run).map_err(|e| e.to_string())?;
-    let Examined { mut rerun, mut outcome, requests, .. } = examined;
+    let Examined { mut rerun, mut outcome, requests } = examined;
     outcome.setup.profile = settings.profile();
     rerun.report.run.profile = settings.profile();
     rerun.report.run.command = settings.command();

@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock};
 use laconic_raft::invariants::{Invariants, check_all};
 use laconic_raft::tuning::{HeartbeatTo, Reads};
 use laconic_raft::{Index, Member, MemberSet, Message, Micros, Raft, RoleName, Tuning};
+use laconic_records::Observable;
 use laconic_records::{Address, Fact, Membership, Outcome, Record};
 use laconic_replica::interface::{Operation, Request};
 use laconic_replica::wire::{Datagram, Payload};
@@ -34,6 +35,11 @@ pub fn course() -> Tuning {
 pub fn fast() -> Tuning {
     static TUNING: LazyLock<Tuning> = LazyLock::new(|| profile("fast"));
     TUNING.clone()
+}
+
+/// The knobs of the profile `textbook`: Raft as in the paper.
+pub fn textbook() -> Tuning {
+    profile("textbook")
 }
 
 fn profile(name: &str) -> Tuning {
@@ -509,7 +515,5 @@ fn membership(rank: u8, count: u8) -> Membership {
 
 /// Members as a set.
 pub fn set(members: &[Member]) -> MemberSet {
-    let mut set = MemberSet::EMPTY;
-    members.iter().for_each(|member| set.insert(*member));
-    set
+    members.iter().copied().collect()
 }

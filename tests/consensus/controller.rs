@@ -14,14 +14,10 @@ use laconic_sim::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
 use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_observed};
 use rayon::prelude::*;
 
-use crate::cluster::{Cluster, Fate, Flight, course, ms};
+use crate::cluster::{Cluster, Fate, Flight, course, ms, textbook};
 
 /// What a message costs, in microseconds of waiting.
 const PRICE_US: u64 = 500;
-
-fn textbook() -> Tuning {
-    laconic_model::tuning_file::load("textbook").expect("a profile").tuning
-}
 
 fn adaptive(base: Tuning) -> Tuning {
     Tuning { control: Control::Adaptive, message_price_us: PRICE_US, ..base }

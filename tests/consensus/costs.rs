@@ -22,7 +22,7 @@ fn cost_of_puts(cluster: &mut Cluster, leader: Member, puts: usize, every_ms: u6
 }
 
 /// A cluster with a leader that all members have answered.
-fn warm(count: u8, tuning: Tuning) -> (Cluster, Member) {
+pub fn warm(count: u8, tuning: Tuning) -> (Cluster, Member) {
     let mut cluster = Cluster::new(count, 1, tuning);
     let leader = cluster.elect();
     (cluster, leader)

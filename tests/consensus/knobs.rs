@@ -3,11 +3,7 @@
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, Violation};
 
-use crate::cluster::course;
-
-fn textbook() -> Tuning {
-    laconic_model::tuning_file::load("textbook").expect("a profile").tuning
-}
+use crate::cluster::{course, textbook};
 
 /// The knob that breaks its rule, if any.
 fn broken(tuning: &Tuning) -> Option<&'static str> {

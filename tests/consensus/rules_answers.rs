@@ -4,7 +4,8 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_campaign::test_seeds;
 use laconic_raft::message::Append;
 use laconic_raft::tuning::{FanOut, Reads};
-use laconic_raft::{Member, Message, RoleName, Tuning};
+use laconic_raft::{Index, Member, Message, RoleName, Term, Tuning};
+use laconic_records::Observable;
 use laconic_records::{Address, Outcome};
 use laconic_replica::interface::Operation;
 use laconic_replica::wire::Datagram;
@@ -15,13 +16,19 @@ use crate::solo::{ME, Solo, answered, answers, append, appends};
 
 const OK: Outcome = Outcome::Ok(None);
 
-#[test]
-fn r01_a_put_in_any_log_is_redirected_only_when_another_entry_is_committed_in_its_place() {
+/// A leader of three that has sent the put P, with the term and the index of that put.
+fn leader_with_put() -> (Solo, Term, Index) {
     let mut solo = Solo::new(3, fast());
     solo.lead_all();
     let (term, place) = (solo.raft().term(), solo.raft().log().last_index() + 1);
     solo.put("k", "P");
     solo.wait(ms(1));
+    (solo, term, place)
+}
+
+#[test]
+fn r01_a_put_in_any_log_is_redirected_only_when_another_entry_is_committed_in_its_place() {
+    let (mut solo, term, place) = leader_with_put();
     // The next leader's empty entry replaces P. That alone decides nothing: P may come back.
     let opening = append(1, term + 1, (term, place - 1), &[term + 1]);
     let mut said = answers(&solo.hear(1, Message::Append(opening.clone())));
@@ -38,11 +45,7 @@ fn r01_a_put_in_any_log_is_redirected_only_when_another_entry_is_committed_in_it
 /// held.
 #[test]
 fn r05_a_put_that_died_and_comes_back_is_held() {
-    let mut solo = Solo::new(3, fast());
-    solo.lead_all();
-    let (term, place) = (solo.raft().term(), solo.raft().log().last_index() + 1);
-    solo.put("k", "P");
-    solo.wait(ms(1));
+    let (mut solo, term, place) = leader_with_put();
     let next = append(1, term + 1, (term, place - 1), &[term + 1]);
     let out = solo.hear(1, Message::Append(Append { commit: place, ..next }));
     assert_eq!(answers(&out), [("P".into(), Outcome::Redirect, Address(1))]);
@@ -54,11 +57,7 @@ fn r05_a_put_that_died_and_comes_back_is_held() {
 /// The reason for the rule: a put that was truncated is committed after all.
 #[test]
 fn r01_a_truncated_put_may_come_back() {
-    let mut solo = Solo::new(3, fast());
-    solo.lead_all();
-    let (term, place) = (solo.raft().term(), solo.raft().log().last_index() + 1);
-    solo.put("k", "P");
-    solo.wait(ms(1));
+    let (mut solo, term, place) = leader_with_put();
     let put = solo.raft().log().entry(place).expect("it stands there").clone();
     let opening = append(1, term + 1, (term, place - 1), &[term + 1]);
     let mut out = solo.hear(1, Message::Append(opening));
@@ -72,11 +71,7 @@ fn r01_a_truncated_put_may_come_back() {
 
 #[test]
 fn r02_a_follower_never_says_ok() {
-    let mut solo = Solo::new(3, fast());
-    solo.lead_all();
-    let (term, place) = (solo.raft().term(), solo.raft().log().last_index() + 1);
-    solo.put("k", "P");
-    solo.wait(ms(1));
+    let (mut solo, term, place) = leader_with_put();
     let mut next = append(1, term + 1, (term, place), &[term + 1]);
     next.commit = place + 1;
     let out = solo.hear(1, Message::Append(next));
@@ -179,11 +174,7 @@ fn r03_a_put_that_the_leader_knew_as_committed_is_not_answered_again() {
 #[test]
 fn r03_a_leader_again_does_not_answer_its_own_put_that_voters_have_heard_of() {
     for heard in [false, true] {
-        let mut solo = Solo::new(3, fast());
-        solo.lead_all();
-        let (term, place) = (solo.raft().term(), solo.raft().log().last_index() + 1);
-        solo.put("k", "P");
-        solo.wait(ms(1));
+        let (mut solo, term, place) = leader_with_put();
         solo.hear(1, Message::Append(append(1, term + 1, (term, place), &[term + 1])));
         assert_ne!(solo.role(), RoleName::Leader);
         let heard_commit = if heard { place } else { 0 };

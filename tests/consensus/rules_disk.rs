@@ -141,12 +141,12 @@ fn r37_only_what_was_replaced_for_good_is_forgotten() {
     // All put the same key. Three are committed.
     let puts = Append { commit: 3, ..append(1, 1, (0, 0), &[1, 1, 1, 1, 1]) };
     durable.solo.hear(1, Message::Append(puts));
-    assert_eq!(durable.solo.replica.clean_log(1), None, "nothing is stored");
+    assert_eq!(durable.solo.replica.clean_log(1, 0), None, "nothing is stored");
     durable.store();
-    let left = durable.solo.replica.clean_log(1).expect("three entries more");
+    let left = durable.solo.replica.clean_log(1, 0).expect("three entries more");
     assert_eq!(left.iter().map(|(last, _)| *last).collect::<Vec<_>>(), [2, 3]);
     assert_eq!(empty(&durable), [true, true, false, false, false]);
-    assert_eq!(durable.solo.replica.clean_log(1), None, "nothing new has taken effect");
+    assert_eq!(durable.solo.replica.clean_log(1, 0), None, "nothing new has taken effect");
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn r37_a_follower_far_behind_gets_what_is_left() {
         durable.solo.acknowledge(&heard);
         durable.store();
     }
-    assert!(durable.solo.replica.clean_log(1).is_some());
+    assert!(durable.solo.replica.clean_log(1, 0).is_some());
     let of_second = |one: &Append| one.route.first().unwrap().0 == 2;
     let last = appends(&sent).into_iter().find(of_second).unwrap();
     let catch_up = appends(&durable.solo.hear(2, refused(&last, Hint::default())));

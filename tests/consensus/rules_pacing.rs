@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use laconic_raft::message::Append;
 use laconic_raft::{Member, Message, RoleName, Tuning};
+use laconic_records::Observable;
 use laconic_records::{Address, Outcome};
 use laconic_replica::interface::Operation;
 use laconic_replica::wire::Payload;

@@ -13,11 +13,7 @@ fn chain() -> Tuning {
 }
 
 fn receivers(appends: &[Append]) -> MemberSet {
-    let mut all = MemberSet::EMPTY;
-    for append in appends {
-        append.route.iter().for_each(|hop| all.insert(hop));
-    }
-    all
+    appends.iter().flat_map(|append| append.route.iter()).collect()
 }
 
 #[test]

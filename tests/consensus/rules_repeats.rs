@@ -110,7 +110,7 @@ fn r42_puts_are_known_after_a_restart_and_the_latest_also_when_the_log_was_clean
     };
     durable.begin_again();
     assert_eq!(ask(&mut durable, "t1p0"), ["t1p0"]);
-    durable.solo.replica.clean_log_keeping(1, 2).expect("three may be forgotten");
+    durable.solo.replica.clean_log(1, 2).expect("three may be forgotten");
     assert_eq!(ask(&mut durable, "t1p3"), ["t1p3"]);
     assert!(ask(&mut durable, "t1p0").is_empty(), "that is too long ago");
 }

@@ -7,9 +7,10 @@ use std::fs;
 use std::path::Path;
 
 use laconic_raft::tuning::{FanOut, Reads};
-use laconic_raft::{Member, Micros, Tuning};
+use laconic_raft::{Micros, Tuning};
 
 use crate::cluster::{Cluster, Fate, fast, ms};
+use crate::costs::warm;
 
 /// A story: what the test does to the cluster, and all that is recorded meanwhile.
 struct Transcript {
@@ -49,13 +50,6 @@ impl Transcript {
     }
 }
 
-/// A cluster of `count` members with a leader, and no message on its way.
-fn led(count: u8, tuning: Tuning) -> (Cluster, Member) {
-    let mut cluster = Cluster::new(count, 1, tuning);
-    let leader = cluster.elect();
-    (cluster, leader)
-}
-
 #[test]
 fn transcripts_of_an_election() {
     let mut cluster = Cluster::new(3, 1, fast());
@@ -68,7 +62,7 @@ fn transcripts_of_an_election() {
 #[test]
 fn transcripts_of_a_put() {
     for (name, fan_out) in [("put_thrifty", FanOut::Thrifty), ("put_chain", FanOut::Chain)] {
-        let (mut cluster, leader) = led(5, Tuning { fan_out, ..fast() });
+        let (mut cluster, leader) = warm(5, Tuning { fan_out, ..fast() });
         let mut transcript = Transcript::of(name, &cluster);
         cluster.put(leader, "k", "v");
         cluster.run_for(ms(5));
@@ -79,7 +73,7 @@ fn transcripts_of_a_put() {
 
 #[test]
 fn transcripts_of_a_batch_that_is_lost() {
-    let (mut cluster, leader) = led(5, fast());
+    let (mut cluster, leader) = warm(5, fast());
     let mut transcript = Transcript::of("lost_batch", &cluster);
     cluster.obeys(|_| Fate::Lose);
     cluster.put(leader, "k", "v");
@@ -93,7 +87,7 @@ fn transcripts_of_a_batch_that_is_lost() {
 
 #[test]
 fn transcripts_of_a_follower_that_dies() {
-    let (mut cluster, leader) = led(3, fast());
+    let (mut cluster, leader) = warm(3, fast());
     let mut transcript = Transcript::of("dead_follower", &cluster);
     let dead = cluster.others(leader)[0];
     cluster.kill(dead);
@@ -122,7 +116,7 @@ fn transcripts_of_a_leaders_death() {
 
 #[test]
 fn transcripts_of_a_leader_that_was_cut_off() {
-    let (mut cluster, old) = led(3, fast());
+    let (mut cluster, old) = warm(3, fast());
     cluster.run_for(ms(500));
     let mut transcript = Transcript::of("cut_off", &cluster);
     cluster.cut(&[&cluster.others(old), &[old]]);
@@ -140,7 +134,7 @@ fn transcripts_of_a_leader_that_was_cut_off() {
 
 #[test]
 fn transcripts_of_a_read_by_a_round() {
-    let (mut cluster, leader) = led(3, Tuning { reads: Reads::Confirm, ..fast() });
+    let (mut cluster, leader) = warm(3, Tuning { reads: Reads::Confirm, ..fast() });
     let mut transcript = Transcript::of("read_by_a_round", &cluster);
     cluster.get(leader, "k");
     cluster.get(leader, "l");
@@ -157,7 +151,7 @@ fn transcripts_of_one_acknowledgement_for_a_drain() {
         fan_out: FanOut::Star,
         ..fast()
     };
-    let (mut cluster, leader) = led(3, tuning);
+    let (mut cluster, leader) = warm(3, tuning);
     let mut transcript = Transcript::of("shared_acknowledgement", &cluster);
     cluster.put(leader, "k", "v");
     cluster.put(leader, "l", "w");
@@ -168,7 +162,7 @@ fn transcripts_of_one_acknowledgement_for_a_drain() {
 
 #[test]
 fn transcripts_of_a_request_at_a_follower() {
-    let (mut cluster, leader) = led(3, fast());
+    let (mut cluster, leader) = warm(3, fast());
     let mut transcript = Transcript::of("redirect", &cluster);
     let follower = cluster.others(leader)[0];
     cluster.get(follower, "k");

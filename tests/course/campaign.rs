@@ -7,12 +7,12 @@ use std::path::PathBuf;
 
 use laconic_campaign::results::{BLOCK, Failure, Plan, Shards, open};
 use laconic_campaign::runner::{Progress, run_all};
-use laconic_campaign::test_seeds;
+use laconic_campaign::{Shrinker, ShrunkOf, test_seeds};
 use laconic_raft::{Mark, Member, Micros};
 use laconic_records::Address;
 use laconic_sim::campaign::draw::draw;
 use laconic_sim::campaign::judge::judge;
-use laconic_sim::campaign::shrink::{Shrunk, shrink, size};
+use laconic_sim::campaign::shrink::size;
 use laconic_sim::campaign::{Case, Options, Tally, ViolationKind, story, try_case, try_seed};
 use laconic_sim::course::score::Unanswered;
 use laconic_sim::scenario::{Fault, FaultKind};
@@ -50,7 +50,7 @@ struct Nobody;
 
 impl Progress<Options> for Nobody {
     fn on_run(&self) {}
-    fn on_failure(&self, _: &Failure, _: Option<&Shrunk>) {}
+    fn on_failure(&self, _: &Failure, _: Option<&ShrunkOf<Options>>) {}
     fn is_stopped(&self) -> bool {
         false
     }
@@ -275,7 +275,7 @@ fn check_shrinking(max_runs: u64) {
     let options = Options::embedded();
     let case = stopped_early(3, &options);
     let violation = try_case(&case, &options).unwrap_err();
-    let shrunk = shrink(&case, &violation, &options, max_runs);
+    let shrunk = Shrinker::shrink(&options, case.clone(), violation.clone(), max_runs);
     assert_eq!(shrunk.violation.kind, violation.kind);
     let (before, after) = (size(&case), size(&shrunk.case));
     assert!(after * 2 < before, "{after} of {before}");

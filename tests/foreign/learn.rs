@@ -56,7 +56,7 @@ pub fn explained(
         Importer::new(REPLICAS, Timing::READ_IN_TURN, false).in_words_of(lexicon.fields());
     let explained: Vec<(Line, Option<Inferred>)> = lines.into_iter().zip(causes).collect();
     for (line, cause) in &explained {
-        importer.take_in_explained(line.clone(), *cause, &mut ());
+        importer.take_in(line.clone(), *cause, &mut ());
     }
     let mut learnt = importer.finish(&mut ());
     learnt.symptoms.extend(symptoms);

@@ -4,8 +4,9 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use laconic_campaign::Shrinker;
 use laconic_sim::campaign::draw::draw;
-use laconic_sim::campaign::shrink::{shrink, size};
+use laconic_sim::campaign::shrink::size;
 use laconic_sim::campaign::{Options, ViolationKind, story, try_case, try_seed};
 use rayon::prelude::*;
 
@@ -74,7 +75,8 @@ fn hunt(bug: &str) -> Option<Found> {
     with_bug(bug, || {
         let case = draw(seed, &options);
         let violation = try_case(&case, &options).unwrap_err();
-        let shrunk = shrink(&case, &violation, &options, MAX_SHRINKING_RUNS);
+        let shrunk =
+            Shrinker::shrink(&options, case.clone(), violation.clone(), MAX_SHRINKING_RUNS);
         assert_eq!(try_case(&shrunk.case, &options), Err(shrunk.violation.clone()));
         let (kind, left) = (violation.kind, size(&shrunk.case));
         println!("{bug}: {} seeds, {}, {left} left", seed + 1, kind.name());

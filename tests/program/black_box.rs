@@ -6,7 +6,7 @@ use std::io::Read;
 use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use laconic_instruments::recorder::{ReadBox, read_box};
@@ -19,25 +19,15 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
-/// Longer than any wait here needs, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+use crate::workdir::{Guarded, PATIENCE, PROGRAM};
 
 /// A replica, and the test's socket for it.
 struct Replica {
-    child: Child,
+    child: Guarded,
     socket: UdpSocket,
     address: SocketAddr,
     /// The highest message number that the test has read from it.
     newest: u64,
-}
-
-impl Drop for Replica {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 /// Three replicas with black boxes. The test is their network.
@@ -109,7 +99,7 @@ impl Cluster {
     /// Stops `rank` once its box has this many `requests`. Reading a box can take a second on a
     /// busy machine. If the replica ran meanwhile, earlier messages would not count as in flight.
     fn stop_after_requests(&self, rank: usize, requests: usize) {
-        let pid = Pid::from_child(&self.replicas[rank].child);
+        let pid = Pid::from_child(&self.replicas[rank].child.0);
         let is_request = |record: &&Record| matches!(record.fact, Fact::Asked { .. });
         let start = Instant::now();
         loop {
@@ -133,7 +123,7 @@ fn launch(rank: usize, boxes: &Path) -> Replica {
     command.arg("replica").arg(port.to_string()).arg(IDS[rank]).args(others);
     command.env_remove("LACONIC_LOG").env_remove("LACONIC_OUT");
     command.env("LACONIC_PROFILE", boxes.join("patient.toml"));
-    let child = command.env("LACONIC_BLACK_BOX", boxes).spawn().unwrap();
+    let child = Guarded(command.env("LACONIC_BLACK_BOX", boxes).spawn().unwrap());
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     let (_, address) = socket.recv_from(&mut [0; 1_000]).expect("a hello");
     socket.set_read_timeout(Some(Duration::from_millis(1))).unwrap();
@@ -151,8 +141,8 @@ impl Replica {
     }
 
     fn end(&mut self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
-        self.child.wait().unwrap();
+        kill_process(Pid::from_child(&self.child.0), signal).unwrap();
+        self.child.0.wait().unwrap();
     }
 }
 
@@ -419,14 +409,14 @@ fn a_directory_that_cannot_be_written_is_a_line_and_the_replica_serves_on() {
     let port = socket.local_addr().unwrap().port().to_string();
     let mut command = Command::new(PROGRAM);
     command.args(["replica", &port, "0000", "0001", "0002"]).stderr(Stdio::piped());
-    let child = command.env("LACONIC_BLACK_BOX", &file).spawn().unwrap();
+    let child = Guarded(command.env("LACONIC_BLACK_BOX", &file).spawn().unwrap());
     let address = socket.recv_from(&mut [0; 1_000]).expect("a hello").1;
     let mut replica = Replica { child, socket, address, newest: 0 };
     // It starts a campaign, so it is serving.
     while replica.receive().expect("a pre-vote").1["type"] != "pre_vote" {}
     replica.end(Signal::TERM);
     let mut printed = String::new();
-    replica.child.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
+    replica.child.0.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
     assert_eq!(printed.lines().count(), 1, "{printed}");
     let wanted = format!("LACONIC_BLACK_BOX: {}: ", file.display());
     assert!(printed.contains(&wanted) && printed.contains("continuing without it"), "{printed}");

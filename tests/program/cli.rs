@@ -4,12 +4,12 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::UdpSocket;
 use std::os::unix::fs::symlink;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 
-use crate::workdir::{Done, PATIENCE, PROGRAM, Workdir, wait_until};
+use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, Workdir, wait_until};
 
 /// The columns of the terminal that the output is made for.
 const WIDTH: usize = 80;
@@ -629,16 +629,6 @@ fn of_several_runs_one_that_could_not_be_done_decides_the_status() {
     assert!(done.out.contains("FAIL") && done.out.contains("Passed 0 out of 2 runs"));
     // Bad input is reported before anything else.
     assert_eq!(workdir.run("sim loud.json --repeat 2 --out out --profile none").status, 2);
-}
-
-struct Guarded(Child);
-
-impl Drop for Guarded {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 #[test]

@@ -2,7 +2,6 @@
 //! tests failures of directories, networks and disks.
 
 use std::fs;
-use std::path::Path;
 
 use rustix::process::Signal;
 
@@ -14,15 +13,7 @@ mod trouble;
 
 use cluster::Cluster;
 
-/// Copies the files of a directory.
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        if entry.file_type().unwrap().is_file() {
-            fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
-        }
-    }
-}
+use crate::workdir::copy;
 
 #[test]
 fn a_replica_that_is_stopped_comes_back_with_what_it_had() {

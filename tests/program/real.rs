@@ -45,7 +45,7 @@ impl Bench {
 }
 
 /// Five replicas and 60 requests in eight seconds; the first two seconds are quiet.
-fn scenario() -> Scenario {
+pub fn short_scenario() -> Scenario {
     let mut scenario = Scenario::load("simple-2").unwrap();
     scenario.name = "short".into();
     scenario.lifetime = Micros::from_seconds(5);
@@ -83,7 +83,7 @@ fn assert_books_balance(run: &RealRun) {
 #[test]
 fn a_run_without_faults_passes_and_its_books_balance() {
     let bench = Bench::new();
-    let run = run(&scenario(), &bench.options(1)).unwrap();
+    let run = run(&short_scenario(), &bench.options(1)).unwrap();
     assert_passed(&run);
     assert_books_balance(&run);
     assert_eq!(run.conclusion.over, Some(Over::TimeIsUp));
@@ -98,7 +98,7 @@ fn a_run_without_faults_passes_and_its_books_balance() {
 
 #[test]
 fn kills_and_drops_are_survived_and_accounted_for() {
-    let mut scenario = scenario();
+    let mut scenario = short_scenario();
     scenario.drops = 0.1;
     scenario.events = vec![event(EventKind::KillNonLeader, 1), event(EventKind::KillLeader, 3)];
     let bench = Bench::new();
@@ -125,7 +125,7 @@ fn kills_and_drops_are_survived_and_accounted_for() {
 #[test]
 fn a_run_without_a_directory_has_its_table_all_the_same() {
     let bench = Bench::new();
-    let mut scenario = scenario();
+    let mut scenario = short_scenario();
     scenario.requests = 20;
     let options = RealOptions { out: None, silence: true, ..bench.options(3) };
     let run = run(&scenario, &options).unwrap();
@@ -139,7 +139,7 @@ fn a_program_that_does_not_exist_is_named() {
     let bench = Bench::new();
     let program = bench.0.path().join("no-such-program");
     let options = RealOptions { program: Some(program), foreign: true, ..RealOptions::default() };
-    let error = run(&scenario(), &options).unwrap_err();
+    let error = run(&short_scenario(), &options).unwrap_err();
     assert!(matches!(error, RealError::Launch { .. }));
     let line = error.to_string();
     assert!(line.contains("no-such-program") && !line.contains('\n'), "{line}");
@@ -148,7 +148,7 @@ fn a_program_that_does_not_exist_is_named() {
 #[test]
 fn replicas_that_end_by_themselves_fail_the_run_at_once() {
     let bench = Bench::new();
-    let run = run(&scenario(), &bench.script("echo no such thing >&2; exit 3")).unwrap();
+    let run = run(&short_scenario(), &bench.script("echo no such thing >&2; exit 3")).unwrap();
     assert_eq!(run.conclusion.over, Some(Over::NobodyLives));
     assert_eq!(run.conclusion.counts.died, 5);
     assert!(!run.conclusion.passed() && run.conclusion.ended_at < Micros::from_seconds(2));
@@ -161,7 +161,7 @@ fn the_children_of_a_killed_replica_are_killed_with_it() {
     let note = bench.0.path().join("grandchildren");
     let stubborn = "(trap '' TERM; exec sleep 600) &";
     let script = format!("{stubborn} echo $! >>{}; exec sleep 600", note.display());
-    let mut scenario = scenario();
+    let mut scenario = short_scenario();
     scenario.lifetime = Micros::from_seconds(1);
     scenario.start_wait = Micros(0);
     let run = run(&scenario, &bench.script(&script)).unwrap();

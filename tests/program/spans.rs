@@ -16,9 +16,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::workdir::PATIENCE;
+use crate::workdir::{PATIENCE, PROGRAM};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 const NAMES: [&str; 7] = ["receive", "decode", "step", "apply", "answer", "encode", "send"];
 
 /// A span.

@@ -6,7 +6,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use laconic_top::{Reading, Scrape, Target, View, Viewport, draw, scrape, targets_of};
@@ -16,6 +16,8 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
+
+use crate::workdir::{Guarded, PATIENCE};
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/top")
@@ -246,7 +248,6 @@ fn a_port_with_another_program_is_gone_and_a_bad_discovery_file_is_named() {
     assert_eq!(targets_of(&path).unwrap()[0].name, "0003");
 }
 
-const PATIENCE: Duration = Duration::from_secs(90);
 /// The escape sequences that enter and leave the alternate screen.
 const TAKES_THE_SCREEN: &str = "\u{1b}[?1049h";
 const GIVES_IT_BACK: &str = "\u{1b}[?1049l";
@@ -257,7 +258,7 @@ struct OnTerminal {
     user: File,
     /// The program's end of the terminal, to read its settings.
     terminal: File,
-    child: Child,
+    child: Guarded,
     seen: String,
 }
 
@@ -283,7 +284,7 @@ impl OnTerminal {
         }
         command.arg(env!("CARGO_BIN_EXE_laconic"));
         command.args(words).stdin(end()).stdout(end()).stderr(end());
-        let child = command.spawn().unwrap();
+        let child = Guarded(command.spawn().unwrap());
         rustix::io::ioctl_fionbio(&user, true).unwrap();
         OnTerminal { user: File::from(user), terminal, child, seen: String::new() }
     }
@@ -307,23 +308,15 @@ impl OnTerminal {
     }
 }
 
-impl Drop for OnTerminal {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 #[test]
 fn a_signal_gives_the_terminal_back_as_it_was() {
     for signal in [Signal::TERM, Signal::HUP, Signal::INT] {
         let mut top = OnTerminal::start(&["top", "127.0.0.1:1"]);
         top.read_until(|top| top.seen.contains(TAKES_THE_SCREEN) && top.seen.contains("quits"));
         assert!(!top.is_as_it_was(), "{signal:?}");
-        kill_process(Pid::from_child(&top.child), signal).unwrap();
+        kill_process(Pid::from_child(&top.child.0), signal).unwrap();
         top.read_until(|top| top.seen.contains(GIVES_IT_BACK));
-        assert_eq!(top.child.wait().unwrap().code(), Some(130), "{signal:?}");
+        assert_eq!(top.child.0.wait().unwrap().code(), Some(130), "{signal:?}");
         assert!(top.is_as_it_was(), "{signal:?}");
         top.read_until(|top| top.seen.contains("laconic: interrupted"));
     }
@@ -336,11 +329,11 @@ fn top_ends_when_its_terminal_closes_even_without_a_signal() {
     top.read_until(|top| top.seen.contains("quits"));
     top.user = File::open("/dev/null").unwrap();
     let began = Instant::now();
-    while top.child.try_wait().unwrap().is_none() {
+    while top.child.0.try_wait().unwrap().is_none() {
         assert!(began.elapsed() < PATIENCE);
         std::thread::sleep(Duration::from_millis(5));
     }
-    assert_eq!(top.child.wait().unwrap().code(), Some(130));
+    assert_eq!(top.child.0.wait().unwrap().code(), Some(130));
 }
 
 #[test]
@@ -351,9 +344,9 @@ fn half_an_escape_sequence_does_not_block_signals() {
     top.user.write_all(b"\x1b[1").unwrap();
     // Each refresh hides the cursor.
     top.read_until(|top| top.seen.matches("\x1b[?25l").count() >= 2);
-    kill_process(Pid::from_child(&top.child), Signal::TERM).unwrap();
+    kill_process(Pid::from_child(&top.child.0), Signal::TERM).unwrap();
     top.read_until(|top| top.seen.contains(GIVES_IT_BACK));
-    assert_eq!(top.child.wait().unwrap().code(), Some(130));
+    assert_eq!(top.child.0.wait().unwrap().code(), Some(130));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use laconic_records::request_id;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
+use crate::workdir::PROGRAM;
 
 fn laconic(directory: &Path, words: &str) -> Output {
     let mut command = Command::new(PROGRAM);

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Child, Command, Output};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -62,6 +62,44 @@ impl Done {
         assert_eq!(self.err.lines().count(), 1, "{self:?}");
         let named = words.iter().all(|word| self.err.contains(word));
         assert!(self.err.starts_with("laconic: ") && named, "{words:?} in {self:?}");
+    }
+}
+
+/// The program with these arguments.
+pub fn program(arguments: &[&str]) -> Command {
+    let mut command = Command::new(PROGRAM);
+    command.args(arguments);
+    command
+}
+
+/// Runs `command`, which must succeed, and returns its standard output.
+pub fn printed(command: &mut Command) -> String {
+    let done = Done::of(command.output().unwrap());
+    assert_eq!(done.status, 0, "{command:?}: {}", done.err);
+    done.out
+}
+
+/// A child that does not outlive its test.
+pub struct Guarded(pub Child);
+
+impl Drop for Guarded {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Copies a directory with all that is in it.
+pub fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let kind = entry.file_type().unwrap();
+        if kind.is_dir() {
+            copy(&entry.path(), &to.join(entry.file_name()));
+        } else if kind.is_file() {
+            fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+        }
     }
 }
 

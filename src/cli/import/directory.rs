@@ -133,7 +133,7 @@ impl RunWriter {
         line: Line,
         cause: Option<Inferred>,
     ) -> Result<(), Failure> {
-        let request = self.importer.take_in_explained(line, cause, &mut self.records);
+        let request = self.importer.take_in(line, cause, &mut self.records);
         if let (Some(request), Some(history)) = (request, &mut self.history) {
             let written = writeln!(history, "{}", request.json_line());
             written.map_err(|error| Failure::io(&self.directory.join("history.jsonl"), error))?;

@@ -7,7 +7,7 @@ use std::sync::mpsc::sync_channel;
 
 use clap::Args;
 use laconic_import::Unknown;
-use laconic_import::etcd::advice::{Traffic, advise_for};
+use laconic_import::etcd::advice::{Traffic, advise};
 use laconic_import::etcd::gaps::{Gaps, nobody};
 use laconic_import::etcd::sealed::SealedSurvey;
 use laconic_import::etcd::tap::{Overview, Sealed, Sighting, Tap};
@@ -143,7 +143,7 @@ fn name(text: &str) -> Result<(String, String), String> {
 
 /// The members, or the reason why they cannot be identified.
 fn members(survey: Survey, overview: &Overview, learners: &[String]) -> Result<Members, String> {
-    survey.finish_with(learners).map_err(|error| match error {
+    survey.finish(learners).map_err(|error| match error {
         MembersError::None => nobody(overview),
         _ => error.to_string(),
     })
@@ -283,9 +283,7 @@ fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Resul
     program.doubts = doubts;
     let Tally { others, counted: messages, .. } = &learnt.tally;
     let traffic = Traffic { others, messages: *messages, writes: *writes };
-    program
-        .symptoms
-        .retain_mut(|symptom| gaps.allow(symptom.disease) && advise_for(symptom, traffic));
+    program.symptoms.retain_mut(|symptom| gaps.allow(symptom.disease) && advise(symptom, traffic));
     for example in program.symptoms.iter_mut().flat_map(|symptom| &mut symptom.example) {
         *example = members.named(example);
     }

@@ -153,8 +153,7 @@ fn observe(
         return Err(Failure::environment(problems.join("; ")));
     }
     let mut evidence = fetch(remote, diagnosed, None)?;
-    // A member of an earlier version has only sums, and those of the period are the better ones.
-    evidence.members.retain(|member| !member.version.is_empty());
+    // A member that has failed since the end of the period still contributes its sums.
     evidence.add_observations(&all);
     let storage = all.iter().find_map(|one| one.storage.clone());
     evidence.members[0].state.storage = storage;

@@ -150,9 +150,8 @@ impl Disk {
             return None;
         }
         let unwritten = self.unwritten.take().map(|(_, snapshot)| snapshot);
-        let snapshot = unwritten.or_else(|| {
-            self.store.snapshot(replica.clean_log_keeping(CLEANED_AFTER, MAX_RECALLED)?)
-        })?;
+        let snapshot = unwritten
+            .or_else(|| self.store.snapshot(replica.clean_log(CLEANED_AFTER, MAX_RECALLED)?))?;
         // A snapshot that fills the disk, even briefly, could fail the log's next segment.
         let needed = (snapshot.bytes() + SEGMENT_BYTES) as u64;
         let directory = if self.check_space().is_some_and(|room| room.free < needed) {

@@ -60,7 +60,7 @@ impl Experiment {
         self.examine(tuning, run).map(|examined| examined.rerun)
     }
 
-    /// Like [`Experiment::analyse`], but also returns the outcome, figures and requests.
+    /// Like [`Experiment::analyse`], but also returns the outcome and requests.
     ///
     /// # Errors
     /// If its data cannot be analysed.
@@ -74,9 +74,8 @@ impl Experiment {
         analysis.take_in(records);
         let requests = client_requests(&outcome.conclusion.history);
         let report = analysis.finish(&requests, Vec::new());
-        let figures = figures(&outcome, Micros(report.run.leaderless_us));
         let rerun = Rerun { report, failed: failed_checks(&outcome) };
-        Ok(Examined { rerun, outcome, figures, requests })
+        Ok(Examined { rerun, outcome, requests })
     }
 
     /// Does one run with `tuning`, and keeps of it only a few numbers. A `retuning` gives it other
@@ -169,15 +168,13 @@ pub struct Rerun {
     pub failed: Vec<&'static str>,
 }
 
-/// A rerun with its outcome, figures and requests.
+/// A rerun with its outcome and requests.
 #[derive(Debug)]
 pub struct Examined {
     /// Its analysis.
     pub rerun: Rerun,
     /// How it was judged. The profile has no name.
     pub outcome: RunOutcome,
-    /// Its numbers, as of [`Experiment::measure`].
-    pub figures: RunFigures,
     /// What the clients saw.
     pub requests: Vec<ClientRequest>,
 }

@@ -69,7 +69,7 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
                     (message.fate, message.ended_at) = (Some(*fate), Some(datagram.at));
                     let name = body["type"].as_str().unwrap_or("(no type)");
                     message.called = Some(laconic_util::text_file::printable(name).into());
-                    lexicon.read_as(body, &mut message, omits_zeros);
+                    lexicon.read(body, &mut message, omits_zeros);
                     message.why = message.why.or_else(|| stated::why(message.kind?, body));
                     if message.kind == Some(Kind::Append) && message.entries > Some(0) {
                         let mut sent = lexicon.entries(body, *to).unwrap_or_default();

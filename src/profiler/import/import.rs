@@ -190,12 +190,9 @@ impl Importer {
 
     /// Converts a line to `records`. For a request, returns the client's view of it. An
     /// out-of-order line gets the time of the previous line.
-    pub fn take_in(&mut self, line: Line, records: &mut impl Sink) -> Option<ClientRequest> {
-        self.take_in_explained(line, None, records)
-    }
-
-    /// The same for a line whose cause [`hindsight`](super::hindsight) has found.
-    pub fn take_in_explained(
+    ///
+    /// `cause` is the line's cause, if [`hindsight`](super::hindsight) has found it.
+    pub fn take_in(
         &mut self,
         line: Line,
         cause: Option<Inferred>,
@@ -217,7 +214,7 @@ impl Importer {
         self.tally.ended_at = self.now;
         let Importer { tally, pace, symptoms, fields, mut reign, unknowns, .. } = self;
         let others = tally.others.values().sum();
-        let mut symptoms = symptoms.finish_in_words_of(&fields, tally.ended_at, &pace, others);
+        let mut symptoms = symptoms.finish(&fields, tally.ended_at, &pace, others);
         reign.turn(tally.ended_at, None);
         // A failed or late vote request does not end a leadership.
         symptoms.retain(|found| found.disease != SymptomKind::NoLeader || reign.longest > LONG);

@@ -16,7 +16,7 @@ mod unwrap;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use laconic_raft::{Member, Micros};
+use laconic_raft::Micros;
 
 use super::message::SeenMessage;
 use super::names::{Names, TooMany};
@@ -78,20 +78,6 @@ impl Logs {
         Ok(if self.waiting.len() > MAX_WAITING { self.release() } else { None })
     }
 
-    /// Like [`Logs::add`], for a message from [`find`].
-    ///
-    /// # Errors
-    /// The same.
-    pub fn take_in(
-        &mut self,
-        log: usize,
-        at: Micros,
-        described: &Described<'_>,
-    ) -> Result<Option<SeenMessage>, TooMany> {
-        describe::find(described.text)
-            .map_or(Ok(None), |found| self.add(log, at, found.description))
-    }
-
     /// Removes the oldest message. A later duplicate is no longer matched with it.
     fn release(&mut self) -> Option<SeenMessage> {
         let (description, message) = self.waiting.pop_front()?;
@@ -110,29 +96,6 @@ impl Logs {
     /// The logs are over: the messages that are left.
     pub fn rest(self) -> impl Iterator<Item = SeenMessage> {
         self.waiting.into_iter().map(|(_, message)| message)
-    }
-}
-
-/// A message in a single line of text. [`Log`] also reads messages of several lines.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Described<'a> {
-    /// The IDs of sender and receiver.
-    pub ids: (&'a str, &'a str),
-    /// The line from the start of the message on.
-    pub text: &'a str,
-}
-
-/// The message that `line` describes, if any.
-pub fn find(line: &str) -> Option<Described<'_>> {
-    let (from, to) = describe::begin(line)?;
-    Some(Described { ids: line[from..to].split_once("->")?, text: &line[from..] })
-}
-
-impl Described<'_> {
-    /// The message, sent at `at` between these replicas.
-    pub fn message(&self, at: Micros, from: Member, to: Member) -> SeenMessage {
-        let found = describe::find(self.text).map(|found| found.description.message(at, from, to));
-        found.unwrap_or_else(|| SeenMessage::new(at, from, to))
     }
 }
 

@@ -98,8 +98,6 @@ struct Pages<T> {
     contents: Vec<T>,
     /// The members that gave no usable page.
     absent: Vec<AbsentMember>,
-    /// Whether some member lacks the page, as an earlier version does.
-    has_old_version: bool,
 }
 
 async fn get(url: Url, access: Access, path: String) -> Result<PageResponse, PageError> {
@@ -248,12 +246,10 @@ impl Remote {
 
         let mut contents = Vec::new();
         let mut absent = Vec::new();
-        let mut has_old_version = false;
         for (&rank, KnownMember { url, .. }) in &self.members {
             let answer = match url {
                 Some(url) => {
                     let answer = answers.next().expect("each member with a URL was asked");
-                    has_old_version |= matches!(answer, Err(PageError::NoSuchPage(_)));
                     answer.map_err(|error| format!("{url}: {error}"))
                 }
                 None => Err("it has not started yet".to_owned()),
@@ -263,7 +259,7 @@ impl Remote {
                 Err(reason) => absent.push(AbsentMember { rank, reason }),
             }
         }
-        Pages { contents, absent, has_old_version }
+        Pages { contents, absent }
     }
 
     /// A line for each member that is `absent`.
@@ -311,7 +307,7 @@ impl Remote {
     }
 
     fn ask_for_observations(&self, path: impl Fn(u8) -> String) -> (Vec<Observation>, Vec<String>) {
-        let Pages { contents, absent, .. } = self.ask(path, |rank, answer| {
+        let Pages { contents, absent } = self.ask(path, |rank, answer| {
             let observation = parse(&answer.bytes).map_err(|error| error.to_string())?;
             self.check(rank, &observation).map(|()| observation)
         });
@@ -325,27 +321,20 @@ impl Remote {
     }
 
     /// Fetches the members' histories from the time `since` on, converted to this machine's clock.
-    /// The member with the rank `counts_storage` also measures what fills the quota. A member of an
-    /// earlier version has no history, and gives its totals since its start instead.
+    /// The member with the rank `counts_storage` also measures what fills the quota.
     pub fn evidence(&self, since: Micros, counts_storage: Option<u8>) -> Evidence {
         let age = unix_now().since(since).0;
         let path = |rank| {
             let storage = if counts_storage == Some(rank) { "&storage" } else { "" };
             format!("{HISTORY_PATH}?age_us={age}{storage}")
         };
-        let Pages { contents: members, mut absent, has_old_version } =
-            self.ask(path, |rank, answer| {
-                let parsed = serde_json::from_slice(&answer.bytes);
-                let mut history: MemberHistory =
-                    parsed.map_err(|_| PageError::Foreign.to_string())?;
-                history.align(answer.produced_in);
-                self.check(rank, &history.state).map(|()| history)
-            });
+        let Pages { contents: members, absent } = self.ask(path, |rank, answer| {
+            let parsed = serde_json::from_slice(&answer.bytes);
+            let mut history: MemberHistory = parsed.map_err(|_| PageError::Foreign.to_string())?;
+            history.align(answer.produced_in);
+            self.check(rank, &history.state).map(|()| history)
+        });
         let mut evidence = Evidence { members, is_live: true, ..Evidence::default() };
-        if has_old_version {
-            evidence.add_observations(&self.observe(StatsDetailLevel::Summary, counts_storage).0);
-            absent.retain(|absent| evidence.member(absent.rank).is_none());
-        }
         evidence.foreign.clone_from(&self.foreign_endpoints);
         // Report dead endpoints only if all members answered. Otherwise such an endpoint may just
         // be another name of a member that is down.
@@ -366,7 +355,7 @@ impl Remote {
                 records.filter(|contents| contents.iter().all(|record| record.source.0 == rank));
             records.ok_or("its records cannot be read".to_owned())
         };
-        let Pages { contents, absent, .. } = self.ask(|_| RECORDS_PATH.into(), read);
+        let Pages { contents, absent } = self.ask(|_| RECORDS_PATH.into(), read);
         (contents, self.problems(&absent))
     }
 }

@@ -322,13 +322,6 @@ impl Report {
         self.findings.iter().rev().find_map(|finding| finding.goals).unwrap_or(self.settings.goals)
     }
 
-    /// The report for the members in `all`, with what can be diagnosed without their histories.
-    pub fn of(all: &[Observation], problems: Vec<String>) -> Report {
-        let mut evidence = Evidence { problems, ..Evidence::default() };
-        evidence.add_observations(all);
-        Report::new(all, &evidence, Period::ALWAYS)
-    }
-
     /// The report and the diagnosis of `period`, from the members' histories.
     pub fn of_period(evidence: &Evidence, period: Period) -> Report {
         Report::new(&evidence.observations(period), evidence, period)

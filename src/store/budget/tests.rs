@@ -14,6 +14,13 @@ use laconic_records::{Fact, Record};
 
 use crate::{Report, offsets};
 
+/// The report for the members in `all`, with what can be diagnosed without their histories.
+fn report_of(all: &[Observation]) -> Report {
+    let mut evidence = Evidence::default();
+    evidence.add_observations(all);
+    Report::new(all, &evidence, Period::ALWAYS)
+}
+
 /// Counts a write that shared its batch with this many `others`.
 fn write(usage: &mut Usage, client: &str, key: String, others: u64) {
     let batch_parts = 1_000_000 / (others + 1);
@@ -56,7 +63,7 @@ fn a_busy_name_is_counted_exactly_among_endless_others() {
     }
     let after = usage.observe(StatsDetailLevel::Summary);
     assert!(after.clients.len() <= MAX_ROWS && after.prefixes.len() <= MAX_ROWS);
-    let report = Report::of(&[after.since(&before)], Vec::new());
+    let report = report_of(&[after.since(&before)]);
     let first = |rows: &[crate::shares::Share], count| {
         Vec::from_iter(rows[..count].iter().map(|row| format!("{} {}", row.name, row.commits)))
     };
@@ -78,10 +85,8 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
     };
     let sent = vec![sent(Purpose::Write, 8), sent(Purpose::Heartbeat, 3)];
     let spent = Spent { commits: 5, log_syncs: 4, syncs: 5, ..Spent::default() };
-    let report = Report::of(
-        &[Observation { sent, spent, ..usage.observe(StatsDetailLevel::Summary) }],
-        Vec::new(),
-    );
+    let report =
+        report_of(&[Observation { sent, spent, ..usage.observe(StatsDetailLevel::Summary) }]);
     for rows in [&report.clients, &report.prefixes] {
         let costs = Vec::from_iter(rows.iter().map(|row| (row.commits, row.messages, row.syncs)));
         assert_eq!(costs, [(4, 4.0, 2.0), (1, 4.0, 2.0), (0, 3.0, 1.0)]);
@@ -98,7 +103,7 @@ fn the_short_report_says_why_more_followers_than_a_quorum_were_asked() {
         bytes: 0,
     }];
     let spent = Spent { spare_messages: 20, third_copy_messages: 10, ..Spent::default() };
-    let report = Report::of(&[Observation { sent, spent, ..Observation::default() }], Vec::new());
+    let report = report_of(&[Observation { sent, spent, ..Observation::default() }]);
 
     let text = laconic_util::terminal::text(&crate::document::brief(&report, &[]));
     assert!(text.contains("20 for spare followers: Some answers were late"), "{text}");
@@ -180,7 +185,7 @@ fn json_keeps_its_released_shape() {
     let saved = serde_json::to_value(&observation).unwrap();
     assert_eq!(saved["happenings"], serde_json::json!([[7, {"paused": 9}]]));
 
-    let report = serde_json::to_value(Report::of(&[observation], Vec::new())).unwrap();
+    let report = serde_json::to_value(report_of(&[observation])).unwrap();
     let names = Vec::from_iter(report["costs"].as_array().unwrap().iter().map(|it| &it["name"]));
     assert_eq!(names, ["messages", "syncs", "bytes sent", "bytes written"]);
 }

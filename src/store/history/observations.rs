@@ -1,6 +1,5 @@
 //! Converts between histories and observations. A budget report is made from observations, and a
-//! diagnosis from histories. An earlier version, or the directory of `--out`, offers only
-//! observations.
+//! diagnosis from histories. The directory of `--out` may offer only observations.
 
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;

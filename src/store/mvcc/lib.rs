@@ -26,7 +26,7 @@ pub mod etcd_file;
 pub mod frame;
 mod key_range;
 mod list;
-mod lock;
+pub mod lock;
 pub mod measure;
 pub mod node;
 mod operation;

@@ -129,27 +129,18 @@ impl Snapshot {
         pinned
     }
 
-    /// Passes the encoding to `out`, piece by piece.
+    /// Passes the encoding to `out`, piece by piece. `load` reads each value. If it returns none,
+    /// the value is left out.
     ///
     /// # Errors
-    /// The first error of `out`, or if a value cannot be read.
-    pub fn encode(&self, out: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let load = |version: &_| self.state.keys.load(version).map(Some).map_err(io::Error::other);
-        self.encode_with(load, out)
-    }
-
-    /// Like [`Snapshot::encode`], but `load` reads each value. If `load` returns no value, the
-    /// value is left out.
-    ///
-    /// # Errors
-    /// The first error of `load` or `out`.
-    pub fn encode_with(
+    /// The first error of `out`.
+    pub fn encode(
         &self,
-        mut load: impl FnMut(&Version) -> io::Result<Option<KeyValue>>,
+        mut load: impl FnMut(&Version) -> Option<KeyValue>,
         out: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         let encode = |version, body: &mut Vec<u8>| {
-            encode_version(version, load(version)?, body);
+            encode_version(version, load(version), body);
             Ok(())
         };
         chunks::write(

@@ -3,9 +3,9 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::ready;
 
+pub use laconic_mvcc::lock::locked;
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinHandle, yield_now};
@@ -14,11 +14,6 @@ use tokio::task::{JoinHandle, yield_now};
 pub const FEW_ITEMS: usize = 1_000;
 
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
-
-/// Locks `mutex`. A panic aborts a member, so no thread ever sees a change that was left half done.
-pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Runs `task` on the current runtime.
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {

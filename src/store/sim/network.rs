@@ -31,8 +31,8 @@ const FRAMING_BYTES: u64 = 4;
 
 pub fn encoded(snapshot: &Snapshot) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let load = |version: &_| Ok(snapshot.state.keys.load(version).ok());
-    let encoded = snapshot.encode_with(load, |piece| io::Write::write_all(&mut bytes, piece));
+    let load = |version: &_| snapshot.state.keys.load(version).ok();
+    let encoded = snapshot.encode(load, |piece| io::Write::write_all(&mut bytes, piece));
     encoded.expect("memory has room");
     bytes
 }

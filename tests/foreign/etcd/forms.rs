@@ -14,8 +14,11 @@ pub const ETHERNET: u32 = 1;
 /// Three members of etcd 3.4.23 that start, elect a leader, and serve sixty puts and sixty
 /// linearizable gets, all asked of a follower.
 pub fn kept() -> Vec<u8> {
+    unpacked(include_bytes!("three.pcap.gz"))
+}
+
+pub fn unpacked(packed: &[u8]) -> Vec<u8> {
     let mut capture = Vec::new();
-    let packed = &include_bytes!("three.pcap.gz")[..];
     flate2::read::GzDecoder::new(packed).read_to_end(&mut capture).unwrap();
     capture
 }

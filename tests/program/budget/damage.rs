@@ -2,12 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use laconic_records::VERSION;
 
+use crate::workdir::program;
+
 fn laconic(words: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_laconic")).args(words).output().unwrap()
+    program(words).output().unwrap()
 }
 
 fn stderr(output: &Output) -> String {

@@ -5,22 +5,11 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::workdir::{Done, Workdir};
+use crate::workdir::{Done, Workdir, copy};
 
 /// Replicas of 0.3.0 wrote this directory under the course's own simulator, in its scenario
 /// crash-2. That simulator counted 1,198 messages.
 const COURSE_RUN: &str = "tests/released/55edc3c/course-run";
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        if entry.path().is_dir() {
-            copy(&entry.path(), &to.join(entry.file_name()));
-        } else {
-            fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
-        }
-    }
-}
 
 /// A directory to work in, with the course's run as `course`.
 fn with_course_run() -> Workdir {

@@ -1,9 +1,9 @@
 //! The message counts of real UDP runs with faults balance too, for each message and each link.
 
-use std::process::Command;
-
 use laconic_raft::Micros;
 use laconic_sim::scenario::{Event, EventKind, Scenario};
+
+use crate::workdir::program;
 
 /// A run of eight seconds on five replicas.
 fn short(drops: f64, events: &[(EventKind, u64)]) -> Scenario {
@@ -22,8 +22,7 @@ fn assert_balanced(name: &str, scenario: &Scenario) {
     let file = directory.path().join(format!("{name}.json"));
     std::fs::write(&file, scenario.to_json().to_string()).unwrap();
     let run = directory.path().join("run");
-    let laconic =
-        |words: &[&str]| Command::new(env!("CARGO_BIN_EXE_laconic")).args(words).output().unwrap();
+    let laconic = |words: &[&str]| program(words).output().unwrap();
     let (file, run) = (file.display().to_string(), run.display().to_string());
     let done = laconic(&["sim", &file, "--real", "--seed", "3", "--out", &run]);
     let told = laconic(&["budget", &run, "--format", "json", "--seeds", "0"]);

@@ -9,10 +9,12 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
+use super::budget;
+use crate::workdir::{printed, program};
+
 /// Imports `text`, and returns what the command said with the directory that it made.
 fn import(text: &[u8], out: &Path) -> Output {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_laconic"))
-        .args(["import", "-", "--force", "-o"])
+    let mut child = program(&["import", "-", "--force", "-o"])
         .arg(out)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -22,12 +24,6 @@ fn import(text: &[u8], out: &Path) -> Output {
     // A log that is refused is not read to its end.
     let _ = child.stdin.take().unwrap().write_all(text);
     child.wait_with_output().unwrap()
-}
-
-fn budget(run: &Path) -> Value {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    let output = command.arg("budget").arg(run).args(["--format", "json"]).output().unwrap();
-    serde_json::from_slice::<Vec<Value>>(&output.stdout).unwrap()[0].take()
 }
 
 /// A leader, two followers, and puts a tenth of a second apart.
@@ -134,7 +130,7 @@ fn a_log_is_the_same_run_in_whatever_way_it_comes() {
     late.chunks_mut(7).for_each(|lines| lines.reverse());
     let late = late.join("\n") + "\n";
     let told = || {
-        let records = Command::new(env!("CARGO_BIN_EXE_laconic")).arg("records").arg(&run).output();
+        let records = program(&["records"]).arg(&run).output();
         (records.unwrap().stdout, std::fs::read(run.join("history.jsonl")).unwrap())
     };
     assert!(import(in_order.as_bytes(), &run).status.success());
@@ -148,9 +144,7 @@ fn a_log_is_the_same_run_in_whatever_way_it_comes() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         assert!(is_same(told()));
         std::fs::write(&file, &text).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-        command.arg("import").arg(&file).args(["--force", "-o"]).arg(&run);
-        assert!(command.output().unwrap().status.success());
+        printed(program(&["import"]).arg(&file).args(["--force", "-o"]).arg(&run));
         assert!(is_same(told()));
     }
     // An error in piped input leaves no partial run.
@@ -173,12 +167,7 @@ fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
                 {\"at_us\":4100100,\"event\":\"killed\",\"replica\":\"a\"}\n";
     let output = import((opening.to_owned() + &log_of(40) + lost).as_bytes(), &run);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let told = |words: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_laconic")).args(words).arg(&run).output();
-        let output = output.unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
-    };
+    let told = |words: &[&str]| printed(program(words).arg(&run));
     let postmortem: Value = serde_json::from_str(&told(&["postmortem", "--json"])).unwrap();
     let failure = &postmortem["failure"];
     assert_eq!((&failure["replica"], &failure["at_us"]), (&"0000".into(), &4_100_100.into()));
@@ -239,10 +228,7 @@ fn the_logs_of_members_make_one_run() {
         (0..3).map(|member| directory.path().join(format!("{member}.log"))).collect();
     paths.iter().zip(&logs).for_each(|(path, log)| std::fs::write(path, log).unwrap());
     let run = directory.path().join("run");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["import", "raft-text"]).args(&paths).args(["--force", "-o"]).arg(&run);
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    printed(program(&["import", "raft-text"]).args(&paths).args(["--force", "-o"]).arg(&run));
     let report = budget(&run);
     assert_eq!(
         (&report["run"]["messages"], &report["run"]["elections"]),

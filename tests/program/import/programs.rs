@@ -14,6 +14,7 @@ use laconic_records::{Fact, SIMULATOR};
 use serde_json::{Value, json};
 
 use super::flaws::PROGRAMS;
+use crate::workdir::program;
 
 const REPLICAS: usize = 5;
 
@@ -49,11 +50,7 @@ fn keep_run(run: &Path, datagrams: &str, outcome: Value) {
 
 /// What the program says and prints on stderr, and its exit status.
 fn laconic(arguments: &[&dyn AsRef<OsStr>]) -> (String, String, Option<i32>) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    arguments.iter().for_each(|argument| {
-        command.arg(argument.as_ref());
-    });
-    let output = command.output().unwrap();
+    let output = program(&[]).args(arguments).output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (text(output.stdout), text(output.stderr), output.status.code())
 }

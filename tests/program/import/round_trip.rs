@@ -1,14 +1,15 @@
 //! A run as a message log and back: no figure changes.
 
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
 use serde_json::Value;
 
+use crate::workdir::program;
+
 fn laconic(arguments: &[&str], input: Option<&Path>) -> Output {
     let input = input.map_or_else(Stdio::null, |path| std::fs::File::open(path).unwrap().into());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(arguments).stdin(input).output().unwrap()
+    program(arguments).stdin(input).output().unwrap()
 }
 
 fn good(arguments: &[&str], input: Option<&Path>) -> String {

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use laconic_instruments::metrics::exposition::samples;
@@ -16,21 +16,13 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{ask, assert_as_registered, family_of, get, get_with};
-use crate::workdir::PATIENCE;
+use crate::workdir::{Guarded, PATIENCE};
 
 /// Replica `0001`, which has said hello.
 struct Running {
-    child: Child,
+    child: Guarded,
     /// The simulator's end, until the test closes it.
     socket: Option<UdpSocket>,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Running {
@@ -51,7 +43,7 @@ impl Running {
         command.env_remove("LACONIC_PROFILE").env_remove("LACONIC_LOG").env_remove("LACONIC_DATA");
         command.envs(data.map(|data| ("LACONIC_DATA", data)));
         command.env("LACONIC_METRICS_ADDRESS", address).env("LACONIC_OUT", out);
-        let child = command.spawn().unwrap();
+        let child = Guarded(command.spawn().unwrap());
         let running = Running { child, socket: Some(socket) };
         let socket = running.socket.as_ref().unwrap();
         let (_, address) = socket.recv_from(&mut [0; 1_000]).expect("a hello");
@@ -61,10 +53,10 @@ impl Running {
 
     /// Stops the replica. Returns how it ended and what it had printed.
     fn stop(mut self) -> (ExitStatus, String) {
-        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        let status = self.child.wait().unwrap();
+        kill_process(Pid::from_child(&self.child.0), Signal::TERM).unwrap();
+        let status = self.child.0.wait().unwrap();
         let mut printed = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
+        self.child.0.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
         (status, printed)
     }
 }

@@ -20,8 +20,8 @@ use laconic_instruments::metrics::exposition::{Series, by_series};
 use laconic_instruments::metrics::family::{FAMILIES, Family, FamilyKind, Occurs, REPLICA_LABEL};
 use laconic_raft::{Member, To, Why};
 use laconic_records::{Fact, Record};
-use laconic_sim::scenario::Scenario;
 
+use crate::real::short_scenario;
 use crate::workdir::PATIENCE;
 
 /// Direction, kind, form, cause and peer of messages, as the labels name them.
@@ -154,16 +154,4 @@ fn get(address: &str, path: &str) -> Option<String> {
     let length = fields.filter(|(name, _)| name.eq_ignore_ascii_case("content-length"));
     let whole = length.into_iter().all(|(_, length)| length.parse() == Ok(body.len()));
     (head.split(' ').nth(1) == Some("200") && whole).then_some(body)
-}
-
-/// Five replicas and 60 requests in eight seconds; the first two seconds are quiet.
-fn short_scenario() -> Scenario {
-    let mut scenario = Scenario::load("simple-2").unwrap();
-    scenario.name = "short".into();
-    scenario.lifetime = laconic_raft::Micros::from_seconds(5);
-    scenario.start_wait = laconic_raft::Micros::from_seconds(2);
-    scenario.end_wait = laconic_raft::Micros::from_seconds(1);
-    scenario.requests = 60;
-    scenario.tests.maximum_get_generation_fail_fraction = 1.0;
-    scenario
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use laconic_raft::Member;
@@ -17,22 +17,15 @@ use tempfile::TempDir;
 use super::dashboards::directory as dashboards;
 use super::real::options;
 use super::{Place, get, ledger, short_scenario};
+use crate::workdir::Guarded;
 
 /// A Prometheus that does not outlive its test.
 pub(super) struct Prometheus {
-    child: Child,
+    _child: Guarded,
     address: String,
     /// The moment for which queries are answered, in seconds since 1970; `None`: when they are
     /// asked.
     moment: Option<f64>,
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Prometheus {
@@ -53,15 +46,17 @@ impl Prometheus {
              [{{files: {discoveries:?}, refresh_interval: 1s}}]\n"
         );
         fs::write(&configuration, text).unwrap();
-        let child = Command::new("prometheus")
-            .arg(format!("--config.file={}", configuration.display()))
-            .arg(format!("--storage.tsdb.path={}", directory.join("data").display()))
-            .arg(format!("--web.listen-address={address}"))
-            .arg("--enable-feature=exemplar-storage")
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("prometheus, of Debian's package");
-        let prometheus = Prometheus { child, address, moment: None };
+        let child = Guarded(
+            Command::new("prometheus")
+                .arg(format!("--config.file={}", configuration.display()))
+                .arg(format!("--storage.tsdb.path={}", directory.join("data").display()))
+                .arg(format!("--web.listen-address={address}"))
+                .arg("--enable-feature=exemplar-storage")
+                .stderr(Stdio::null())
+                .spawn()
+                .expect("prometheus, of Debian's package"),
+        );
+        let prometheus = Prometheus { _child: child, address, moment: None };
         let start = Instant::now();
         while get(&prometheus.address, "/-/ready").is_none() {
             assert!(start.elapsed() < Duration::from_secs(30), "Prometheus does not get ready");

@@ -8,8 +8,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::dashboards::{Board, boards};
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
+use crate::workdir::{printed, program};
 
 /// Runs promtool with `input`; panics if it finds a fault or, with `silent`, if it prints anything.
 fn promtool(arguments: &[&str], input: &str, silent: bool) {
@@ -28,8 +27,7 @@ fn promtool(arguments: &[&str], input: &str, silent: bool) {
 }
 
 fn laconic(arguments: &[&str], directory: &Path) {
-    let output = Command::new(PROGRAM).args(arguments).current_dir(directory).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    printed(program(arguments).current_dir(directory));
 }
 
 #[test]

@@ -6,7 +6,7 @@ mod machines;
 use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use laconic_instruments::recorder::read_box;
@@ -17,22 +17,7 @@ use laconic_util::udp::allow_long_datagrams;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::workdir::wait_idly_until;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
-/// Longer than a replica needs for anything here, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(90);
-
-/// A child that does not outlive its test.
-struct Guarded(Child);
-
-impl Drop for Guarded {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use crate::workdir::{Guarded, PATIENCE, PROGRAM, wait_idly_until};
 
 /// A replica, and the simulator's socket for it.
 struct Running {

@@ -86,15 +86,10 @@ impl Replica {
         Some(unstored)
     }
 
-    /// Like [`Replica::clean_log_keeping`], but keeps no entries to detect repeated puts.
-    pub fn clean_log(&mut self, least: u64) -> Option<Vec<(Index, Entry)>> {
-        self.clean_log_keeping(least, 0)
-    }
-
     /// Removes overwritten puts from the log (rule R37), once it has grown by `least` entries and
     /// at least doubled. Up to `max_kept` recent entries stay, to detect repeated puts (rule R42).
     /// Returns the remaining rows, each with its last index.
-    pub fn clean_log_keeping(&mut self, least: u64, max_kept: u64) -> Option<Vec<(Index, Entry)>> {
+    pub fn clean_log(&mut self, least: u64, max_kept: u64) -> Option<Vec<(Index, Entry)>> {
         let Replica { raft, store, .. } = self;
         let before = raft.log().cleaned_through();
         let left = raft.log().cleaned().len() as u64;

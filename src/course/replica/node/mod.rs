@@ -280,11 +280,6 @@ impl Replica {
         self.waits_for_pacer() && !self.may_answer(now)
     }
 
-    /// Index of the last entry that has taken effect in the store.
-    pub fn applied(&self) -> Index {
-        self.applied
-    }
-
     /// The core, for tests, invariants and status pages.
     pub fn raft(&self) -> &Raft {
         &self.raft

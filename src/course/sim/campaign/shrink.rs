@@ -11,7 +11,6 @@ use laconic_records::{KnobChange, changed_knobs};
 use serde_json::json;
 
 use super::case::{Case, Options};
-use super::judge::Violation;
 use crate::scenario::{FaultKind, FaultTarget, Found, Scenario};
 
 /// Seeds per candidate in each phase. Few come first, because most candidates fail either quickly
@@ -20,14 +19,6 @@ const SEEDS: [u64; 3] = [8, 32, 128];
 
 /// How many requests a much smaller case has.
 const REQUESTS_AFTER_A_LEAP: [u64; 4] = [4, 8, 16, 32];
-
-/// A run that was made smaller.
-pub type Shrunk = laconic_campaign::Shrunk<Case, Violation>;
-
-/// Makes `case`, which shows `violation`, as small as `max_runs` runs allow.
-pub fn shrink(case: &Case, violation: &Violation, options: &Options, max_runs: u64) -> Shrunk {
-    Shrinker::shrink(options, case.clone(), violation.clone(), max_runs)
-}
 
 /// Applies all passes, with more seeds in each phase.
 pub(super) fn in_phases(shrinker: &mut Shrinker<'_, Options>) {

@@ -222,7 +222,7 @@ impl Storage {
         };
         match self.snapshot.take() {
             None => {
-                let rows = replica.clean_log_keeping(CLEANED_AFTER, self.max_kept);
+                let rows = replica.clean_log(CLEANED_AFTER, self.max_kept);
                 self.snapshot = rows.and_then(|rows| store.snapshot(rows));
             }
             Some(snapshot) if self.times.below(4) == 0 => {

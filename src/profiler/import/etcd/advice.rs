@@ -18,7 +18,7 @@ pub struct Traffic<'a> {
 }
 
 /// Puts advice for an operator into `symptom`. Returns false if there is no reliable advice.
-pub fn advise_for(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
+pub fn advise(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
     let change = match symptom.disease {
         SymptomKind::CommitAlone => {
             "etcd announces each commit to every follower at once, and no flag changes that. Puts \
@@ -71,9 +71,4 @@ pub fn advise_for(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
     };
     change.clone_into(&mut symptom.change);
     true
-}
-
-/// Like [`advise_for`], when only the messages outside Raft are known.
-pub fn advise(symptom: &mut Symptom, others: &BTreeMap<String, u64>) -> bool {
-    advise_for(symptom, Traffic { others, messages: others.values().sum(), writes: (1, 1) })
 }

@@ -65,7 +65,7 @@ impl Live {
         if now_us < since_us + LEARNING_US && !is_full {
             return Ok(Vec::new());
         }
-        match self.survey.clone().finish() {
+        match self.survey.clone().finish(&[]) {
             Ok(members) => {
                 known(records, &members);
                 let mut following = Box::new(Following::new(members));
@@ -103,7 +103,7 @@ impl Following {
         let message = translator.translate(at, from, to, &sighting.found);
         let mut told = Vec::new();
         let mut import = |line: Line| {
-            told.extend(importer.take_in(line, records));
+            told.extend(importer.take_in(line, None, records));
             Ok::<(), std::convert::Infallible>(())
         };
         let Ok(()) = requests.take_in(message, &sighting.found, &mut import);

@@ -194,7 +194,7 @@ impl Survey {
     ///
     /// # Errors
     /// If that is not one cluster that a budget can be made for.
-    pub fn finish_with(self, learners: &[String]) -> Result<Members, MembersError> {
+    pub fn finish(self, learners: &[String]) -> Result<Members, MembersError> {
         match (self.clusters(), self.members.len()) {
             (0, _) => return Err(MembersError::None),
             (1, 2) => return Err(MembersError::Few),
@@ -253,14 +253,6 @@ impl Survey {
         }
         Ok(members)
     }
-
-    /// Like [`Survey::finish_with`], without known learners.
-    ///
-    /// # Errors
-    /// The same.
-    pub fn finish(self) -> Result<Members, MembersError> {
-        self.finish_with(&[])
-    }
 }
 
 /// The default name of a member.
@@ -306,11 +298,6 @@ impl Members {
         };
         let ranks = self.rank(from, sighting.at_us).zip(self.rank(to, sighting.at_us));
         ranks.map_or(Way::Beside, |(from, to)| Way::Between(from, to))
-    }
-
-    /// Sender and receiver of a message between voters.
-    pub fn ends(&mut self, sighting: &Sighting) -> Option<(Member, Member)> {
-        if let Way::Between(from, to) = self.way(sighting) { Some((from, to)) } else { None }
     }
 
     /// The ends of a stream that does not name them, from their addresses.

@@ -69,17 +69,6 @@ pub struct Timers {
     ended_at: Micros,
 }
 
-/// A pair of etcd's timers, and their cost.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Setting {
-    /// `--heartbeat-interval`.
-    pub heartbeat: Micros,
-    /// `--election-timeout`.
-    pub timeout: Micros,
-    /// Messages a second when idle.
-    pub idle: f64,
-}
-
 impl Timers {
     /// For `replicas` members.
     pub fn new(replicas: usize) -> Timers {
@@ -189,21 +178,6 @@ impl Timers {
             timers: seen.unwrap_or(model::Timers { heartbeat, timeout: usual }),
             origin: if seen.is_some() { Origin::Known } else { Origin::Assumed },
         })
-    }
-
-    /// The timers that suit the measured round trips and stalls, with an election timeout of at
-    /// least `timeout`. Empty if no heartbeats were seen.
-    pub fn settings(&self, timeout: Option<Micros>) -> Vec<Setting> {
-        let setting = |TimerAdvice { advised, .. }| Setting {
-            heartbeat: advised.timers.heartbeat,
-            timeout: advised
-                .timers
-                .timeout
-                .max(timeout.unwrap_or_default())
-                .min(model::Timers::MAX_TIMEOUT),
-            idle: advised.idle_messages_per_second,
-        };
-        Vec::from_iter(self.timer_advice(timeout).map(setting))
     }
 
     /// Advice if the timers do not fit the cluster. `timeout` is the observed election timeout.

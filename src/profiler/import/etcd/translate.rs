@@ -83,11 +83,6 @@ impl Translator {
         Translator { replicas, links, newest: vec![Newest::new(); replicas], number: 0, term }
     }
 
-    /// A translator that does not know the first term.
-    pub fn new(replicas: usize) -> Translator {
-        Translator::in_term(replicas, 0)
-    }
-
     /// `found`, which `from` sent to `to`.
     pub fn translate(
         &mut self,

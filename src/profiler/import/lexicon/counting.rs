@@ -75,7 +75,7 @@ pub(super) fn answers_by_index(lexicon: &mut Lexicon, groups: &[Group<'_>], omit
             let Some(place) = known.message.iter().position(fits) else {
                 continue;
             };
-            known.read_as(&datagram.body, &mut message, omits_zeros);
+            known.read(&datagram.body, &mut message, omits_zeros);
             match message.kind {
                 Some(Kind::Append) if message.entries > Some(0) => {
                     newest.extend(message.through().map(|through| (*to, through)));

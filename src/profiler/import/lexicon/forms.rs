@@ -7,6 +7,7 @@ use laconic_util::nearest::shorten_unknown_field;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::groups::text_of;
 use super::path::{Path, entries, truth, whole};
 use crate::message::SeenMessage;
 use crate::symptoms::Fields;
@@ -33,7 +34,7 @@ pub enum Condition {
 impl Condition {
     fn fits(&self, found: Option<&Value>) -> bool {
         let same = |wanted: &Value| {
-            found.is_some_and(|found| found == wanted || text(found) == text(wanted))
+            found.is_some_and(|found| found == wanted || text_of(found) == text_of(wanted))
         };
         match self {
             Condition::Is(wanted) => same(wanted),
@@ -45,11 +46,6 @@ impl Condition {
             }
         }
     }
-}
-
-/// A value as a text, so that `1` and `"1"` are the same.
-fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Whether an answer says yes.
@@ -147,17 +143,8 @@ impl Lexicon {
     }
 
     /// Completes `message`, whose datagram says `body`. Returns whether a form fits.
-    pub fn read(&self, body: &Value, message: &mut SeenMessage) -> bool {
-        self.read_as(body, message, false)
-    }
-
-    /// The same; `omits_zeros` says whether a number that is not there is 0.
-    pub(crate) fn read_as(
-        &self,
-        body: &Value,
-        message: &mut SeenMessage,
-        omits_zeros: bool,
-    ) -> bool {
+    /// `omits_zeros` says whether a number that is not there is 0.
+    pub(crate) fn read(&self, body: &Value, message: &mut SeenMessage, omits_zeros: bool) -> bool {
         let to = message.to;
         let form = self.message.iter().find(|form| form.fits(body, to));
         let kind = form.and_then(|form| form.kind.parse().ok());

@@ -1,7 +1,6 @@
 //! Locates values in a datagram and interprets them.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use laconic_raft::Member;
 use serde::{Deserialize, Serialize};
@@ -13,12 +12,6 @@ use serde_json::Value;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(transparent)]
 pub struct Path(pub String);
-
-impl fmt::Display for Path {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 impl Path {
     /// The value there, for the receiver `to`; `None`: there is none.

@@ -88,11 +88,6 @@ impl TimeReader {
         self.last()
     }
 
-    /// The time of a whole line.
-    pub fn read(&mut self, line: &str) -> Micros {
-        self.read_parts([line])
-    }
-
     /// Resets the reader for another pass. It remembers which timestamp of a line to use, and gives
     /// the first time to the lines before it.
     pub fn anew(self) -> TimeReader {

@@ -90,19 +90,8 @@ impl Symptoms {
         self.wrong.on_answered(at, by, request, holders);
     }
 
-    /// All that was found, the worst first.
-    pub fn finish(self, end: Micros, pace: &Pace, others: u64) -> Vec<Symptom> {
-        self.finish_in_words_of(&Fields::default(), end, pace, others)
-    }
-
-    /// The same, with the program's own names.
-    pub fn finish_in_words_of(
-        self,
-        fields: &Fields,
-        end: Micros,
-        pace: &Pace,
-        others: u64,
-    ) -> Vec<Symptom> {
+    /// All that was found, the worst first, with the program's own names for its `fields`.
+    pub fn finish(self, fields: &Fields, end: Micros, pace: &Pace, others: u64) -> Vec<Symptom> {
         let messages = self.messages + others;
         let mut found = self.wrong.finish();
         found.extend(self.trouble.finish(end, messages, pace));

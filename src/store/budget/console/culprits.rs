@@ -48,7 +48,7 @@ fn row(place: usize, source: &UsageRow, sum: &Slice) -> Element {
 /// The busiest controllers or clients in `period`; `None` if there was no request.
 pub fn culprits(evidence: &Evidence, period: Period) -> Option<Element> {
     let sum = Slice::sum(slices(evidence, period));
-    // A member of an earlier version counts only by client.
+    // Saved observations count only by client.
     let sources = if sum.sources.is_empty() { &sum.clients } else { &sum.sources };
     let largest = |source: &UsageRow| shares(source, &sum).into_iter().fold(0.0, f64::max);
     let mut sources = Vec::from_iter(sources.iter().filter(|source| largest(source) >= MIN_SHARE));

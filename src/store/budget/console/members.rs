@@ -40,7 +40,7 @@ fn disk_chip(row: &MemberRow) -> Chip {
 /// The cell for a member's CPU. A member that `is_held_back` uses little CPU, so its longest pause
 /// says more.
 fn cpu_chip(row: &MemberRow, is_held_back: bool) -> Chip {
-    // An earlier version does not measure the CPU time.
+    // Saved observations lack the CPU time.
     if row.cpu == 0.0 {
         return Chip { figure: "–".to_owned(), details: "not measured".to_owned() };
     }

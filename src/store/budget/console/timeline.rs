@@ -150,8 +150,7 @@ fn heat_map(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Element, Vec
     (map.with(key.with(measure.unit.words(most))).with(Html::of_chart(&chart)), readouts.collect())
 }
 
-/// A note on the members that have reported only their totals and no history, as an earlier version
-/// does.
+/// A note on the members that have only totals and no history, as in saved observations.
 fn caveat(evidence: &Evidence) -> Option<Element> {
     let without_history = evidence.members.iter().filter(|member| member.version.is_empty());
     let names = Vec::from_iter(without_history.map(|member| member.state.name())).join(", ");

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
 
+use laconic_mvcc::api::length_delimited_fields;
 use laconic_raft::Micros;
 use prost::Message;
 use prost::bytes::Bytes;
@@ -24,18 +25,8 @@ const MAX_NAME_BYTES: usize = 44;
 const MAX_ENTRIES: usize = 64;
 
 /// The field `tag` of a protobuf message, each time that it occurs as bytes.
-fn fields(mut message: Bytes, tag: u32) -> impl Iterator<Item = Bytes> {
-    use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-    std::iter::from_fn(move || {
-        loop {
-            let (found, kind) = decode_key(&mut message).ok()?;
-            if found == tag && kind == WireType::LengthDelimited {
-                let length = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
-                return (length <= message.len()).then(|| message.split_to(length));
-            }
-            skip_field(kind, found, &mut message, DecodeContext::default()).ok()?;
-        }
-    })
+fn fields(message: &[u8], tag: u32) -> impl Iterator<Item = &[u8]> {
+    length_delimited_fields(message).filter_map(move |(it, bytes)| (it == tag).then_some(bytes))
 }
 
 /// Kubernetes' `ManagedFieldsEntry`.
@@ -54,9 +45,10 @@ struct ProtobufTime {
 }
 
 fn in_protobuf(envelope: Bytes) -> Option<(String, Option<Micros>)> {
-    let object = fields(envelope, 2).next()?;
+    let object = fields(&envelope, 2).next()?;
     let metadata = fields(object, 1).next()?;
-    let entries = fields(metadata, 17).take(MAX_ENTRIES).flat_map(ProtobufEntry::decode);
+    let decode = |entry| ProtobufEntry::decode(envelope.slice_ref(entry));
+    let entries = fields(metadata, 17).take(MAX_ENTRIES).flat_map(decode);
     let entries = entries.map(|entry| (entry.time.map(|time| time.seconds), entry.manager));
     let (name, seconds) = latest(entries.collect())?;
     let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok());

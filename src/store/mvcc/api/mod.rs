@@ -5,6 +5,7 @@
 mod auth;
 mod cluster;
 mod election;
+mod fields;
 mod kv;
 mod lease;
 mod limit;
@@ -14,6 +15,7 @@ mod watch;
 pub use auth::*;
 pub use cluster::*;
 pub use election::*;
+pub use fields::length_delimited_fields;
 pub use kv::*;
 pub use lease::*;
 pub use limit::*;

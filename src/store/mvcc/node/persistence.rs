@@ -137,11 +137,6 @@ impl Node {
         }
     }
 
-    /// Whether [`Node::on_directory_lost`] was called.
-    pub const fn has_lost_directory(&self) -> bool {
-        self.writer.has_lost_directory()
-    }
-
     /// The last [`Action::Write`] is synced.
     pub fn on_written(&mut self, now: Micros, written: Written) {
         self.now = now;

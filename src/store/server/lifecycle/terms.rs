@@ -22,7 +22,7 @@ struct TermReplies<'a> {
     identity: &'a Identity,
     /// The members that have ever run, by rank.
     slots: BTreeMap<u32, MemberSlot>,
-    /// The last reply of each member ID. A member up to version 0.3 reports no status.
+    /// The last reply of each member ID. A member that is just stopping reports no status.
     peer_statuses: BTreeMap<u64, Option<PeerStatus>>,
     term_bound: Option<TermBound>,
 }

@@ -356,8 +356,8 @@ impl Peers {
                 // receiver could give up on the transfer.
                 let mut repair_wait = RepairWait::new(&handle);
                 // A value that stays damaged is left out, and the receiver repairs it.
-                let load = |wanted: &_| Ok(repair_wait.load(&snapshot.state.keys, wanted).ok());
-                snapshot.encode_with(load, |piece| {
+                let load = |wanted: &_| repair_wait.load(&snapshot.state.keys, wanted).ok();
+                snapshot.encode(load, |piece| {
                     out.write_all(piece)?;
                     sent.increment(piece.len() as u64);
                     Ok::<(), io::Error>(())

@@ -2,22 +2,16 @@
 //! steps.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::path::Path;
+use std::io::Write;
 
-use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use laconic_import::etcd::tap::Sighting;
 use serde_json::Value;
 
-use super::forms::{ETHERNET, Packet, encrypted, heard, kept, packets, pcap, read};
+use super::forms::{ETHERNET, Packet, encrypted, heard, kept, packets, pcap, read, unpacked};
 use super::import;
-
-fn unpacked(packed: &[u8]) -> Vec<u8> {
-    let mut capture = Vec::new();
-    GzDecoder::new(packed).read_to_end(&mut capture).unwrap();
-    capture
-}
+use crate::import::budget;
+use crate::workdir::program;
 
 /// What an import says, and its report.
 fn imported(captures: &[&[u8]]) -> (String, Value) {
@@ -30,14 +24,8 @@ fn imported(captures: &[&[u8]]) -> (String, Value) {
     let done = import(&paths[0], &out, &others);
     let errors = String::from_utf8_lossy(&done.stderr).into_owned();
     assert!(done.status.success(), "{errors}");
-    let report = report(&out);
+    let report = budget(&out);
     (errors + &String::from_utf8_lossy(&done.stdout), report)
-}
-
-fn report(run: &Path) -> Value {
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_laconic"));
-    let output = command.arg("budget").arg(run).args(["--format", "json"]).output().unwrap();
-    serde_json::from_slice::<Vec<Value>>(&output.stdout).unwrap()[0].take()
 }
 
 fn events(report: &Value) -> Vec<(String, u64)> {
@@ -68,8 +56,7 @@ fn a_leader_that_was_killed_fell_silent_and_nobody_led_until_the_next() {
     let (path, out) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
     std::fs::write(&path, &capture).unwrap();
     assert!(import(&path, &out, &[]).status.success());
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_laconic"));
-    let output = command.arg("postmortem").arg(&out).arg("--json").output().unwrap();
+    let output = program(&["postmortem"]).arg(&out).arg("--json").output().unwrap();
     let postmortem: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(postmortem["failure"]["kind"], "silent", "{postmortem}");
     assert_eq!(postmortem["failure"]["at_us"].as_u64().unwrap() / 1_000, 4_699);
@@ -250,8 +237,7 @@ fn the_model_does_not_replay_puts_that_tls_hides() {
     let (capture, run) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
     std::fs::write(&capture, pcap(&encrypted(&packets()), ETHERNET, false, false)).unwrap();
     assert!(import(&capture, &run, &[]).status.success());
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_laconic"));
-    let refused = command.arg("budget").arg(&run).arg("--model").output().unwrap();
+    let refused = program(&["budget"]).arg(&run).arg("--model").output().unwrap();
     assert_eq!(refused.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&refused.stderr).contains("needs the puts"));
 }

@@ -9,16 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use forms::{ETHERNET, kept, packets, pcap, read};
 use laconic_instruments::metrics::exposition::samples;
 use serde_json::Value;
 
+use crate::workdir::{printed, program};
+
 fn import(capture: &Path, out: &Path, more: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["import", "etcd"]).arg(capture).arg("-o").arg(out).args(more).output().unwrap()
+    program(&["import", "etcd"]).arg(capture).arg("-o").arg(out).args(more).output().unwrap()
 }
 
 /// The counts of `tests/etcd/totals.py`, an independent decoder, for the same capture.
@@ -43,17 +44,16 @@ fn a_capture_of_three_members_becomes_a_run() {
     let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
     let program = &run["program"];
     // In the order of their IDs.
-    assert_eq!(program["names"], serde_json::json!(["c", "a", "b"]));
+    assert_eq!(imported["names"], serde_json::json!(["c", "a", "b"]));
     let others = [("MsgProp", 62), ("MsgReadIndex", 60), ("MsgReadIndexResp", 60)];
-    others.iter().for_each(|(name, count)| assert_eq!(program["others"][name], *count, "{name}"));
+    others.iter().for_each(|(name, count)| assert_eq!(imported["others"][name], *count, "{name}"));
     // Writes are passed on with all that is in them.
-    assert!(program["others_bytes"]["MsgProp"].as_u64().unwrap() > 62 * 50, "{program}");
-    assert_eq!(program["doubts"], serde_json::json!([]));
+    assert!(imported["others_bytes"]["MsgProp"].as_u64().unwrap() > 62 * 50, "{imported}");
+    assert_eq!(imported["doubts"], serde_json::json!([]));
 
-    let command = ["records", out.to_str().unwrap(), "--as", "message-log"];
-    let log = Command::new(env!("CARGO_BIN_EXE_laconic")).args(command).output().unwrap().stdout;
+    let log = printed(&mut program(&["records", out.to_str().unwrap(), "--as", "message-log"]));
     let mut totals: BTreeMap<String, u64> = BTreeMap::new();
-    for line in String::from_utf8(log).unwrap().lines() {
+    for line in log.lines() {
         let line: Value = serde_json::from_str(line).unwrap();
         if let Some(kind) = line["kind"].as_str() {
             *totals.entry(kind.to_owned()).or_default() += 1;
@@ -81,11 +81,8 @@ fn a_model_of_the_cluster_sends_what_etcd_sent() {
     let (capture, out) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
     std::fs::write(&capture, kept()).unwrap();
     assert!(import(&capture, &out, &[]).status.success());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    let output = command.arg("budget").arg(&out).args(["--model", "--format", "json"]).output();
-    let output = output.unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let reports: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+    let reports = printed(program(&["budget", "--model", "--format", "json"]).arg(&out));
+    let reports: Vec<Value> = serde_json::from_str(&reports).unwrap();
     let rows = reports[0]["model"]["rows"].as_array().unwrap();
     for cause in ["replicate", "heartbeat", "confirm", "commit"] {
         let row = rows.iter().find(|row| row["cause"] == cause).unwrap();
@@ -97,8 +94,7 @@ fn a_model_of_the_cluster_sends_what_etcd_sent() {
 /// The same counts as an import's, line by line and for Prometheus.
 #[test]
 fn a_cluster_is_watched_while_packets_come() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["watch", "etcd", "--metrics", "0", "--every", "2"]);
+    let mut command = program(&["watch", "etcd", "--metrics", "0", "--every", "2"]);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut input = child.stdin.take().unwrap();
     input.write_all(&kept()).unwrap();
@@ -155,7 +151,7 @@ fn a_capture_can_begin_at_any_time() {
     let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
     let program = &run["program"];
     let sum = |key: &str| {
-        program[key].as_object().unwrap().values().filter_map(Value::as_u64).sum::<u64>()
+        imported[key].as_object().unwrap().values().filter_map(Value::as_u64).sum::<u64>()
     };
     let since = late[0].0;
     let expected = all.iter().filter(|message| message.at_us >= since).count() as u64;

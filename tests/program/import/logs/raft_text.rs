@@ -1,22 +1,19 @@
 //! The same messages in logs of every kind: as a program writes them, and as others collect them.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::{Value, json};
 
 use super::budget;
+use crate::workdir::{printed, program};
 
 /// What three members log, each its own: 200 messages with 146 entries, over midnight.
 fn logs() -> [String; 3] {
     let packed: [&[u8]; 3] =
         [include_bytes!("n1.log.gz"), include_bytes!("n2.log.gz"), include_bytes!("n3.log.gz")];
-    packed.map(|packed| {
-        let mut text = String::new();
-        flate2::read::GzDecoder::new(packed).read_to_string(&mut text).unwrap();
-        text
-    })
+    packed.map(|packed| std::io::read_to_string(flate2::read::GzDecoder::new(packed)).unwrap())
 }
 
 fn import(logs: &[Vec<u8>], run: &Path, more: &[&str]) -> Output {
@@ -24,8 +21,8 @@ fn import(logs: &[Vec<u8>], run: &Path, more: &[&str]) -> Output {
     let paths = (0..logs.len()).map(|place| directory.path().join(format!("n{place}.log")));
     let paths: Vec<_> = paths.collect();
     paths.iter().zip(logs).for_each(|(path, bytes)| std::fs::write(path, bytes).unwrap());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["import", "raft-text", "--force", "-o"]).arg(run).args(paths).args(more);
+    let mut command = program(&["import", "raft-text", "--force", "-o"]);
+    command.arg(run).args(paths).args(more);
     command.output().unwrap()
 }
 
@@ -34,10 +31,8 @@ fn import(logs: &[Vec<u8>], run: &Path, more: &[&str]) -> Output {
 fn told(run: &Path) -> [u64; 5] {
     let report = budget(run);
     let of = |key: &str| report["run"][key].as_u64().unwrap();
-    let command = ["records", run.to_str().unwrap(), "--as", "message-log"];
-    let log = Command::new(env!("CARGO_BIN_EXE_laconic")).args(command).output().unwrap().stdout;
-    let lines =
-        log.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
+    let log = printed(&mut program(&["records", run.to_str().unwrap(), "--as", "message-log"]));
+    let lines = log.lines().filter_map(|line| serde_json::from_str(line).ok());
     let entries = lines.map(|line: Value| line["entries"].as_u64().unwrap_or(0)).sum();
     [of("messages"), entries, of("batches"), of("elections"), of("duration_us") / 10_000]
 }

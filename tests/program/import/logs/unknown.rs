@@ -1,11 +1,11 @@
 //! A number that a log lacks, or mistypes, never becomes 0.
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::{budget, import, log_of};
+use crate::workdir::{self, program};
 
 /// `log` without `key` in any line.
 fn without(key: &str, log: &str) -> String {
@@ -18,10 +18,7 @@ fn without(key: &str, log: &str) -> String {
 }
 
 fn printed(command: &str, run: &Path, flags: &[&str]) -> String {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    let output = program.arg(command).arg(run).args(flags).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    workdir::printed(program(&[command]).arg(run).args(flags))
 }
 
 fn lines_of(text: &str) -> Vec<Value> {

@@ -7,22 +7,12 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, Outcome, State};
 use laconic_mvcc::watch::{NO_WATCH, WatchIndex, Watchers};
 
-fn put(key: &'static str, bytes: usize) -> Request {
-    Request::Put(PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() })
-}
+use crate::requests::{apply, put, txn};
 
 fn all(revision: i64, limit: i64) -> Request {
     let key = "a".into();
     let range_end = "z".into();
     Request::Range(RangeRequest { key, range_end, revision, limit, ..Default::default() })
-}
-
-fn txn(requests: [Request; 2]) -> Request {
-    Request::Txn(TxnRequest { success: requests.map(Into::into).into(), ..Default::default() })
-}
-
-fn apply(state: &mut State, request: Request) -> Result<Outcome, Error> {
-    state.apply(Write::Keys(request.into()))
 }
 
 /// Revisions 2 to 4 put a, b and c. Revision 5 deletes a, and 6 puts d.
@@ -41,7 +31,8 @@ fn compacted(revision: i64) -> [State; 3] {
     let mut bytes = Vec::new();
     state.apply(Write::Compact(revision)).unwrap();
     let snapshot = Snapshot { base: Default::default(), state: state.clone() };
-    snapshot.encode(|piece| std::io::Write::write_all(&mut bytes, piece)).unwrap();
+    let load = |version: &_| Some(snapshot.state.keys.load(version).expect("in memory"));
+    snapshot.encode(load, |piece| std::io::Write::write_all(&mut bytes, piece)).unwrap();
     state.keys.release_history(revision);
     state.keys.sweep(usize::MAX);
     [snapshot.state, state, Snapshot::decode(&*bytes, None).unwrap().state]

@@ -8,5 +8,6 @@ mod frames;
 mod limits;
 mod moving;
 mod permissions;
+mod requests;
 mod size;
 mod state;

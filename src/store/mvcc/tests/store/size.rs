@@ -10,17 +10,10 @@ use laconic_mvcc::state::{Members, RangeSizes, State, written_value_bytes};
 use laconic_raft::Entry;
 use prost::Message;
 
-fn put(key: impl Into<Bytes>, bytes: usize) -> Request {
-    Request::Put(PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() })
-}
+use crate::requests::{put, txn};
 
 fn everything() -> Request {
     Request::Range(RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() })
-}
-
-fn txn(requests: impl IntoIterator<Item = Request>) -> Request {
-    let success = requests.into_iter().map(Into::into).collect();
-    Request::Txn(TxnRequest { success, ..Default::default() })
 }
 
 fn nested(depth: usize) -> Request {

@@ -3,7 +3,9 @@
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::state::{Alarms, Members, Outcome, State};
+use laconic_mvcc::state::{Alarms, Members, State};
+
+use crate::requests::{apply, txn};
 
 fn put(key: &'static str) -> PutRequest {
     PutRequest { key: key.into(), ..Default::default() }
@@ -11,15 +13,6 @@ fn put(key: &'static str) -> PutRequest {
 
 fn range(key: &'static str, end: &'static str) -> Request {
     Request::Range(RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() })
-}
-
-fn txn(requests: impl IntoIterator<Item = Request>) -> Request {
-    let success = requests.into_iter().map(Into::into).collect();
-    Request::Txn(TxnRequest { success, ..Default::default() })
-}
-
-fn apply(state: &mut State, request: Request) -> Result<Outcome, Error> {
-    state.apply(Write::Keys(request.into()))
 }
 
 /// A state with the lease 7, and with the key `a` under that lease.

@@ -2,8 +2,7 @@
 //! two bytes on the wire, and takes about 150 in memory (rule R70).
 
 use laconic_history::Operation;
-use laconic_mvcc::api::MAX_TXN_DEPTH;
-use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use laconic_mvcc::api::{MAX_TXN_DEPTH, length_delimited_fields};
 
 /// The most parts of a request, unless `--max-txn-ops` allows more. With the default of that flag,
 /// two levels of transactions never have as many.
@@ -12,21 +11,6 @@ const MAX_REQUEST_ITEMS: usize = 1 << 15;
 /// holds a nested transaction.
 const BRANCH_FIELDS: [u32; 2] = [2, 3];
 const NESTED_TXN_FIELD: u32 = 4;
-
-/// The number and the content of each field of `message` that has a length. It ends at anything
-/// malformed, which the decoder reports.
-fn length_delimited_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
-    std::iter::from_fn(move || {
-        loop {
-            let (number, wire_type) = decode_key(&mut message).ok()?;
-            if wire_type == WireType::LengthDelimited {
-                let length = decode_varint(&mut message).ok()?;
-                return Some((number, message.split_off(..usize::try_from(length).ok()?)?));
-            }
-            skip_field(wire_type, number, &mut message, DecodeContext::default()).ok()?;
-        }
-    })
-}
 
 /// The comparisons and operations of `txn`, in this many `levels`.
 fn count_in_txn(txn: &[u8], levels: usize) -> usize {

@@ -10,6 +10,7 @@ mod entries;
 mod messages;
 mod requests;
 
+use laconic_history::unix_now;
 use laconic_model::message_times::Side;
 use laconic_mvcc::frame::{Frame, FrameExtension, TracedWrite};
 use laconic_mvcc::node::{Node, RequestId};
@@ -23,7 +24,7 @@ use tracing::field::{Empty, display};
 
 use crate::flags::Flags;
 use crate::telemetry::account::name_of;
-use crate::telemetry::spans::{Backlog, Parent, span_below, unix_time};
+use crate::telemetry::spans::{Backlog, Parent, span_below};
 use entries::TracedEntries;
 use messages::{MessageSampler, TracedMessage};
 use requests::Requests;
@@ -49,7 +50,7 @@ pub struct Tracer {
 /// The Unix time at which `clock` showed 0. A pause between reading the two clocks makes the result
 /// too early, so this takes the maximum of several attempts.
 fn origin_of(clock: MonotonicClock) -> Micros {
-    (0..5).map(|_| unix_time().since(clock.now())).fold(Micros(0), Micros::max)
+    (0..5).map(|_| unix_now().since(clock.now())).fold(Micros(0), Micros::max)
 }
 
 /// Passes `record` to the Chrome trace, with the members' names whenever they may have changed.

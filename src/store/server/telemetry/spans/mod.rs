@@ -22,7 +22,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::flags::Flags;
-pub use chrome::{Backlog, MemberTrace, unix_time};
+pub use chrome::{Backlog, MemberTrace};
 pub use parent::Parent;
 pub use timing::{keep_runs, message_times, take_runs, time_message};
 

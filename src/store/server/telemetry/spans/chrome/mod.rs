@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use laconic_raft::Micros;
+use laconic_history::unix_now;
 use serde_json::Value;
 use tracing_chrome::{ChromeLayerBuilder, EventOrSpan, TraceStyle};
 use tracing_subscriber::filter::{FilterExt, Targets, dynamic_filter_fn};
@@ -36,11 +36,6 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records in one trace event. Such an event has 9 kB, so it fits into the smallest file.
 const MAX_RECORDS_IN_EVENT: usize = 100;
 const FILE_TRAILER: &str = "\n]\n";
-
-/// The present Unix time.
-pub fn unix_time() -> Micros {
-    Micros(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64)
-}
 
 /// `NAME.json`, and `NAME.previous.json` before it. Each is valid JSON after every write.
 struct Files {
@@ -199,7 +194,7 @@ pub fn open(
         .include_args(true)
         .include_locations(false)
         .build();
-    head.get_or_init(|| events::file_header(name, unix_time()));
+    head.get_or_init(|| events::file_header(name, unix_now()));
     let (running, stopped) = channel();
     std::thread::Builder::new().name("trace".into()).spawn(move || {
         while stopped.recv_timeout(FLUSH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
