@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
+/// Longer than any wait here needs, even on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(90);
 
 /// A directory to work in.

@@ -42,7 +42,7 @@ fn a_capture_of_three_members_becomes_a_run() {
     assert!(text.contains("b sent c an append only to announce a commit"), "{text}");
 
     let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
-    let program = &run["program"];
+    let imported = &run["program"];
     // In the order of their IDs.
     assert_eq!(imported["names"], serde_json::json!(["c", "a", "b"]));
     let others = [("MsgProp", 62), ("MsgReadIndex", 60), ("MsgReadIndexResp", 60)];
@@ -149,7 +149,7 @@ fn a_capture_can_begin_at_any_time() {
     let errors = String::from_utf8_lossy(&done.stderr);
     assert!(done.status.success() && errors.contains("was guessed"), "{errors}");
     let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
-    let program = &run["program"];
+    let imported = &run["program"];
     let sum = |key: &str| {
         imported[key].as_object().unwrap().values().filter_map(Value::as_u64).sum::<u64>()
     };
