@@ -11,10 +11,10 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::workdir::{printed, program};
+use crate::workdir::program;
 
-/// The report on an imported `run`.
+/// The report on an imported `run`, also if the command fails because messages are missing.
 fn budget(run: &Path) -> Value {
-    let reports = printed(program(&["budget", "--format", "json"]).arg(run));
-    serde_json::from_str::<Vec<Value>>(&reports).unwrap()[0].take()
+    let output = program(&["budget", "--format", "json"]).arg(run).output().unwrap();
+    serde_json::from_slice::<Vec<Value>>(&output.stdout).unwrap()[0].take()
 }
