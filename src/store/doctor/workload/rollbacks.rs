@@ -41,7 +41,7 @@ pub fn explain(context: &Context, suspect: &mut Suspect) {
             "Save the newer writes from that client, whose cache may be their last copy.",
             context.by_product(
                 "Restart that client. `laconic-restore` makes all clients drop their caches by \
-                 themselves, and so does --restore with `--bump-revision=2000000000 \
+                 themselves, and so does a restore with `--bump-revision=2000000000 \
                  --mark-compacted`, if that exceeds every revision that they have seen.",
                 "Restart that client. A restore with `--bump-revision=1000000000 \
                  --mark-compacted` makes all clients drop their caches by themselves.",
