@@ -17,6 +17,7 @@ use laconic_campaign::runner::run_all;
 use laconic_sim::campaign::Options;
 use laconic_util::interrupt;
 use laconic_util::journal::Shard;
+use laconic_util::times::Unit;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_directory, check_file, print};
@@ -119,7 +120,8 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 fn parse_minutes(text: &str) -> Result<f64, String> {
-    let minutes = text.parse().ok().filter(|minutes| (0.001..=100_000.0).contains(minutes));
+    let minutes =
+        Unit::Minutes.number(text).filter(|minutes| (0.001..=100_000.0).contains(minutes));
     minutes.ok_or_else(|| "must be a number from 0.001 to 100000".to_owned())
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use laconic_util::times::Unit;
 
 use super::failure::Failure;
 
@@ -86,11 +87,9 @@ impl Endpoints {
 
 /// Reads a time such as `30s` or `5m`. A bare number is seconds.
 pub fn parse_period(text: &str) -> Result<Duration, String> {
-    let period =
-        humantime::parse_duration(text).or_else(|_| humantime::parse_duration(&format!("{text}s")));
     let allowed = Duration::from_millis(100)..=Duration::from_secs(86_400);
-    period
-        .ok()
+    Unit::Seconds
+        .parse(text)
         .filter(|period| allowed.contains(period))
         .ok_or("must be a time from 100ms to 24h, such as 30s".into())
 }

@@ -1,7 +1,6 @@
 //! `--set KEY=VALUE`: other values for settings and for keys of a scenario, without a file.
 
 use laconic_budget::{Adjusted, adjust, written};
-use laconic_model::tuning_file::in_unit_of;
 use laconic_raft::Tuning;
 use laconic_records::KnobChange;
 use laconic_sim::scenario::{Scenario, Warning};
@@ -78,7 +77,7 @@ impl Overrides {
                 let object = place.as_object_mut().ok_or_else(|| unknown(key, &scenario))?;
                 place = object.entry(part).or_insert(json!({}));
             }
-            *place = in_unit_of_key(key, value);
+            *place = value.clone();
         }
 
         // Without this, the error would be about a key that the user has never written.
@@ -113,17 +112,6 @@ impl Overrides {
         // The command may end with a remark, so the flags cannot go to its end.
         command.replacen(" --seed ", &format!("{flags} --seed "), 1)
     }
-}
-
-/// The `value` for the scenario's `key`. A time such as `40ms` becomes a number in the key's unit.
-fn in_unit_of_key(key: &str, value: &Value) -> Value {
-    let unit_us = match key {
-        "lifetime" | "start_wait" | "end_wait" => 1e6,
-        _ if key.ends_with("_ms") => 1e3,
-        _ => return value.clone(),
-    };
-    let us = value.as_str().and_then(|text| in_unit_of("us", text));
-    us.map_or(value.clone(), |us| json!(us as f64 / unit_us))
 }
 
 fn unknown(key: &str, scenario: &Scenario) -> Failure {

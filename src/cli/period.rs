@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laconic_util::dates;
+use laconic_util::times::Unit;
 
 /// A point in time, as the user gave it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,12 +34,10 @@ impl PeriodFlags {
 
 fn parse_moment(text: &str) -> Result<Moment, String> {
     let text = text.trim();
-    let length = text.trim_end_matches(" ago");
-    let ago = humantime::parse_duration(length)
-        .or_else(|_| humantime::parse_duration(&format!("{length}s")));
+    let ago = Unit::Seconds.parse(text.trim_end_matches(" ago"));
     // Reports write their times with this word.
     let at = dates::parse(text.to_uppercase().trim_end_matches("UTC").trim_end());
-    let moment = at.map(Moment::At).or(ago.ok().map(Moment::Ago));
+    let moment = at.map(Moment::At).or(ago.map(Moment::Ago));
     moment.ok_or("must be a time ago, such as 2h, or one such as 2026-01-31T09:41:00Z".into())
 }
 

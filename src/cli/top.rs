@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use laconic_util::times::Unit;
 
 use super::endpoints::Endpoints;
 #[cfg(not(feature = "top"))]
@@ -30,7 +31,7 @@ pub struct TopArguments {
     /// Refresh interval, in milliseconds
     #[arg(
         long, value_name = "MS", default_value_t = 1_000,
-        value_parser = clap::value_parser!(u64).range(100..=60_000)
+        value_parser = Unit::Milliseconds.flag(100..=60_000)
     )]
     interval_ms: u64,
     #[command(flatten)]

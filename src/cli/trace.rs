@@ -17,6 +17,7 @@ use laconic_records::archive::{RunFiles, RunRecords, read_history};
 use laconic_records::{ClientRequest, Record, SIMULATOR};
 use laconic_sim::directory::files_of_a_run;
 use laconic_sim::external::ExternalRun;
+use laconic_util::times::Unit;
 
 use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};
@@ -64,10 +65,10 @@ pub struct TraceArguments {
     /// Compress the trace to about a tenth (implied if FILE ends in .gz); Perfetto still opens it
     #[arg(long)]
     gzip: bool,
-    /// Start the trace at this second of the run, such as 12.5
+    /// Start the trace at this time of the run, such as 12.5s
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     from: Option<Micros>,
-    /// End the trace at this second of the run
+    /// End the trace at this time of the run
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     to: Option<Micros>,
     #[command(flatten)]
@@ -78,12 +79,12 @@ pub struct TraceArguments {
     last: Duration,
 }
 
-/// Reads a moment of the run, given in seconds.
+/// Reads a moment of the run. A bare number is seconds.
 pub(super) fn parse_moment(text: &str) -> Result<Micros, String> {
-    let seconds: Option<f64> = text.parse().ok();
+    let seconds = Unit::Seconds.number(text);
     match seconds.filter(|seconds| (0.0..=MAX_SECONDS).contains(seconds)) {
         Some(seconds) => Ok(Micros((seconds * 1e6).round() as u64)),
-        None => Err(format!("must be seconds from 0 to {MAX_SECONDS:.0}, as in 12.5")),
+        None => Err(format!("must be seconds from 0 to {MAX_SECONDS:.0}, or a time such as 500ms")),
     }
 }
 

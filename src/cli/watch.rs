@@ -14,6 +14,7 @@ use laconic_raft::{Cause, Event, Member, Term};
 use laconic_records::{ClientRequest, Fact, OperationKind, Record, Sink};
 use laconic_util::http::open;
 use laconic_util::text_file;
+use laconic_util::times::Unit;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::print;
@@ -51,7 +52,7 @@ struct EtcdArguments {
     metrics: Option<String>,
     /// Seconds between output lines
     #[arg(long, value_name = "SECONDS", default_value_t = 5)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(value_parser = Unit::Seconds.flag(1..=86_400))]
     every: u64,
 }
 

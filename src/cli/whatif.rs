@@ -40,18 +40,13 @@ pub struct WhatifArguments {
     /// The directory of a virtual run from `laconic sim ... --out`
     run: PathBuf,
     /// When to change the settings, in seconds of the run, such as 12.5 or 12.5s
-    #[arg(long, value_name = "T", value_parser = parse_seconds)]
+    #[arg(long, value_name = "T", value_parser = parse_moment)]
     at: Micros,
     /// A setting and its value from then on; can be given several times
     #[arg(long, required = true, value_name = "SETTING=VALUE", value_parser = parse_knob)]
     set: Vec<(String, Value)>,
     #[command(flatten)]
     form: DifferenceForm,
-}
-
-/// A moment, with or without its unit.
-fn parse_seconds(text: &str) -> Result<Micros, String> {
-    parse_moment(text.strip_suffix('s').unwrap_or(text))
 }
 
 /// `SETTING=VALUE`: a number, true, false or a word.

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand, ValueEnum};
 
 use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
 use crate::cli::period::PeriodFlags;
+use laconic_util::times::Unit;
 
 /// Report the messages of a simulated run or a served cluster, and what to change
 #[derive(Args)]
@@ -108,10 +109,10 @@ pub struct WhatIfFlags {
     #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "save_profile")]
     pub changes: Vec<String>,
     /// etcd's present heartbeat interval, if its command line does not show it
-    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(1..=10_000))]
     pub heartbeat_interval: Option<u64>,
     /// etcd's present election timeout, if its command line does not show it
-    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(5..=50_000))]
+    #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(5..=50_000))]
     pub election_timeout: Option<u64>,
 }
 

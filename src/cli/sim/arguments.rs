@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use laconic_sim::scenario::Scenario;
+use laconic_util::times::Unit;
 use serde_json::Value;
 
 use crate::cli::overrides::parse_override;
@@ -116,7 +117,7 @@ pub struct SimArguments {
     /// election timeout
     #[arg(
         long, value_name = "SECONDS", requires = "metrics", default_value_t = 0,
-        value_parser = clap::value_parser!(u64).range(0..=86_400)
+        value_parser = Unit::Seconds.flag(0..=86_400)
     )]
     pub hold: u64,
     /// Write a virtual run's metrics to this OpenMetrics file, for `promtool tsdb

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use laconic_model::bounds::ample_lag;
 use laconic_raft::{Cause, Deposed, Event, Index, Kind, Member, Micros, Term, Tuning, Why};
 use laconic_records::{Fact, Record};
+use laconic_util::percentile::of_unsorted;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::heartbeat_model::{HeartbeatModel, Variation};
@@ -307,15 +308,9 @@ impl Evidence {
             self.settle(&resend);
         }
         self.needed_heartbeats = self.models.finish(end);
-        let (trips, ways) = (self.round_trips_us.len(), self.one_ways_us.len());
-        self.long_round_trip_us = nth(&mut self.round_trips_us, trips * 999 / 1_000);
-        self.one_way_us = nth(&mut self.one_ways_us, ways / 2);
+        self.long_round_trip_us = of_unsorted(&mut self.round_trips_us, 0.999).unwrap_or(0);
+        self.one_way_us = of_unsorted(&mut self.one_ways_us, 0.5).unwrap_or(0);
     }
-}
-
-/// The value at `place` of the sorted `times`; 0 if there is none.
-fn nth(times: &mut [u64], place: usize) -> u64 {
-    if place < times.len() { *times.select_nth_unstable(place).1 } else { 0 }
 }
 
 /// An append, as its sender recorded it.

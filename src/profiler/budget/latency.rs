@@ -19,6 +19,7 @@ use std::rc::Rc;
 
 use laconic_raft::{Kind, Member, Micros};
 use laconic_records::{AnswerKind, ClientRequest, Fact, Record, RequestId};
+use laconic_util::percentile;
 use laconic_util::words::time;
 use rustc_hash::FxHashMap;
 
@@ -150,7 +151,7 @@ impl Requests {
         let rows = kinds.into_iter().filter_map(|kind| row(kind, &told));
         let rows = rows.collect();
         told.sort_by_key(|told| told.latency);
-        let story = told.get(place_of(told.len(), 0.99)).map(TracedRequest::story);
+        let story = told.get(percentile::place(told.len(), 0.99)).map(TracedRequest::story);
         (rows, story, untraced)
     }
 
@@ -265,28 +266,15 @@ fn row(kind: &'static str, told: &[TracedRequest<'_>]) -> Option<LatencyRow> {
     Some(LatencyRow { kind, count: of_kind.len() as u64, total, stages: stages.collect() })
 }
 
-/// The place of the quantile `q` among `count` sorted values.
-fn place_of(count: usize, q: f64) -> usize {
-    ((count as f64 * q) as usize).min(count.saturating_sub(1))
-}
-
-/// The distribution of `times`; `None` if there are none. As in the course, the median is the
-/// element `len / 2`.
+/// The distribution of `times`; `None` if there are none.
 fn distribution(mut times: Vec<u64>) -> Option<Distribution> {
-    let count = times.len();
-    let max_us = times.iter().copied().max()?;
-    let mean_us = times.iter().sum::<u64>() as f64 / count as f64;
-    // Each quantile is looked for among the values below the one above it: no sorting is needed.
-    let mut below = &mut times[..];
-    let mut quantile = |q| {
-        let place = place_of(count, q);
-        let (_, value, _) = below.select_nth_unstable(place);
-        let value = *value;
-        below = &mut std::mem::take(&mut below)[..=place];
-        value
-    };
-    let (p99_us, p90_us, p50_us) = (quantile(0.99), quantile(0.9), quantile(0.5));
-    Some(Distribution { mean_us, p50_us, p90_us, p99_us, max_us })
+    Some(Distribution {
+        mean_us: times.iter().sum::<u64>() as f64 / times.len() as f64,
+        p50_us: percentile::of_unsorted(&mut times, 0.5)?,
+        p90_us: percentile::of_unsorted(&mut times, 0.9)?,
+        p99_us: percentile::of_unsorted(&mut times, 0.99)?,
+        max_us: times.into_iter().max()?,
+    })
 }
 
 #[cfg(test)]
@@ -336,7 +324,7 @@ mod tests {
         ) {
             let mut sorted = times.clone();
             sorted.sort_unstable();
-            let at = |q| sorted[place_of(sorted.len(), q)];
+            let at = |q| sorted[percentile::place(sorted.len(), q)];
             let wanted = sorted.last().map(|max_us| (at(0.5), at(0.9), at(0.99), *max_us));
             let seen = distribution(times).map(|d| (d.p50_us, d.p90_us, d.p99_us, d.max_us));
             prop_assert_eq!(seen, wanted);

@@ -4,6 +4,7 @@ use laconic_model::bounds;
 use laconic_model::bounds::Demand;
 use laconic_model::run_info::RunInfo;
 use laconic_raft::Micros;
+use laconic_util::percentile;
 
 use super::disks::Disks;
 use super::evidence::Evidence;
@@ -84,9 +85,7 @@ impl OwnFloor {
     pub fn of(info: &RunInfo, led: &PastLeaderships) -> OwnFloor {
         let committed = || led.arrivals.iter().filter(|arrival| arrival.committed);
         let mut waits: Vec<Micros> = committed().filter_map(|arrival| arrival.wait).collect();
-        let place = waits.len() * 99 / 100;
-        let is_any = !waits.is_empty();
-        let wait = if is_any { *waits.select_nth_unstable(place).1 } else { Micros(0) };
+        let wait = percentile::of_unsorted(&mut waits, 0.99).unwrap_or_default();
         let patient = committed().filter(|arrival| arrival.wait.is_some_and(|own| own <= wait));
         let arrivals: Vec<Micros> = patient.map(|arrival| arrival.at).collect();
         let replicas = info.replicas as u64;

@@ -1,6 +1,7 @@
 //! The limits that a scenario or a profile states under `budget`, and what a run spent of them.
 
-use serde::{Deserialize, Serialize};
+use laconic_util::times::Unit;
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// Limits. What is not named has no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -16,14 +17,22 @@ pub struct Limits {
     #[serde(alias = "idle_messages_a_second", skip_serializing_if = "Option::is_none")]
     pub idle_messages_per_second: Option<f64>,
     /// Median latency of answered requests, in microseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "microseconds", skip_serializing_if = "Option::is_none")]
     pub p50_latency_us: Option<f64>,
     /// 99th percentile of the latency of answered requests, in microseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "microseconds", skip_serializing_if = "Option::is_none")]
     pub p99_latency_us: Option<f64>,
     /// Time without a leader, including the start, in microseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "microseconds", skip_serializing_if = "Option::is_none")]
     pub leaderless_us: Option<f64>,
+}
+
+/// Reads a limit on a time: microseconds, or a text such as `"20ms"`.
+///
+/// # Errors
+/// If the value is neither.
+pub fn microseconds<'a, D: Deserializer<'a>>(input: D) -> Result<Option<f64>, D::Error> {
+    Unit::Microseconds.deserialize(input)
 }
 
 /// Where a limit is stated.

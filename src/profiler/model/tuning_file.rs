@@ -234,6 +234,17 @@ impl Layers {
             lay_under(&mut knobs, table);
         }
         let places = places_of_keys(&knobs);
+
+        // A value of TOML borrows its text, so the converted numbers are written out first.
+        let numbers = Vec::from_iter(knobs.iter().map(|(key, value)| {
+            Some(in_unit_of(key.get_ref(), value.get_ref().as_str()?)?.to_string())
+        }));
+        for ((_, value), number) in knobs.iter_mut().zip(&numbers) {
+            if let Some(Ok(number)) = number.as_deref().map(DeValue::parse) {
+                *value.get_mut() = number.into_inner();
+            }
+        }
+
         // What is missing in all layers is reported as missing in the profile itself.
         let knobs = Deserializer::from(Spanned::new(0..self.0[0].1.text.len(), knobs));
         let tuning = Tuning::deserialize(knobs).map_err(|error| self.malformed_by(&error))?;

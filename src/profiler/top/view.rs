@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::scrape::{Reading, Scrape};
 use laconic_instruments::metrics::family::MEMBER_LABEL;
+use laconic_util::percentile::{self, InBucket};
 
 /// How many events are kept.
 const MAX_EVENTS: usize = 200;
@@ -219,18 +220,13 @@ fn row_of(scrape: Scrape, at_seconds: f64) -> Row {
 /// counts by upper bound. Samples count as spread evenly within a bucket, as in Prometheus'
 /// `histogram_quantile`.
 fn quantile(buckets: &[(f64, f64)], q: f64) -> Option<f64> {
-    let all = buckets.last()?.1;
-    if all <= 0.0 {
-        return None;
+    let lower_ends = std::iter::once(&(0.0, 0.0)).chain(buckets);
+    let own_counts = lower_ends.zip(buckets).map(|(low, high)| (low.0..high.0, high.1 - low.1));
+    let InBucket { bucket, depth } = percentile::of_histogram(own_counts, q)?;
+    if bucket.end.is_infinite() {
+        return Some(bucket.start);
     }
-    let wanted = q * all;
-    let place = buckets.iter().position(|(_, count)| *count >= wanted)?;
-    let (below, before) = place.checked_sub(1).map_or((0.0, 0.0), |last| buckets[last]);
-    let (bound, count) = buckets[place];
-    if bound.is_infinite() {
-        return Some(below);
-    }
-    Some(below + (bound - below) * (wanted - before) / (count - before).max(f64::MIN_POSITIVE))
+    Some(bucket.start + (bucket.end - bucket.start) * depth)
 }
 
 fn causes_of(reading: &Reading) -> BTreeSet<String> {

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_history::counts::{Observation, StageTimes, part};
+use laconic_history::counts::{Histogram, Observation, StageTimes, part};
 use laconic_history::{Evidence, MemberHistory};
 use laconic_model::limits::Limits;
 use laconic_mvcc::control::Goals;
@@ -83,30 +83,16 @@ impl Latency {
     pub(super) fn of(all: &[Observation], totals: &Totals) -> Latency {
         let timed = totals.operations.iter().filter(|(_, it)| it.busy_us > 0 && it.requests > 0);
         let means = timed.map(|(name, it)| (name.clone(), it.busy_us as f64 / it.requests as f64));
+        let mut latencies = Histogram::default();
+        all.iter().for_each(|one| latencies.merge(&one.latencies.clone().into()));
+        let quantile = |share| latencies.quantile_bound(share).map(|time| time.0 as f64);
         Latency {
-            p50_us: quantile(all, 0.5),
-            p99_us: quantile(all, 0.99),
+            p50_us: quantile(0.5),
+            p99_us: quantile(0.99),
             mean_us: means.collect(),
             slowest: SlowestRequests::of(totals),
         }
     }
-}
-
-/// The time within which `share` of the requests were answered.
-fn quantile(all: &[Observation], share: f64) -> Option<f64> {
-    let mut counts = BTreeMap::<u64, u64>::new();
-    for (limit, count) in all.iter().flat_map(|one| &one.latencies) {
-        *counts.entry(*limit).or_default() += count;
-    }
-    let wanted = (counts.values().sum::<u64>() as f64 * share).max(1.0);
-    let mut seen = 0;
-    for (limit, count) in counts {
-        seen += count;
-        if seen as f64 >= wanted {
-            return Some(limit as f64);
-        }
-    }
-    None
 }
 
 /// The settings of the member that decides them for the cluster, which is usually the leader.

@@ -8,6 +8,7 @@ use std::mem::discriminant;
 use laconic_model::limits::Limits;
 use laconic_mvcc::control::Budget;
 use laconic_raft::Micros;
+use laconic_util::percentile;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::{Observation, Sent, Spent, Tally, bucket};
@@ -357,15 +358,7 @@ impl Slice {
 
     /// The time within which `share` of the requests were answered.
     pub fn latency(&self, share: f64) -> Option<Micros> {
-        let wanted = (self.latencies.values().sum::<u64>() as f64 * share).max(1.0);
-
-        let mut seen = 0;
-        for (limit, count) in &self.latencies {
-            seen += count;
-            if seen as f64 >= wanted {
-                return Some(Micros(*limit));
-            }
-        }
-        None
+        let buckets = self.latencies.iter().map(|(end, count)| (Micros(*end), *count as f64));
+        Some(percentile::of_histogram(buckets, share)?.bucket)
     }
 }

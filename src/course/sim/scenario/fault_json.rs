@@ -2,6 +2,7 @@
 
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_replica::wire::SOCKET_BYTES;
+use laconic_util::times::Unit;
 use serde_json::{Value, json};
 use strum::VariantNames;
 
@@ -61,11 +62,11 @@ fn fault(fields: &Fields, replicas: usize) -> Result<Fault, ScenarioError> {
 }
 
 fn seconds(fields: &Fields, key: &str) -> Result<Micros, ScenarioError> {
-    Ok(Micros((fields.number(key, 0.0..=LATEST_SECONDS)? * 1e6).round() as u64))
+    fields.time(key, Unit::Seconds, LATEST_SECONDS)
 }
 
 pub(super) fn milliseconds(fields: &Fields, key: &str) -> Result<Micros, ScenarioError> {
-    Ok(Micros((fields.number(key, 0.0..=LONGEST_DELAY_MS)? * 1e3).round() as u64))
+    fields.time(key, Unit::Milliseconds, LONGEST_DELAY_MS)
 }
 
 /// `"leader"` or a rank.

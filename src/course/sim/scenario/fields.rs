@@ -6,7 +6,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use laconic_raft::Micros;
 use laconic_util::nearest::nearest;
+use laconic_util::times::{Unit, with_unit};
 use serde_json::{Map, Value};
 
 use super::{ScenarioError, Warning};
@@ -181,6 +183,38 @@ impl<'a> Fields<'a> {
         })
     }
 
+    /// The time `key`, which the file must have: a number of `unit`s from 0 to `most`, or a text
+    /// such as `"40ms"`.
+    pub fn time(&self, key: &str, unit: Unit, most: f64) -> Result<Micros, ScenarioError> {
+        let value = self.required(key)?;
+        let number = time_in(value, unit).filter(|number| (0.0..=most).contains(number));
+        let rule = || not(&format!("a number from 0 to {most}"), value);
+        let number = number.ok_or_else(|| self.refuse(key, rule()))?;
+        Ok(Micros(unit.in_microseconds(number).round() as u64))
+    }
+
+    /// The same, or `default` if the file leaves it out.
+    pub fn time_or(
+        &self,
+        key: &str,
+        unit: Unit,
+        most: f64,
+        default: Micros,
+    ) -> Result<Micros, ScenarioError> {
+        if self.value(key).is_some() { self.time(key, unit, most) } else { Ok(default) }
+    }
+
+    /// The whole seconds `key` within `range`. As in the course, a bare number loses its fraction.
+    /// A time with a unit is meant exactly, so its fraction is refused.
+    pub fn seconds(&self, key: &str, range: RangeInclusive<u64>) -> Result<u64, ScenarioError> {
+        match self.value(key).and_then(Value::as_str) {
+            Some(text) if with_unit(text).is_some() => Unit::Seconds
+                .whole(text, &range)
+                .map_err(|rule| self.refuse(key, format!("{rule}, not {text:?}"))),
+            _ => self.integer(key, range),
+        }
+    }
+
     /// The number `key` within `range`; `default` if the file leaves it out.
     pub fn number_or(
         &self,
@@ -203,6 +237,11 @@ fn whole(value: &Value) -> Option<u64> {
 /// The number in `value`, which may be a string.
 fn number_in(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.trim().parse().ok())
+}
+
+/// The time in `value`, as a number of `unit`s.
+pub(super) fn time_in(value: &Value, unit: Unit) -> Option<f64> {
+    value.as_f64().or_else(|| unit.number(value.as_str()?))
 }
 
 /// The rule that a value must be `expected`, and what the file has instead, cut to one short line.

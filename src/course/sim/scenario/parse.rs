@@ -4,13 +4,14 @@
 use laconic_model::limits::Limits;
 use laconic_raft::Micros;
 use laconic_util::nearest::shorten_unknown_field;
+use laconic_util::times::Unit;
 use serde::Deserialize;
 use serde_json::Value;
 use strum::VariantNames;
 
 use super::distinct_keys::DistinctKeys;
 use super::fault_json::{LONGEST_DELAY_MS, faults, members, milliseconds};
-use super::fields::{Asked, Fields, not};
+use super::fields::{Asked, Fields, not, time_in};
 use super::network::Links;
 use super::{
     Event, EventKind, Fault, Network, Scenario, ScenarioError, Tests, Thresholds,
@@ -60,10 +61,12 @@ impl Scenario {
     }
 
     fn of(name: &str, top: &Fields) -> Result<Scenario, ScenarioError> {
-        let lifetime_seconds = top.integer("lifetime", 5..=LONGEST_LIFETIME_SECONDS)?;
+        let lifetime_seconds = top.seconds("lifetime", 5..=LONGEST_LIFETIME_SECONDS)?;
         let replicas = top.integer("replicas", 3..=21)? as usize;
         let requests = top.integer("requests", 0..=MAX_PACKETS)?;
-        let waits = 0.0..=lifetime_seconds as f64;
+        let wait = |key, usual| {
+            top.time_or(key, Unit::Seconds, lifetime_seconds as f64, Micros::from_seconds(usual))
+        };
         let clients = top.value("clients").map(|_| top.integer("clients", 1..=MAX_CLIENTS));
         let mut scenario = Scenario {
             name: name.to_owned(),
@@ -71,8 +74,8 @@ impl Scenario {
             replicas,
             requests,
             mix: top.number_or("mix", 0.0..=1.0, 0.8)?,
-            start_wait: seconds(top.number_or("start_wait", waits.clone(), 5.0)?),
-            end_wait: seconds(top.number_or("end_wait", waits, 2.0)?),
+            start_wait: wait("start_wait", 5)?,
+            end_wait: wait("end_wait", 2)?,
             drops: top.number_or("drops", 0.0..=1.0, 0.0)?,
             seed: seed(top)?,
             max_packets: max_packets(top, requests)?,
@@ -124,12 +127,6 @@ impl Links {
     }
 }
 
-/// `seconds` in whole microseconds. The caller has checked that they are not negative and not too
-/// large.
-fn seconds(seconds: f64) -> Micros {
-    Micros((seconds * 1e6).round() as u64)
-}
-
 /// `null` is no seed, as for the course's simulator.
 fn seed(top: &Fields) -> Result<Option<u64>, ScenarioError> {
     let given = top.value("seed").filter(|seed| !seed.is_null());
@@ -156,7 +153,7 @@ fn events(top: &Fields) -> Result<Vec<Event>, ScenarioError> {
             let known = EventKind::VARIANTS.join(", ");
             fields.refuse("type", not(&format!("one of {known}"), &Value::from(name)))
         })?;
-        let at = seconds(fields.number("time", 0.0..=LONGEST_LIFETIME_SECONDS as f64)?);
+        let at = fields.time("time", Unit::Seconds, LONGEST_LIFETIME_SECONDS as f64)?;
         events.push(Event { kind, at });
     }
     // The sort is stable: events of equal time stay in the file's order.
@@ -193,7 +190,10 @@ fn thresholds(benchmarks: &Fields, key: &str) -> Result<Thresholds, ScenarioErro
     if benchmarks.value(key).is_none() {
         return Err(benchmarks.refuse(key, "is missing"));
     }
-    let numbers: Option<Vec<f64>> = benchmarks.list(key)?.iter().map(Value::as_f64).collect();
+    let is_time = key == "median_latency";
+    let number =
+        |value: &Value| if is_time { time_in(value, Unit::Seconds) } else { value.as_f64() };
+    let numbers: Option<Vec<f64>> = benchmarks.list(key)?.iter().map(number).collect();
     match numbers.as_deref() {
         Some(&[first, second, third]) => Ok(Thresholds([first, second, third])),
         _ => Err(benchmarks.refuse(key, "must be a list of three numbers")),
@@ -252,10 +252,7 @@ fn integer_or_0(top: &Fields, key: &str, most: u64) -> Result<u64, ScenarioError
 }
 
 fn network(fields: &Fields, replicas: usize) -> Result<Network, ScenarioError> {
-    let milliseconds = |key| {
-        let read = fields.number_or(key, 0.0..=LONGEST_DELAY_MS, 0.0);
-        read.map(|milliseconds| seconds(milliseconds / 1e3))
-    };
+    let milliseconds = |key| fields.time_or(key, Unit::Milliseconds, LONGEST_DELAY_MS, Micros(0));
     let links = fields.objects("links")?;
     Ok(Network {
         duplicates: fields.number_or("duplicates", 0.0..=1.0, 0.0)?,
@@ -320,6 +317,20 @@ mod tests {
 
         let again = Scenario::parse("own", "own.json", &parsed.to_json().to_string());
         assert_eq!(again.unwrap(), parsed);
+    }
+
+    #[test]
+    fn every_time_may_have_a_unit() {
+        let keys = |[wait, at, delay, limit]: [&str; 4]| {
+            format!(
+                r#""end_wait": {wait}, "events": [{{"type": "kill_leader", "time": {at}}}],
+                "budget": {{"p50_latency_us": {limit}}}, "network": {{"one_way_ms": {delay},
+                "faults": [{{"type": "slow", "replica": 0, "time": {at}, "lasts": {wait},
+                "turn_ms": {delay}}}]}}"#
+            )
+        };
+        let with_units = parse(&keys([r#""500ms""#, r#""1.5s""#, r#""250us""#, r#""20ms""#]));
+        assert_eq!(with_units.unwrap(), parse(&keys(["0.5", "1.5", "0.25", "20000"])).unwrap());
     }
 
     #[test]

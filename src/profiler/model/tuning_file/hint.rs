@@ -1,9 +1,9 @@
 //! Corrections for common values that are not valid TOML: `linger_us = 2ms`, `2,000`, `fan_out =
 //! chain`, `quiet = True`.
 
-/// The units of a time, by their size in microseconds, and those of a length, in bytes.
-const TIMES: [(&str, f64); 6] =
-    [("ns", 1e-3), ("us", 1.0), ("µs", 1.0), ("ms", 1e3), ("s", 1e6), ("min", 6e7)];
+use laconic_util::times::Unit;
+
+/// The units of a length, in bytes.
 const SIZES: [(&str, f64); 5] =
     [("B", 1.0), ("kB", 1e3), ("KiB", 1024.0), ("MB", 1e6), ("MiB", 1_048_576.0)];
 
@@ -15,7 +15,12 @@ pub(super) fn hint(key: &str, value: &str) -> Option<String> {
 
 /// A number with a unit, with commas or with a point, as the whole number in the key's unit.
 pub fn number_hint(key: &str, value: &str) -> Option<String> {
-    Some(format!("takes {}: {}", unit_of(key).1, number_in_unit(key, value)?.round()))
+    let unit = match key.rsplit('_').next() {
+        Some("us") => "microseconds",
+        Some("bytes") => "bytes",
+        _ => "a whole number",
+    };
+    Some(format!("takes {unit}: {}", number_in_unit(key, &without_commas(value)?)?.round()))
 }
 
 /// The time or size `text`, such as `100ms`, in the unit of the setting `key`; `None` if it has no
@@ -25,34 +30,27 @@ pub fn in_unit_of(key: &str, text: &str) -> Option<u64> {
     (number >= 0.0).then(|| number.round() as u64)
 }
 
-/// The units that a value of `key` can be written in, and the name of the key's own unit.
-fn unit_of(key: &str) -> (&'static [(&'static str, f64)], &'static str) {
-    match key.rsplit('_').next() {
-        Some("us") => (&TIMES, "microseconds"),
-        Some("bytes") => (&SIZES, "bytes"),
-        _ => (&[], "a whole number"),
-    }
+/// `text` without its thousands separators; `None` if a comma may be a decimal mark.
+fn without_commas(text: &str) -> Option<String> {
+    let has_three_digits =
+        |group: &str| group.chars().take_while(char::is_ascii_digit).count() == 3;
+    let is_sure =
+        text.split(',').skip(1).all(|group| has_three_digits(group) && !text.contains('.'));
+    is_sure.then(|| text.replace([',', '_'], ""))
 }
 
-fn number_in_unit(key: &str, value: &str) -> Option<f64> {
-    let (units, _) = unit_of(key);
-    let unit_at = value.find(char::is_alphabetic).unwrap_or(value.len());
-    let (number, unit) = value.split_at(unit_at);
-    let number = number.trim().replace('_', "");
-    // A comma may be a decimal mark. Read it as a thousands separator only between groups of three
-    // digits.
-    let groups: Vec<&str> = number.split(',').collect();
-    let is_sure = groups.iter().skip(1).all(|group| group.len() == 3) && !number.contains('.');
-    let number: f64 = match groups.as_slice() {
-        [one] => one.parse().ok()?,
-        groups if is_sure => groups.concat().parse().ok()?,
-        _ => return None,
-    };
-    let size = match unit {
-        "" => 1.0,
-        _ => units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?.1,
-    };
-    Some(number * size)
+fn number_in_unit(key: &str, text: &str) -> Option<f64> {
+    if key.ends_with("_us") {
+        return Unit::Microseconds.number(text).filter(|number| number.is_finite());
+    }
+
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let number: f64 = number.trim().replace('_', "").parse().ok()?;
+    if unit.is_empty() {
+        return Some(number);
+    }
+    let (_, size) = SIZES.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?;
+    key.ends_with("_bytes").then_some(number * size)
 }
 
 /// A word without quotes, or a yes or no in other words.

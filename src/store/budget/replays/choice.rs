@@ -7,10 +7,11 @@ use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 use laconic_store_sim::{Replay, ReplayResult, Request};
 use laconic_timers::rough;
+use laconic_util::percentile::of_sorted;
 use laconic_util::words::{count, number, percent};
 use serde::Serialize;
 
-use super::figures::{Figures, median_range, quantile};
+use super::figures::{Figures, median_range};
 use super::measure::Calibration;
 use super::observed::{ObservedCluster, with_goals};
 use crate::findings::{Finding, MIN_SAVING_SHARE, ReplayedCosts};
@@ -113,7 +114,7 @@ impl Trial {
     }
 
     fn latency(&self, share: f64) -> Micros {
-        quantile(&self.result.latencies, share).unwrap_or_default()
+        of_sorted(&self.result.latencies, share).unwrap_or_default()
     }
 
     /// By how much the median of `other` is shorter, wherever chance puts the two medians.
@@ -123,7 +124,7 @@ impl Trial {
     }
 
     fn write_p99(&self) -> Micros {
-        quantile(&self.result.write_latencies, 0.99).unwrap_or_default()
+        of_sorted(&self.result.write_latencies, 0.99).unwrap_or_default()
     }
 }
 

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use laconic_history::counts::{Histogram, Observation, part};
 use laconic_raft::Micros;
+use laconic_util::percentile::of_sorted;
 use serde::Serialize;
 
 use crate::totals::Totals;
@@ -46,16 +47,10 @@ pub struct Figures {
     pub failover_us: Option<Micros>,
 }
 
-/// The time that `share` of the `sorted` times do not exceed.
-pub fn quantile(sorted: &[Micros], share: f64) -> Option<Micros> {
-    let place = (sorted.len() as f64 * share).ceil() as usize;
-    sorted.get(place.saturating_sub(1)).copied()
-}
-
 /// Where the median of the `sorted` times may lie if a few requests differ. Writes at followers
 /// take a round trip more than the others, so the median can jump if about half are of that kind.
 pub fn median_range(sorted: &[Micros]) -> Option<RangeInclusive<Micros>> {
-    Some(quantile(sorted, 0.5 - MEDIAN_SLACK)?..=quantile(sorted, 0.5 + MEDIAN_SLACK)?)
+    Some(of_sorted(sorted, 0.5 - MEDIAN_SLACK)?..=of_sorted(sorted, 0.5 + MEDIAN_SLACK)?)
 }
 
 impl Figures {

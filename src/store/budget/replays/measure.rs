@@ -3,9 +3,10 @@
 use laconic_history::counts::part;
 use laconic_raft::Micros;
 use laconic_store_sim::{Replay, ReplayResult};
+use laconic_util::percentile::of_sorted;
 use serde::Serialize;
 
-use super::figures::{Figures, LinkBytes, median_range, quantile};
+use super::figures::{Figures, LinkBytes, median_range};
 use super::observed::ObservedCluster;
 
 /// A replay counts as accurate if its numbers of messages and fsyncs are within this share of the
@@ -104,7 +105,7 @@ impl Calibration {
 
     /// The time that `share` of the requests with these `sorted` times take, if it is promised.
     pub fn latency(self, sorted: &[Micros], share: f64) -> Option<Micros> {
-        quantile(sorted, share)
+        of_sorted(sorted, share)
             .filter(|_| self.predicts_latency)
             .map(|time| time + self.request_overhead)
     }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
 use laconic_store_sim::{LatencyDistribution, Machine, Replay};
+use laconic_util::times;
 use serde::Serialize;
 
 use super::figures::Figures;
@@ -40,7 +41,7 @@ enum Edit {
 
 /// The time in `value`, which must be from `least` to `most`.
 fn time_in(value: &str, least: Micros, most: Micros) -> Result<Micros, String> {
-    let time = humantime::parse_duration(value).ok().and_then(|it| it.as_micros().try_into().ok());
+    let time = times::with_unit(value).and_then(|it| it.as_micros().try_into().ok());
     time.map(Micros).filter(|time| (least..=most).contains(time)).ok_or_else(|| {
         let [least, most] = [least, most].map(|it| it.0 / 1_000);
         format!("must be a time with its unit, from {least}ms to {most}ms")

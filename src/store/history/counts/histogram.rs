@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_raft::Micros;
+use laconic_util::percentile;
 use serde::{Deserialize, Serialize};
 
 /// `time`, rounded up by at most an eighth.
@@ -54,19 +55,17 @@ impl Histogram {
         self.count() == 0
     }
 
-    /// The quantile `share`, from 0 to 1, as the middle of the bucket that contains it.
-    pub fn quantile(&self, share: f64) -> Option<Micros> {
-        let wanted = (self.count() as f64 * share).max(1.0);
+    /// The upper end of the bucket that contains the quantile `share`, from 0 to 1.
+    pub fn quantile_bound(&self, share: f64) -> Option<Micros> {
+        let buckets = self.0.iter().map(|(end, count)| (Micros(*end), *count as f64));
+        Some(percentile::of_histogram(buckets, share)?.bucket)
+    }
 
-        let mut seen = 0.0;
-        for (end, count) in &self.0 {
-            seen += *count as f64;
-            if seen >= wanted {
-                let width = 1 << (end.saturating_sub(1).max(8).ilog2() - 3);
-                return Some(Micros(end - width / 2));
-            }
-        }
-        None
+    /// The quantile `share`, as the middle of its bucket.
+    pub fn quantile(&self, share: f64) -> Option<Micros> {
+        let Micros(end) = self.quantile_bound(share)?;
+        let width = 1 << (end.saturating_sub(1).max(8).ilog2() - 3);
+        Some(Micros(end - width / 2))
     }
 }
 

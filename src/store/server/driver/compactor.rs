@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use laconic_common::Failure;
 use laconic_mvcc::command::Write;
 use laconic_raft::Micros;
+use laconic_util::times;
 
 use crate::flags::{CompactionMode, Flags};
 use crate::member::handle::NodeHandle;
@@ -33,8 +34,8 @@ impl Retention {
             (Err(_), CompactionMode::Revision) => Err(wrong("a number of revisions")),
             (Ok(hours), CompactionMode::Periodic) => Ok(Some(Retention::Time(HOUR * hours))),
             (Err(_), CompactionMode::Periodic) => {
-                let time = humantime::parse_duration(text)
-                    .map_err(|_| wrong("hours, or a time such as 5m"))?;
+                let time =
+                    times::with_unit(text).ok_or_else(|| wrong("hours, or a time such as 5m"))?;
                 Ok((!time.is_zero()).then_some(Retention::Time(time)))
             }
         }

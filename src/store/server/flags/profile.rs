@@ -2,9 +2,10 @@
 
 use std::num::NonZeroU64;
 
-use laconic_model::limits::Limits;
+use laconic_model::limits::{Limits, microseconds};
 use laconic_mvcc::control::Budget;
 use laconic_util::text_file;
+use laconic_util::times::Unit;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
@@ -19,10 +20,13 @@ const BUILT_IN: [(&str, &str); 3] = [
 #[serde(default, deny_unknown_fields)]
 pub struct Profile {
     /// The same as `--failover-goal`, in milliseconds.
+    #[serde(deserialize_with = "milliseconds")]
     pub failover_goal_ms: Option<u32>,
     /// The same as `--batch-wait`, in milliseconds.
+    #[serde(deserialize_with = "milliseconds")]
     pub batch_wait_ms: Option<u32>,
     /// The same as `--latency-goal`, in milliseconds.
+    #[serde(deserialize_with = "milliseconds")]
     pub latency_goal_ms: Option<u32>,
     budget: BudgetTable,
 }
@@ -42,9 +46,25 @@ struct BudgetTable {
     messages_per_read: Option<f64>,
     #[serde(alias = "idle_messages_a_second")]
     idle_messages_per_second: Option<f64>,
+    #[serde(deserialize_with = "microseconds")]
     p50_latency_us: Option<f64>,
+    #[serde(deserialize_with = "microseconds")]
     p99_latency_us: Option<f64>,
+    #[serde(deserialize_with = "microseconds")]
     leaderless_us: Option<f64>,
+}
+
+fn milliseconds<'a, D: Deserializer<'a>>(input: D) -> Result<Option<u32>, D::Error> {
+    let Some(number) = Unit::Milliseconds.deserialize(input)? else {
+        return Ok(None);
+    };
+    let whole = number as u32;
+    if f64::from(whole) != number {
+        return Err(D::Error::custom(format!(
+            "must be whole milliseconds from 0 on, not {number}"
+        )));
+    }
+    Ok(Some(whole))
 }
 
 fn number_or_size<'a, D: Deserializer<'a>>(input: D) -> Result<Option<u64>, D::Error> {
@@ -108,6 +128,15 @@ impl Profile {
         profile.limits().check().map_err(|(key, rule)| format!("budget.{key} {rule}"))?;
         Ok(profile)
     }
+}
+
+#[test]
+fn a_time_may_have_a_unit() {
+    let text = "failover_goal_ms = '1.5s'\nbatch_wait_ms = 2\n[budget]\np99_latency_us = '20ms'";
+    let profile: Profile = toml::from_str(text).unwrap();
+    assert_eq!((profile.failover_goal_ms, profile.batch_wait_ms), (Some(1_500), Some(2)));
+    assert_eq!(profile.limits().p99_latency_us, Some(20_000.0));
+    assert!(toml::from_str::<Profile>("batch_wait_ms = '500us'").is_err());
 }
 
 #[test]

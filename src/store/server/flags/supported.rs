@@ -7,6 +7,7 @@ use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, value_parser};
 use hyper::http::uri::Authority;
 use laconic_common::url::{Url, sorted};
+use laconic_util::times::{self, Unit};
 
 use super::choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
 use super::profile::{Profile, parse_size};
@@ -85,10 +86,10 @@ pub struct Flags {
     #[arg(value_parser = BoolishValueParser::new())]
     pub force_new_cluster: bool,
     /// Pin the time between heartbeats [default: tuned to --failover-goal]
-    #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(1..=10_000))]
+    #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(1..=10_000))]
     pub heartbeat_interval: Option<u64>,
     /// Pin the minimum election timeout [default: tuned to --failover-goal]
-    #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(50..=50_000))]
+    #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(50..=50_000))]
     pub election_timeout: Option<u64>,
     /// Log the requests that take this long
     #[arg(long, value_name = "TIME", default_value = "300ms", value_parser = parse_duration)]
@@ -212,6 +213,7 @@ pub struct Flags {
     pub auth_token: String,
     /// A simple token expires when it has not been used for this long
     #[arg(long, value_name = "SECONDS", default_value_t = 300, help_heading = "Access")]
+    #[arg(value_parser = Unit::Seconds.flag(0..=u64::MAX))]
     pub auth_token_ttl: u64,
     /// The cost of a password's hash, from 4 to 31; each step doubles the time
     #[arg(long, value_name = "N", default_value_t = 10, help_heading = "Access")]
@@ -366,14 +368,14 @@ fn named_url(text: &str) -> Result<(String, Url), &'static str> {
 }
 
 /// etcd's configuration file writes a time as nanoseconds.
-fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
-    text.parse().map(Duration::from_nanos).or_else(|_| humantime::parse_duration(text))
+fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    Unit::Nanoseconds.parse(text).ok_or("must be a time, such as 300ms or 10m")
 }
 
 /// Parses a goal, which must have a unit. Otherwise a value of 50 that was meant as milliseconds
 /// would be read as nanoseconds.
 fn parse_goal(text: &str) -> Result<Duration, &'static str> {
-    humantime::parse_duration(text).map_err(|_| "must be a time with its unit, such as 50ms or 3s")
+    times::with_unit(text).ok_or("must be a time with its unit, such as 50ms or 3s")
 }
 
 fn parse_limit(text: &str) -> Result<u64, &'static str> {

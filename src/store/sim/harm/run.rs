@@ -9,6 +9,7 @@ use laconic_mvcc::control::{Goals, RequestKind};
 use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::{FanOut, Reads};
 use laconic_raft::{MemberSet, Micros};
+use laconic_util::percentile::of_unsorted;
 
 use super::environment::{Client, Environment, Incident};
 use super::optimisation::{Measure, Optimisation};
@@ -186,12 +187,10 @@ impl Cluster {
     }
 }
 
-/// The time that `percent` of these requests do not exceed; 0 if there are none.
-fn percentile<'a>(requests: impl Iterator<Item = &'a FinishedRequest>, percent: usize) -> u64 {
+/// That percentile of the latencies of these requests; 0 if there are none.
+fn percentile<'a>(requests: impl Iterator<Item = &'a FinishedRequest>, percent: u8) -> u64 {
     let mut times = Vec::from_iter(requests.map(|request| request.latency.0));
-    times.sort_unstable();
-    let place = (times.len() * percent).div_ceil(100);
-    place.checked_sub(1).map_or(0, |place| times[place])
+    of_unsorted(&mut times, f64::from(percent) / 100.0).unwrap_or(0)
 }
 
 /// The measures of the requests before the incident, and of those after it.
