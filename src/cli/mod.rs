@@ -37,6 +37,7 @@ mod saved_run;
 mod serve;
 mod shard;
 mod sim;
+mod subject;
 mod top;
 mod trace;
 mod tune;

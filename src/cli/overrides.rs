@@ -1,6 +1,9 @@
 //! `--set KEY=VALUE`: other values for settings and for keys of a scenario, without a file.
 
+mod shared;
+
 use laconic_budget::{Adjusted, adjust, written};
+use laconic_model::shared_settings::SharedSetting;
 use laconic_raft::Tuning;
 use laconic_records::KnobChange;
 use laconic_sim::scenario::{Scenario, Warning};
@@ -16,11 +19,17 @@ use super::output::complain;
 /// The key of `run.json` that has the overrides of a run.
 pub const OVERRIDES: &str = "set";
 
-/// Reads `KEY=VALUE`. The value is a number, true, false, JSON or a word.
+/// Reads `KEY=VALUE`. The value is a number, true, false, JSON or a word. A name that a served
+/// cluster uses, such as `batch-wait`, becomes its key in a profile or a scenario.
 pub fn parse_override(text: &str) -> Result<(String, Value), String> {
-    let parts = text.split_once('=').filter(|(key, _)| !key.is_empty());
-    let (key, value) = parts.ok_or("must be KEY=VALUE, as in drops=0.02")?;
-    Ok((key.to_owned(), written(value)))
+    let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
+    let (name, value) = parts.ok_or("must be KEY=VALUE, as in drops=0.02")?;
+    let (key, value) = (key_of(name), written(value));
+    // Such a name has no unit that a bare number could take.
+    if key.ends_with("_us") && !name.ends_with("_us") {
+        shared::milliseconds(&value)?;
+    }
+    Ok((key.to_owned(), value))
 }
 
 /// The values of `--set`, by what they change.
@@ -43,12 +52,22 @@ impl Overrides {
         Overrides::deserialize(&run[OVERRIDES]).unwrap_or_default()
     }
 
+    /// Adds `later` overrides, which replace those of the same keys.
+    pub fn extend(&mut self, later: &Overrides) {
+        let lists = [(&mut self.settings, &later.settings), (&mut self.scenario, &later.scenario)];
+        for (old, new) in lists {
+            old.retain(|(key, _)| new.iter().all(|(other, _)| other != key));
+            old.extend_from_slice(new);
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.settings.is_empty() && self.scenario.is_empty()
     }
 
     /// The `tuning` of the profile `name` with the new settings. Says which other timers it moves.
     pub fn tuning(&self, name: &str, tuning: &Tuning) -> Result<Tuning, Failure> {
+        check_distinct(&self.settings)?;
         let adjusted = adjust(tuning, &self.settings);
         let Adjusted { tuning, moved } =
             adjusted.map_err(|rule| Failure::input(format!("--set: {rule}")))?;
@@ -63,18 +82,36 @@ impl Overrides {
         Ok(tuning)
     }
 
-    /// Loads the scenario `name` with the new keys. A dot leads into an object.
+    /// Loads the scenario `name` with the new keys.
     pub fn load_scenario(&self, name: &str) -> Result<(Scenario, Vec<Warning>), Failure> {
         let (scenario, mut warnings) = Scenario::load_noting(name).map_err(Failure::input)?;
         if self.scenario.is_empty() {
             return Ok((scenario, warnings));
         }
 
+        let (changed, more) = self.change_scenario(&scenario)?;
+        // Only the file's unknown keys are not reported again for the changed scenario.
+        warnings.retain(|warning| matches!(warning, Warning::UnknownKey { .. }));
+        warnings.extend(more);
+        Ok((changed, warnings))
+    }
+
+    /// The `scenario` with the new keys. A dot leads into an object.
+    pub fn change_scenario(
+        &self,
+        scenario: &Scenario,
+    ) -> Result<(Scenario, Vec<Warning>), Failure> {
+        check_distinct(&self.scenario)?;
         let mut file = scenario.to_json();
+        let mut derived = Vec::new();
         for (key, value) in &self.scenario {
+            if let Some(setting) = SharedSetting::called(key).filter(|it| it.key().is_none()) {
+                derived.push((setting, value));
+                continue;
+            }
             let mut place = &mut file;
             for part in key.split('.') {
-                let object = place.as_object_mut().ok_or_else(|| unknown(key, &scenario))?;
+                let object = place.as_object_mut().ok_or_else(|| unknown(key, scenario))?;
                 place = object.entry(part).or_insert(json!({}));
             }
             *place = value.clone();
@@ -90,15 +127,23 @@ impl Overrides {
             )));
         }
 
+        // A file loses such a fraction, as in the course. Here it would go unnoticed.
+        if let Some(seconds) = file["lifetime"].as_f64().filter(|seconds| seconds.fract() != 0.0) {
+            complain(format!("--set: lifetime has whole seconds, so {seconds} is rounded down"));
+        }
+
+        // These come last, because they depend on keys such as `replicas` and `requests`.
+        for (setting, value) in derived {
+            let applied = shared::apply(setting, value, &mut file);
+            applied.map_err(|rule| Failure::input(format!("--set: {} {rule}", setting.name())))?;
+        }
+
         let parsed = Scenario::parse_noting(&scenario.name, "--set", &file.to_string());
-        let (changed, more) = parsed.map_err(Failure::input)?;
-        // Only the file's unknown keys are not reported again for the changed scenario.
-        warnings.retain(|warning| matches!(warning, Warning::UnknownKey { .. }));
-        for warning in more {
-            if let Warning::UnknownKey { key, .. } = &warning {
-                return Err(unknown(key, &scenario));
+        let (changed, warnings) = parsed.map_err(Failure::input)?;
+        for warning in &warnings {
+            if let Warning::UnknownKey { key, .. } = warning {
+                return Err(unknown(key, scenario));
             }
-            warnings.push(warning);
         }
         Ok((changed, warnings))
     }
@@ -114,11 +159,28 @@ impl Overrides {
     }
 }
 
+/// The key that `name` stands for: `linger_us` for `batch-wait`.
+fn key_of(name: &str) -> &str {
+    SharedSetting::called(name).map_or(name, |setting| setting.key().unwrap_or(setting.name()))
+}
+
+/// Refuses a key that is given twice, because one of its values would have no effect.
+pub fn check_distinct(given: &[(String, Value)]) -> Result<(), Failure> {
+    for (place, (key, second)) in given.iter().enumerate() {
+        if let Some((_, first)) = given[..place].iter().find(|(earlier, _)| earlier == key) {
+            let both = format!("as {} and as {}", value(first), value(second));
+            return Err(Failure::input(format!("--set: {key} is given twice, {both}")));
+        }
+    }
+    Ok(())
+}
+
 fn unknown(key: &str, scenario: &Scenario) -> Failure {
     let file = scenario.to_json();
     let mut known = [keys(&json!(Tuning::default())), keys(&file)].concat();
     known.extend(keys(&file["network"]).iter().map(|inner| format!("network.{inner}")));
     known.extend(["clients", "network.links"].map(str::to_owned));
+    known.extend(SharedSetting::names().map(str::to_owned));
 
     let mut hint = hint_for(key, &known);
     if hint.is_empty() {

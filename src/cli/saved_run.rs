@@ -11,6 +11,7 @@ use laconic_util::text_file::shell_word;
 use serde_json::Value;
 
 use super::failure::Failure;
+use super::subject::is_scenario;
 
 /// A saved run.
 pub enum SavedRun {
@@ -28,8 +29,7 @@ impl SavedRun {
     /// Opens the run in `directory`.
     pub fn open(directory: &Path) -> Result<SavedRun, Failure> {
         let name = directory.to_string_lossy();
-        let is_scenario_file = directory.is_file() && Scenario::load(&name).is_ok();
-        if is_scenario_file || (!directory.exists() && Scenario::embedded(&name).is_some()) {
+        if is_scenario(directory) && Scenario::load(&name).is_ok() {
             let command = format!("laconic sim {} --out run", shell_word(&name));
             let words = format!("is a scenario, not a run: save a run with `{command}`");
             return Err(Failure::input_at(directory, words));

@@ -1,135 +1,145 @@
-//! `laconic whatif`: a kept virtual run once more, with other knobs from a moment on.
+//! `laconic whatif`: a virtual run once more with changes, from its start or from a moment on.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_budget::{diff, written};
-use laconic_model::run_info::RunInfo;
+use laconic_model::run_info::ChangedKnob;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
 use laconic_sim::virtual_time::Retuning;
 use laconic_tune::{ForkError, Forked, fork};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
+use laconic_util::words::value;
 use serde_json::{Value, json};
 
-use super::budget::{DiffFormat, DifferenceForm, check_beside_runs, experiment_of};
+use super::budget::{DifferenceForm, Side, check_beside_runs, experiment_of};
 use super::failure::{ExitStatus, Failure};
 use super::output::print_styled;
-use super::overrides::{Overrides, hint_for, keys};
+use super::overrides::{Overrides, hint_for, keys, parse_override};
+use super::sim::Engine;
+use super::subject::{ScenarioFlags, Subject, is_scenario};
 use super::trace::parse_moment;
 
-/// Replay a simulated run with other settings from a given time on
+/// Repeat a simulated run with a change, and show the difference
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
+  laconic whatif simple-2 --set members=7
   laconic sim simple-2 --seed 1 --out run
   laconic whatif run --at 12.5s --set linger_us=2000
   laconic whatif run --at 12.5 --set fan_out=chain --set lag_most_entries=128 \\
     --format html -o whatif.html
 
-The run is repeated in virtual time with its scenario, seed and settings, and
-must match the saved records up to the given time. It is then repeated again,
-and all live replicas get the new settings at that time. The output is the
-difference, as in laconic budget diff. The HTML page shows both space-time
-diagrams from that time on. Both runs use the minimums of the original settings.
+The run is done twice in virtual time, without and with the changes. The output
+is the difference, as in laconic budget diff.
 
-Exit status: 0 success; 1 if the new settings make a check fail; 2 bad input or
+With --at, all live replicas get the new settings at that time. Up to it, both
+runs must match the saved records. The HTML page shows both space-time diagrams
+from that time on. Both runs use the minimums of the original settings.
+
+Exit status: 0 success; 1 if the changes make a check fail; 2 bad input or
 usage, or a run that cannot be repeated.")]
 pub struct WhatifArguments {
-    /// The directory of a virtual run from `laconic sim ... --out`
+    /// The directory of a virtual run from `laconic sim ... --out`, or a scenario
     run: PathBuf,
-    /// When to change the settings, in seconds of the run, such as 12.5 or 12.5s
+    /// When to change the settings, such as 12.5s or 500ms [default: from the start]
     #[arg(long, value_name = "T", value_parser = parse_moment)]
-    at: Micros,
-    /// A setting and its value from then on; can be given several times
-    #[arg(long, required = true, value_name = "SETTING=VALUE", value_parser = parse_knob)]
+    at: Option<Micros>,
+    /// A change as in `laconic sim --set`; with --at, only of a setting; can be given several times
+    #[arg(long, required = true, value_name = "KEY=VALUE", value_parser = parse_override)]
     set: Vec<(String, Value)>,
+    #[command(flatten)]
+    scenario: ScenarioFlags,
     #[command(flatten)]
     form: DifferenceForm,
 }
 
-/// `SETTING=VALUE`: a number, true, false or a word.
-fn parse_knob(text: &str) -> Result<(String, Value), String> {
-    let (name, value) =
-        text.split_once('=').ok_or("must be SETTING=VALUE, as in linger_us=2000")?;
-    Ok((name.to_owned(), written(value)))
+/// Does both runs, and shows their difference.
+pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
+    let WhatifArguments { run, at, set, scenario, form } = arguments;
+    let inputs = Vec::from_iter(scenario.file().into_iter().chain([run.clone()]));
+    check_beside_runs(form.output.as_deref().as_slice(), &inputs)?;
+    let original = Subject::of(run, scenario)?;
+    let overrides = Overrides::new(set);
+    if at.is_some() {
+        check_only_settings(&overrides)?;
+    }
+    let changed = original.with(&overrides)?;
+
+    let sides = if let Some(at) = *at {
+        let retuning = Retuning { at, tuning: changed.experiment.tuning };
+        let scratch = is_scenario(run).then(|| Engine::save(&original)).transpose()?;
+        forked(arguments, scratch.as_ref().map_or(run.as_path(), |it| it.path()), &retuning)?
+    } else {
+        let side = |subject| Side::read(Engine::save(subject)?.path()).map(|(side, _)| side);
+        [side(&original)?, side(&changed)?]
+    };
+
+    if form.is_for_terminal() {
+        let title = format!("{}, and {}", run.display(), describe_changes(arguments));
+        let words = "Before: the original run. After: the same run with these changes.";
+        print_styled(&text(&[Block::Heading(title), Block::Paragraph(words.to_owned())]))?;
+    }
+    let mut difference = Side::difference(&sides);
+    difference.forked_at_us = at.map(|at| at.0);
+    form.emit(sides, &difference)?;
+    Ok(if difference.fails_only_after() { ExitStatus::CheckFailed } else { ExitStatus::Good })
 }
 
-/// Forks the run.
-pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
-    let output = arguments.form.output.as_deref();
-    check_beside_runs(output.as_slice(), std::slice::from_ref(&arguments.run))?;
-    let directory = arguments.run.display();
-    let (experiment, facts) = experiment_of(&arguments.run, 1)?;
-    if facts.engine != "virtual" {
-        let words = "a real run, which cannot be repeated: laconic sim without --real makes one";
-        return Err(Failure::input(format!("{directory}: {words}")));
+/// Repeats the run in `directory`, without and with the `retuning`.
+fn forked(
+    arguments: &WhatifArguments,
+    directory: &Path,
+    retuning: &Retuning,
+) -> Result<[Side; 2], Failure> {
+    let (experiment, facts) = experiment_of(directory, 1)?;
+    if retuning.at >= facts.ended_at {
+        let [at, end] = [retuning.at, facts.ended_at].map(Micros::as_seconds);
+        let run = arguments.run.display();
+        return Err(Failure::input(format!("--at {at:.3}: {run} ended at {end:.3} s")));
     }
-    if arguments.at >= facts.ended_at {
-        let at = arguments.at.as_seconds();
-        let end = facts.ended_at.as_seconds();
-        return Err(Failure::input(format!("--at {at:.3}: {directory} ended at {end:.3} s")));
-    }
-    let tuning = turned(&facts.profile, &facts.tuning, &arguments.set)?;
-    let retuning = Retuning { at: arguments.at, tuning };
-    let mut kept = RunRecords::open(&arguments.run).map_err(Failure::input)?;
-    let forked = fork(&experiment, facts.seed, &retuning, kept.by_ref());
+
+    let mut kept = RunRecords::open(directory).map_err(Failure::input)?;
+    let forked = fork(&experiment, facts.seed, retuning, kept.by_ref());
     let forked = forked.map_err(|error| match (error, kept.problems().first()) {
         // Report unreadable records as damage, not as a difference.
         (ForkError::Differs { .. }, Some(problem)) => {
             Failure::input(format!("{problem}: only a run with complete records can be repeated"))
         }
-        (error @ ForkError::Differs { .. }, None) => {
-            Failure::input(format!("{directory}: {error}"))
-        }
+        (error @ ForkError::Differs { .. }, None) => Failure::input_at(directory, error),
         (error, _) => Failure::environment(error),
-    })?;
-    let Forked { mut without, mut with } = forked;
-    // The difference names the checks.
-    let fails = with.failed.iter().any(|name| !without.failed.contains(name));
-    without.report.run.profile = facts.profile.clone();
-    without.report.run.command = facts.command();
-    let from = format!("from {} s on {}", arguments.at.as_seconds(), describe_knobs(arguments));
-    with.report.run.profile = format!("{}, {from}", facts.profile);
-    with.report.run.command = format!("{}, {from}", facts.command());
-    with.report.run.knobs = RunInfo { tuning: retuning.tuning, ..facts }.changed_knobs();
-    let reports = [without.report, with.report];
-    let mut difference = diff(&reports[0], &reports[1]);
-    difference.forked_at_us = Some(arguments.at.0);
-    if arguments.form.format() == DiffFormat::Text && arguments.form.output.is_none() {
-        print_styled(&text(&heading(arguments)))?;
-    }
-    arguments.form.emit(&reports, &difference)?;
-    Ok(if fails { ExitStatus::CheckFailed } else { ExitStatus::Good })
-}
-
-/// The `tuning` of `profile` with the knobs that are set.
-fn turned(profile: &str, tuning: &Tuning, set: &[(String, Value)]) -> Result<Tuning, Failure> {
-    let overrides = Overrides::new(set);
-    if let Some((name, _)) = overrides.scenario.first() {
-        let hint = hint_for(name, &keys(&json!(tuning)));
-        return Err(Failure::input(format!("--set: no setting is called {name}{hint}")));
-    }
-    overrides.tuning(profile, tuning)
-}
-
-/// The knobs that are set, in words.
-fn describe_knobs(arguments: &WhatifArguments) -> String {
-    let each = arguments.set.iter().map(|(name, value)| match value {
-        Value::String(word) => format!("{name} = {word}"),
-        other => format!("{name} = {other}"),
     });
-    each.collect::<Vec<_>>().join(", ")
+    let Forked { mut without, mut with } = forked?;
+
+    let changes = describe_changes(arguments);
+    with.report.run.profile = format!("{}, {changes}", facts.profile);
+    with.report.run.command = format!("{}, {changes}", facts.command());
+    with.report.run.knobs = ChangedKnob::all_of(&retuning.tuning);
+    without.report.run.command = facts.command();
+    without.report.run.profile = facts.profile;
+    let scenario = experiment.scenario.to_json();
+    Ok([without, with].map(|rerun| Side::of_run(rerun.report, &scenario)))
 }
 
-fn heading(arguments: &WhatifArguments) -> Vec<Block> {
-    let run = arguments.run.display();
-    let at = arguments.at.as_seconds();
-    vec![
-        Block::Heading(format!("{run}, and from {at} s on {}", describe_knobs(arguments))),
-        Block::Paragraph(
-            "Before: the original run. After: the same run with these settings.".to_owned(),
-        ),
-    ]
+/// A scenario cannot change in the middle of its run.
+fn check_only_settings(overrides: &Overrides) -> Result<(), Failure> {
+    let Some((name, _)) = overrides.scenario.first() else {
+        return Ok(());
+    };
+    let mut hint = hint_for(name, &keys(&json!(Tuning::default())));
+    if hint.is_empty() {
+        hint = "; to change the scenario, leave out --at".to_owned();
+    }
+    Err(Failure::input(format!("--set: no setting is called {name}{hint}")))
+}
+
+/// What changes and when, in words.
+fn describe_changes(arguments: &WhatifArguments) -> String {
+    let each = arguments.set.iter().map(|(name, new)| format!("{name} = {}", value(new)));
+    let each = Vec::from_iter(each).join(", ");
+    match arguments.at {
+        Some(at) => format!("from {} s on {each}", at.as_seconds()),
+        None => format!("from the start {each}"),
+    }
 }

@@ -154,7 +154,7 @@ pub(super) fn picture(settings: &Settings, wanted: Wanted<'_>) -> Result<Picture
     let before = settings.against.as_deref().map(Settings::parse).transpose()?;
     let before = before.map(|before| drawn(&before, wanted)).transpose()?.map(|(run, _)| run);
     let changes = before.as_ref().map(|before| {
-        let mut changes = diff(&before.report, &drawn_run.report);
+        let mut changes = diff(&before.report.observation(), &drawn_run.report.observation());
         changes.forked_at_us = settings.retuning().map(|retuning| retuning.at.0);
         html::changes(&changes)
     });

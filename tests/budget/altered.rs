@@ -137,7 +137,8 @@ fn a_chain_is_not_praised_where_the_simulator_would_fail_the_run() {
 #[test]
 fn runs_that_differ_in_one_sort_of_numbers_differ() {
     let one = Kept::read("plain").report();
-    let words = |other: &BudgetReport| diff(&one, other).words.join(" ");
+    let words =
+        |other: &BudgetReport| diff(&one.observation(), &other.observation()).words.join(" ");
     assert_eq!(words(&one), "No difference.");
     let mut slower = one.clone();
     slower.latency[0].total.p50_us += 1_000;
@@ -148,10 +149,10 @@ fn runs_that_differ_in_one_sort_of_numbers_differ() {
     // A figure that one run lacks has no difference.
     let mut unknown = one.clone();
     unknown.figures[0].value = None;
-    let told = text(&diff(&one, &unknown).document());
+    let told = text(&diff(&one.observation(), &unknown.observation()).document());
     let row = told.lines().find(|line| line.contains("Messages per commit")).unwrap();
     let cells: Vec<&str> = row.split_whitespace().collect();
-    assert_eq!(cells[cells.len() - 2..], ["-", "-"], "{row}");
+    assert_eq!(cells[cells.len() - 3..], ["unknown", "-", "-"], "{row}");
 }
 
 /// The bar of a limit is as long as the share of it that was spent.

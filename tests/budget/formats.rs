@@ -151,6 +151,7 @@ fn a_run_does_not_differ_from_itself_and_one_knob_is_named_first() {
     let scenario = scenario("simple-2");
     let fast = tuning("fast");
     let plain = analysed(&scenario, &fast, false, 1).report;
+    let plain = plain.observation();
     assert_eq!(diff(&plain, &plain).words, ["No difference."]);
     let mut chain = fast.clone();
     chain.fan_out = FanOut::Chain;
@@ -161,7 +162,7 @@ fn a_run_does_not_differ_from_itself_and_one_knob_is_named_first() {
     let turned = [(chain, "replicate"), (frequent, "heartbeat"), (confirm, "confirm")];
     for (tuning, cause) in turned {
         let other = analysed(&scenario, &tuning, false, 1).report;
-        let words = &diff(&plain, &other).words[0];
+        let words = &diff(&plain, &other.observation()).words[0];
         let (all, by_cause) = words.split_once("; ").unwrap();
         assert!(all.starts_with("Messages: all ") && by_cause.starts_with(cause), "{words}");
     }

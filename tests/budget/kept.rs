@@ -343,7 +343,7 @@ fn the_difference_of_two_kept_runs() {
     if does_runs() {
         return;
     }
-    let difference = diff(&report("textbook"), &report("split"));
+    let difference = diff(&report("textbook").observation(), &report("split").observation());
     let numbers = serde_json::to_string_pretty(&difference).unwrap();
     let told = text(&difference.document());
     assert_kept(&place("difference.txt"), &(told + &numbers + "\n"));

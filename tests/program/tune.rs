@@ -403,7 +403,7 @@ fn an_impossible_fork_is_refused_in_one_line() {
             "--at 12 --set promise_us=9s --set election_timeout_min_us=1.3s",
             "promise_us: must be at most",
         ),
-        ("--at 12 --set linger_us", "must be SETTING=VALUE"),
+        ("--at 12 --set linger_us", "must be KEY=VALUE"),
         ("--at 99 --set linger_us=0", "--at 99.000: run ended at "),
         ("--at x --set linger_us=0", "must be seconds from 0"),
     ] {

@@ -169,7 +169,7 @@ fn slow_the_directories_and_backups_of_the_earlier_releases_open() {
 #[test]
 fn a_saved_live_budget_opens() {
     let run = of("9fc8b99", "budget/run").display().to_string();
-    assert!(told(&["budget", "diff", &run, &run]).contains("syncs"));
+    assert!(told(&["budget", "diff", &run, &run]).contains("Syncs per commit"));
 
     let json = told(&["budget", &run, "--seeds=0", "--format=json"]);
     let report: Value = serde_json::from_str(&json).unwrap();

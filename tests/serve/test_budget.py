@@ -131,9 +131,9 @@ def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
     replayed = findings[0]["verified"]["syncs"]
     assert replayed[1] == pytest.approx(after, rel=0.2)
     diff = run(LACONIC, "budget", "diff", plain["directory"], waiting["directory"])
-    assert re.search(r"\n  syncs .* -\d\d %\n", diff), diff
-    assert re.search(r"\n  mean of put .* \+\d+ %\n", diff), diff
-    assert re.search(r"\n  a write may wait for others .* 50 ms", diff), diff
+    assert re.search(r"\n  Syncs per commit .* -\d\d\n", diff), diff
+    assert re.search(r"\n  Mean of put .* \+\d+\n", diff), diff
+    assert re.search(r"\n  batch-wait .* 50 ms", diff), diff
     assert waiting["latency"]["p50_us"] > plain["latency"]["p50_us"]
 
     run(LACONIC, "budget", plain["directory"], "--save-profile", lab.directory / "mine.toml")
@@ -313,7 +313,7 @@ BAD: dict[str, Callable[[Lab], list[object]]] = {
     "line 2: unknown field": lambda lab: ["serve", "--profile", lab.directory / "bad.toml"],
     "must be http://HOST:PORT": lambda _: ["budget", "--endpoints=ftp://x"],
     "with its unit, from 0ms": lambda _: ["budget", "--endpoints=127.0.0.1:1", "--set=sync=25"],
-    "are for a served cluster": lambda lab: ["budget", lab.directory, "--set=members=5"],
+    "are for a served cluster": lambda lab: ["budget", lab.directory, "--election-timeout=1s"],
     "give only one": lambda lab: ["budget", lab.directory, "--endpoints=127.0.0.1:1"],
     "need each other": lambda _: ["trace", "--endpoints=127.0.0.1:1", "--cert=x"],
 }

@@ -81,7 +81,7 @@ def test_diagnose_etcd(lab: Lab) -> None:
 @pytest.mark.usefixtures("undisturbed")
 def test_keep_a_budget(lab: Lab) -> None:
     shown = [
-        "limit allowed spent syncs per second 200",
+        "spent allowed syncs per second profile",
         "The budget over time",
         "writes wait up to",
         "and may spend 200",

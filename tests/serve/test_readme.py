@@ -54,6 +54,6 @@ def test_blocks_work_in_order_and_print_what_is_shown(lab: Lab) -> None:
     report = run(LACONIC, "budget", observed, "--format=json", status=None)
     assert json.loads(report)[0]["commits"] > 0
     comparison = run(LACONIC, "budget", "diff", observed, observed)
-    assert "For clients, the median time of a request goes from" in " ".join(comparison.split())
+    assert "The median latency stays at" in " ".join(comparison.split())
     trace = json.dumps(json.loads((lab.directory / "cluster.json").read_text()))
     assert all(text in trace for text in ("m1", "m2", "m3", "append (replicate)"))

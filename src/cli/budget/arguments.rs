@@ -4,10 +4,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-
-use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
-use crate::cli::period::PeriodFlags;
 use laconic_util::times::Unit;
+use serde_json::Value;
+
+use super::diff::DiffArguments;
+use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
+use crate::cli::failure::Failure;
+use crate::cli::overrides::{check_distinct, parse_override};
+use crate::cli::period::PeriodFlags;
+use crate::cli::subject::ScenarioFlags;
 
 /// Report the messages of a simulated run or a served cluster, and what to change
 #[derive(Args)]
@@ -19,6 +24,7 @@ Examples for a run:
   laconic budget run -o run.html            a page, with a curve per setting
   laconic budget run --format svg --chart seconds -o seconds.svg
   laconic budget run --save-profile my.toml the advice, for sim --profile
+  laconic budget simple-2 --set members=7   a scenario, without a saved run
   laconic budget diff run other             what was saved, and at what price
   laconic budget imported --model           compare etcd with a model of it
 
@@ -50,7 +56,8 @@ usage, 3 only a budget exceeded, 4 the environment failed.")]
 pub struct BudgetArguments {
     #[command(subcommand)]
     pub command: Option<BudgetCommand>,
-    /// Directories, as written with `--out` or LACONIC_OUT, by a member, or by `laconic cluster`
+    /// Scenarios, or directories as written with `--out` or LACONIC_OUT, by a member, or by
+    /// `laconic cluster`
     #[arg(required_unless_present = "endpoints", value_name = "RUN")]
     pub runs: Vec<PathBuf>,
     /// Measure each suggested change on more seeds, and compare it with its estimate
@@ -85,6 +92,8 @@ pub struct BudgetArguments {
     #[arg(long, requires = "output")]
     pub open: bool,
     #[command(flatten)]
+    pub scenario: ScenarioFlags,
+    #[command(flatten)]
     pub past: PeriodFlags,
     #[command(flatten)]
     pub endpoints: Endpoints,
@@ -101,12 +110,13 @@ pub struct BudgetArguments {
     pub what_if: WhatIfFlags,
 }
 
-/// What the user says about a served cluster, beyond what is observed.
+/// What the user says about a cluster, beyond what is observed.
 #[derive(Args)]
 pub struct WhatIfFlags {
-    /// Predict a changed cluster: members=5, load=2, leader=m2, sync=25ms, m3.round-trip=80ms, or
-    /// a time for batch-wait, failover-goal, election-timeout or heartbeat-interval
-    #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "save_profile")]
+    /// Report on a changed cluster: members=5, load=2, or a time for sync, round-trip, batch-wait,
+    /// election-timeout or heartbeat-interval. A served one also takes failover-goal, leader=m2 and
+    /// m3.sync=25ms, and a simulated one all keys of `laconic sim --set`
+    #[arg(long = "set", value_name = "KEY=VALUE")]
     pub changes: Vec<String>,
     /// etcd's present heartbeat interval, if its command line does not show it
     #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(1..=10_000))]
@@ -117,48 +127,24 @@ pub struct WhatIfFlags {
 }
 
 impl WhatIfFlags {
-    pub const fn is_given(&self) -> bool {
-        !self.changes.is_empty()
-            || self.heartbeat_interval.is_some()
-            || self.election_timeout.is_some()
+    pub const fn has_timers(&self) -> bool {
+        self.heartbeat_interval.is_some() || self.election_timeout.is_some()
+    }
+
+    /// The keys and values of `--set`. No key may come twice.
+    pub fn parsed(&self) -> Result<Vec<(String, Value)>, Failure> {
+        let parse = |text: &String| {
+            parse_override(text).map_err(|cause| Failure::input(format!("--set {text}: {cause}")))
+        };
+        let all = self.changes.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        check_distinct(&all)?;
+        Ok(all)
     }
 }
 
 #[derive(Subcommand)]
 pub enum BudgetCommand {
     Diff(DiffArguments),
-}
-
-/// Compare two runs or served clusters: the messages saved, and the price in latency
-#[derive(Args)]
-#[command(after_help = "\
-Example:
-  laconic sim simple-2 --seed 1 --out one
-  laconic sim simple-2 --seed 1 --profile quiet --out other
-  laconic budget diff one other
-  laconic budget diff one other --format html -o diff.html")]
-pub struct DiffArguments {
-    /// The first run's directory
-    pub before: PathBuf,
-    /// The second run's directory
-    pub after: PathBuf,
-    #[command(flatten)]
-    pub form: DifferenceForm,
-}
-
-/// Output options for the difference between two runs.
-#[derive(Args)]
-pub struct DifferenceForm {
-    /// Output format; html has a chart of the change, and both reports [default: text, or html for
-    /// -o FILE.html]
-    #[arg(long, value_enum)]
-    format: Option<DiffFormat>,
-    /// Write to this file instead of standard output
-    #[arg(long, short, value_name = "FILE")]
-    pub output: Option<PathBuf>,
-    /// Open the output file in its default application
-    #[arg(long, requires = "output")]
-    pub open: bool,
 }
 
 impl BudgetArguments {
@@ -169,29 +155,9 @@ impl BudgetArguments {
     }
 }
 
-impl DifferenceForm {
-    /// The format that was asked for, by the flag or by the file's name.
-    pub fn format(&self) -> DiffFormat {
-        let is_page = self.output.as_deref().is_some_and(is_page);
-        self.format.unwrap_or(if is_page { DiffFormat::Html } else { DiffFormat::Text })
-    }
-}
-
-fn is_page(path: &Path) -> bool {
+/// Whether the file's name asks for HTML.
+pub fn is_page(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending == "html" || ending == "htm")
-}
-
-/// The form in which a difference is shown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum DiffFormat {
-    /// For the terminal, 80 columns
-    Text,
-    /// An object: words, causes, figures, settings
-    Json,
-    /// For pages and pull requests
-    Markdown,
-    /// One self-contained page with both runs
-    Html,
 }
 
 /// The form in which a report is shown.
@@ -199,7 +165,7 @@ pub enum DiffFormat {
 pub enum Format {
     /// For the terminal, 80 columns
     Text,
-    /// A list with one object per run (schema: src/profiler/budget/report.rs)
+    /// A list with one object per run (keys: docs/reference/reports.md)
     Json,
     /// For pages and pull requests
     Markdown,

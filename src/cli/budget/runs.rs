@@ -26,6 +26,7 @@ use laconic_util::blocks::Block;
 use laconic_util::text_file::shell_word;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::arguments::{BudgetArguments, Format};
 use super::experiments::{Plan, Results, Verified};
@@ -35,6 +36,8 @@ use crate::cli::failure::Failure;
 use crate::cli::output::complain;
 use crate::cli::overrides::Overrides;
 use crate::cli::saved_run::SavedRun;
+use crate::cli::sim::Engine;
+use crate::cli::subject::{Subject, is_scenario};
 use crate::cli::trace::open_spans;
 
 /// The budget of a run. It adds the reruns and the spans to the analysis of the records.
@@ -46,6 +49,8 @@ pub struct RunBudget {
     directory: PathBuf,
     run: SavedRun,
     info: RunInfo,
+    /// The directory, if the run was done only for this report.
+    scratch: Option<TempDir>,
 }
 
 impl RunBudget {
@@ -64,17 +69,28 @@ impl RunBudget {
             directory: directory.to_owned(),
             run,
             info,
+            scratch: None,
         })
     }
 
-    /// The budget of the run in `directory`, with the reruns that `arguments` ask for.
-    pub fn of(directory: &Path, arguments: &BudgetArguments) -> Result<RunBudget, Failure> {
-        let mut budget = RunBudget::plain(directory)?;
+    /// The budget of the scenario or the run in `path`, with the changes and the reruns that
+    /// `arguments` ask for.
+    pub fn of(path: &Path, arguments: &BudgetArguments) -> Result<RunBudget, Failure> {
+        let changes = Overrides::new(&arguments.what_if.parsed()?);
+        let mut budget = if is_scenario(path) || !changes.is_empty() {
+            let scratch = Engine::save(&Subject::of(path, &arguments.scenario)?.with(&changes)?)?;
+            let plain = RunBudget::plain(scratch.path())?;
+            RunBudget { scratch: Some(scratch), ..plain }
+        } else {
+            arguments.scenario.refuse()?;
+            RunBudget::plain(path)?
+        };
+
         budget.measure(arguments)?;
         if arguments.model {
-            budget.report.model = Some(model_of(directory, &budget.report)?);
+            budget.report.model = Some(model_of(path, &budget.report)?);
         }
-        budget.message_times = message_times_of(directory, &budget.report)?;
+        budget.message_times = message_times_of(&budget.directory, &budget.report)?;
         Ok(budget)
     }
 
@@ -273,6 +289,9 @@ impl Budget for RunBudget {
             let overrides =
                 Overrides { settings: Vec::new(), ..Overrides::of_run(self.run.json()) };
             let command = overrides.add_to(&self.info.command_without_profile());
+            if self.scratch.is_some() {
+                return format!("Try it with `{command} --profile {name}`.");
+            }
             format!("Try it with `{command} --profile {name} --out {after}`")
         };
         format!("{again}, and compare with `laconic budget diff {before} {after}`.")

@@ -1,24 +1,23 @@
 //! The budget of a served cluster.
 
+use laconic_budget::Chart;
 use laconic_budget::report::LimitRow;
-use laconic_budget::{Chart, page};
 use laconic_doctor::timer_advice;
 use laconic_history::TimerFlags;
 use laconic_history::counts::Observation;
 use laconic_raft::Micros;
 use laconic_store_budget::console::report_page;
 use laconic_store_budget::{
-    CHARTS, ReplayError, ReplayOptions, advised_profile, brief, chart, diff, document,
+    CHARTS, ReplayError, ReplayOptions, advised_profile, brief, chart, document,
 };
 use laconic_util::blocks::Block;
 
-use super::arguments::{BudgetArguments, DiffArguments};
-use super::show::{Budget, chart_of, show, status};
+use super::arguments::BudgetArguments;
+use super::show::{Budget, chart_of, show};
 use crate::cli::failure::{ExitStatus, Failure};
 pub use crate::cli::live::is_stored;
 use crate::cli::live::{self, Source, is_metrics_page, observed, remembered, stored};
 use crate::cli::output::complain;
-use crate::cli::saved_run::SavedRun;
 
 impl Budget for live::Budget {
     fn json(&self) -> serde_json::Result<String> {
@@ -92,6 +91,10 @@ impl<'a> Request<'a> {
             text.parse().map_err(|cause| Failure::input(format!("--set {text}: {cause}")))
         };
         let changes = what_if.changes.iter().map(change).collect::<Result<_, _>>()?;
+        if !what_if.parsed()?.is_empty() && arguments.save_profile.is_some() {
+            return Err(Failure::input("--save-profile: a what-if of --set gives no advice"));
+        }
+        arguments.scenario.refuse()?;
 
         let users_of_replays = [
             (arguments.save_profile.is_some(), "--save-profile"),
@@ -190,21 +193,4 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
 
     budgets.iter_mut().try_for_each(|budget| request.answer(budget))?;
     show(arguments, chart, &budgets)
-}
-
-pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
-    for directory in [&arguments.before, &arguments.after] {
-        if !is_stored(directory) && SavedRun::open(directory).is_ok() {
-            let words = "is a simulated run, which cannot be compared with a served cluster";
-            return Err(Failure::input_at(directory, words));
-        }
-    }
-    let reports = [stored(&arguments.before)?, stored(&arguments.after)?];
-    if reports.iter().any(|one| one.report.etcd.is_some()) {
-        return Err(Failure::input("evidence about etcd has no messages to compare"));
-    }
-    let difference = diff(&reports[0].report, &reports[1].report);
-    let blocks = difference.document();
-    arguments.form.show(&blocks, &difference, || Ok(page("Two budgets", &[], &blocks)))?;
-    Ok(status(&reports))
 }

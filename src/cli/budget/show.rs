@@ -3,13 +3,12 @@
 use std::path::Path;
 
 use laconic_budget::report::LimitRow;
-use laconic_budget::{self as budget, BudgetReport, Chart, Difference, markdown};
+use laconic_budget::{Chart, markdown};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use laconic_util::text_file::{self, shell_word};
-use serde::Serialize;
 
-use super::arguments::{BudgetArguments, DiffFormat, DifferenceForm, Format};
+use super::arguments::{BudgetArguments, Format};
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{complain, open, print, print_styled, write};
 
@@ -138,39 +137,8 @@ fn in_text(arguments: &BudgetArguments, report: &impl Budget, saved: Option<Stri
     if arguments.full { [report.document(), ending].concat() } else { report.brief(&ending) }
 }
 
-impl DifferenceForm {
-    /// Writes the difference of `reports` into the file, or prints it.
-    pub fn emit(
-        &self,
-        reports: &[BudgetReport; 2],
-        difference: &Difference,
-    ) -> Result<(), Failure> {
-        let blocks =
-            [difference.document(), budget::table_of_settings(&difference.settings)].concat();
-        let page = || budget::html_of_difference(reports, difference).map_err(Failure::environment);
-        self.show(&blocks, difference, page)
-    }
-
-    pub(super) fn show(
-        &self,
-        blocks: &[Block],
-        difference: &impl Serialize,
-        page: impl FnOnce() -> Result<String, Failure>,
-    ) -> Result<(), Failure> {
-        let rendered = match self.format() {
-            DiffFormat::Text => text(blocks),
-            DiffFormat::Markdown => markdown(blocks),
-            DiffFormat::Json => {
-                serde_json::to_string(difference).map_err(Failure::environment)? + "\n"
-            }
-            DiffFormat::Html => page()?,
-        };
-        emit(&rendered, self.format() == DiffFormat::Text, self.output.as_deref(), self.open)
-    }
-}
-
 /// Writes `rendered` into the file `output`, which it `opens` on request, or prints it.
-fn emit(
+pub fn emit(
     rendered: &str,
     is_styled: bool,
     output: Option<&Path>,
@@ -196,7 +164,7 @@ pub fn status(reports: &[impl Budget]) -> ExitStatus {
         ExitStatus::BadInput
     } else if reports.iter().any(|report| report.flaws().1) {
         ExitStatus::CheckFailed
-    } else if reports.iter().flat_map(Budget::limits).any(|limit| limit.exceeded) {
+    } else if reports.iter().flat_map(Budget::limits).any(LimitRow::is_missed) {
         ExitStatus::BudgetExceeded
     } else {
         ExitStatus::Good

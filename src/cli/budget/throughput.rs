@@ -1,20 +1,18 @@
 //! The throughput of a run whose clients wait for their answers.
 
+use laconic_budget::answers_per_second;
 use laconic_budget::first_screen::BigFigure;
-use laconic_budget::{Difference, DifferenceRow, answers_per_second};
 use laconic_records::ClientRequest;
 use laconic_tune::Measure;
 use laconic_util::blocks::Block;
 use laconic_util::words::counted;
 use serde::Serialize;
 
-const TITLE: &str = "Answers a second";
-
 /// What closed-loop clients have got. Its fields are keys of a run's JSON.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Throughput {
     clients: u64,
-    answers_per_second: f64,
+    pub answers_per_second: f64,
 }
 
 impl Throughput {
@@ -43,27 +41,7 @@ impl Throughput {
         ))
     }
 
-    /// Adds the change from this throughput to the one `after` to the `difference` of two runs.
-    pub fn add_change(self, after: Throughput, difference: &mut Difference) {
-        difference.figures.push(DifferenceRow {
-            name: TITLE.to_owned(),
-            before: Some(self.answers_per_second),
-            after: Some(after.answers_per_second),
-        });
-
-        let (before, after) = (self.rate(), after.rate());
-        if before != after {
-            let words = format!("The throughput goes from {before} to {after} answers a second.");
-            difference.words.push(words);
-        }
-    }
-
     pub fn big_figure(self) -> BigFigure {
-        BigFigure {
-            title: TITLE.to_owned(),
-            value: self.rate(),
-            beside: format!("for {}", self.clients()),
-            tooltip: String::new(),
-        }
+        BigFigure::new("Answers a second", self.rate(), format!("for {}", self.clients()))
     }
 }

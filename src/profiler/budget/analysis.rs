@@ -1,7 +1,7 @@
 //! The analysis of a run: one fold over its records, and the report made from it.
 
 use laconic_model::faults::AppliedFault;
-use laconic_model::run_info::{EXTERNAL_ENGINE, RunInfo};
+use laconic_model::run_info::{ChangedKnob, EXTERNAL_ENGINE, RunInfo};
 use laconic_raft::{Cause, Deposed, Event, Index, Member, MemberSet, Micros};
 use laconic_records::archive::Program;
 use laconic_records::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR, Sink};
@@ -401,7 +401,7 @@ impl RunData {
             verdict: facts.verdict.clone(),
             command: facts.command(),
             ran_by: facts.ran_by.clone(),
-            knobs: facts.changed_knobs(),
+            knobs: ChangedKnob::all_of(&facts.tuning),
             problems,
         }
     }

@@ -1,14 +1,40 @@
-//! What changed from one run to another, by cause. Sentences come first.
+//! What changed from one observation to another. `words` says that in sentences, and `document`
+//! adds the tables and the top of a page.
 
-use laconic_util::blocks::{Block, Table};
-use laconic_util::words::{failed_check, knob_value, number, spaced, time};
+mod document;
+mod words;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_model::observation::{Observation, Source};
+use laconic_model::shared_settings::SharedSetting;
+use laconic_util::words::{knob_value, number};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::external::{is_external, leaderless_us};
-use super::report::{BudgetReport, ChangedKnob, RunVerdict, SCHEMA};
+use super::first_screen::Tone;
+use super::report::SCHEMA;
 
-/// The difference between two runs.
+/// Two loads count as the same if they differ by at most this share.
+const SAME_LOAD: f64 = 0.02;
+
+/// Reads one figure of an observation.
+type Reading = fn(&Observation) -> Option<f64>;
+
+/// The figures that any source may have. The first three are the big figures of a page.
+const FIGURES: [(&str, Reading); 9] = [
+    ("Messages per commit", |it| it.spent.messages_per_commit),
+    ("Messages per read", |it| it.spent.messages_per_read),
+    ("Idle messages per second", |it| it.spent.idle_messages_per_second),
+    ("Messages per second", Observation::messages_per_second),
+    ("Syncs per commit", |it| it.syncs_per_commit),
+    ("Median latency, µs", |it| it.spent.p50_latency_us),
+    ("99th percentile, µs", |it| it.spent.p99_latency_us),
+    ("Without a leader, µs", |it| it.spent.leaderless_us),
+    ("Answers a second", |it| it.answers_per_second),
+];
+
+/// The difference between two observations. `docs/reference/reports.md` describes its keys.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Difference {
     /// Version of the schema, which is the report's.
@@ -16,254 +42,219 @@ pub struct Difference {
     /// For a what-if run, the time at which the knobs changed, in microseconds. Otherwise absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forked_at_us: Option<u64>,
+    /// What differs in the load or the cluster.
+    pub conditions: Vec<ValueChange>,
+    /// The change in messages and its price, in one or two sentences.
+    pub verdict: String,
+    /// The result of `--fail-above`, if that was given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gate: Option<Gate>,
     /// The changes in sentences, largest first.
     pub words: Vec<String>,
     /// Messages by the cause that they are charged to, largest change first. The last row is the
     /// sum.
     pub causes: Vec<DifferenceRow>,
-    /// Messages per commit, messages per read, idle messages per second, latency, and the time
-    /// without a leader, of both runs.
+    /// The figures that at least one side has measured.
     pub figures: Vec<DifferenceRow>,
-    /// The settings that differ, by name. It is empty unless both runs are of Laconic's replicas.
-    pub settings: Vec<SettingChange>,
+    /// The settings that both sides know and that differ, by name.
+    pub settings: Vec<ValueChange>,
+    /// The messages a second of two served clusters, by a heading such as `client`.
+    pub rates: BTreeMap<&'static str, Vec<DifferenceRow>>,
+    #[serde(skip)]
+    tone: Tone,
+    #[serde(skip)]
+    sides: [Observation; 2],
 }
 
-/// One number in both runs.
+/// One number on both sides; `None` where it is unknown.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct DifferenceRow {
     /// The number's name.
     pub name: String,
-    /// Its value in the first run.
+    /// Its first value.
     pub before: Option<f64>,
-    /// Its value in the second run.
+    /// Its second value.
     pub after: Option<f64>,
 }
 
 impl DifferenceRow {
-    /// The change, rounded to hundredths to hide timer jitter.
-    fn change(&self) -> f64 {
-        let change = self.after.unwrap_or_default() - self.before.unwrap_or_default();
-        // Adding zero turns -0 into 0.
-        (change * 100.0).round() / 100.0 + 0.0
+    fn new(name: &str, [before, after]: [Option<f64>; 2]) -> DifferenceRow {
+        DifferenceRow { name: name.to_owned(), before, after }
     }
 
-    /// The change as text: `replicate -309 (-25.0 %)`.
-    fn words(&self) -> String {
-        let change = self.change();
-        let before = self.before.unwrap_or_default();
-        if before == 0.0 {
-            format!("{} {change:+.0} (from none)", spaced(&self.name))
-        } else {
-            format!("{} {change:+.0} ({:+.1} %)", spaced(&self.name), change * 100.0 / before)
-        }
+    /// The change, rounded to hundredths to hide timer jitter.
+    fn change(&self) -> Option<f64> {
+        // Adding zero turns -0 into 0.
+        Some(((self.after? - self.before?) * 100.0).round() / 100.0 + 0.0)
+    }
+
+    /// The change as a share of the first value.
+    fn rise(&self) -> Option<f64> {
+        Some(self.after? / self.before.filter(|before| *before > 0.0)? - 1.0)
+    }
+}
+
+/// A setting, or a condition of the load or the cluster, that differs.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct ValueChange {
+    /// Its name, as in `--set`.
+    pub setting: String,
+    /// Its first value.
+    pub before: Value,
+    /// Its second value.
+    pub after: Value,
+    /// Both values with their units.
+    #[serde(skip)]
+    shown: [String; 2],
+}
+
+impl ValueChange {
+    fn new(key: &str, values: [Value; 2]) -> ValueChange {
+        let shown = values.each_ref().map(|value| match value {
+            Value::Null => "none".to_owned(),
+            // A seed is a name, and too large for a float.
+            Value::Number(seed) if key == "seed" => seed.to_string(),
+            Value::Number(share) if share.is_f64() => number(share.as_f64().unwrap_or(0.0), 3),
+            _ => knob_value(key, value),
+        });
+        let [before, after] = values;
+        ValueChange { setting: key.to_owned(), before, after, shown }
+    }
+
+    /// The keys that both maps have, with different values.
+    fn between([before, after]: [&BTreeMap<String, Value>; 2]) -> Vec<ValueChange> {
+        let changed = before.iter().filter_map(|(key, old)| {
+            let new = after.get(key).filter(|new| *new != old)?;
+            Some(ValueChange::new(key, [old.clone(), new.clone()]))
+        });
+        changed.collect()
+    }
+}
+
+/// Whether the messages per commit have risen by more than is allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Gate {
+    /// The allowed rise, as a share: 0.1 for 10 %.
+    pub allowed: f64,
+    /// The measured rise; `None` if a side has no known load.
+    pub rise: Option<f64>,
+    /// Whether the rise is known, and at most what is allowed.
+    pub passed: bool,
+}
+
+impl Difference {
+    /// Whether the second side has failed a check that the first has passed.
+    pub fn fails_only_after(&self) -> bool {
+        words::failed_only("after", &self.sides[1], &self.sides[0]).is_some()
+    }
+
+    /// Adds the gate that allows this rise of the messages per commit.
+    pub fn check(&mut self, allowed: f64) -> Gate {
+        // An idle cluster may still commit entries of its own.
+        let under_load =
+            |side: &Observation| side.spent.messages_per_commit.filter(|_| side.requests > Some(0));
+        let per_commit = self.sides.each_ref().map(under_load);
+        let rise = match per_commit {
+            // A single member sends no messages.
+            [Some(0.0), Some(0.0)] => Some(0.0),
+            [Some(0.0), Some(_)] => Some(f64::INFINITY),
+            _ => DifferenceRow::new("", per_commit).rise(),
+        };
+        // A rise of exactly the allowed share must not fail by a rounding error.
+        let passed = rise.is_some_and(|rise| rise <= allowed + 1e-9);
+        *self.gate.insert(Gate { allowed, rise, passed })
     }
 }
 
 /// What changed from `before` to `after`.
-pub fn diff(before: &BudgetReport, after: &BudgetReport) -> Difference {
-    let mut causes: Vec<DifferenceRow> = before
-        .causes
-        .iter()
-        .map(|cause| row(cause, Some(charged(before, cause)), Some(charged(after, cause))))
-        .collect();
-    causes.sort_by(|one, other| other.change().abs().total_cmp(&one.change().abs()));
-    causes.retain(|row| row.before != Some(0.0) || row.after != Some(0.0));
-    let all = |report: &BudgetReport| Some(report.run.messages as f64);
-    causes.push(row("all", all(before), all(after)));
-    let mut figures: Vec<DifferenceRow> = before
-        .figures
-        .iter()
-        .zip(&after.figures)
-        .map(|(one, other)| row(one.title, one.value, other.value))
-        .collect();
-    let latency = |report: &BudgetReport| report.latency.first().map(|row| row.total);
-    let (one, other) = (latency(before), latency(after));
-    let median = |total: super::report::Distribution| total.p50_us as f64;
-    let late = |total: super::report::Distribution| total.p99_us as f64;
-    figures.push(row("Median latency, µs", one.map(median), other.map(median)));
-    figures.push(row("99th percentile, µs", one.map(late), other.map(late)));
-    let leaderless = |report: &BudgetReport| leaderless_us(&report.run).map(|us| us as f64);
-    figures.push(row("Without a leader, µs", leaderless(before), leaderless(after)));
-    let words = words(before, after, &causes, &figures);
-    Difference {
+pub fn diff(before: &Observation, after: &Observation) -> Difference {
+    let sides = [before, after];
+    let mut difference = Difference {
         schema: SCHEMA,
         forked_at_us: None,
-        words,
-        causes,
-        figures,
-        settings: changed_settings([before, after]),
-    }
-}
-
-fn row(name: &str, before: Option<f64>, after: Option<f64>) -> DifferenceRow {
-    DifferenceRow { name: name.to_owned(), before, after }
-}
-
-fn charged(report: &BudgetReport, cause: &str) -> f64 {
-    let rows = report.table.iter().filter(|row| row.cause == cause);
-    rows.map(|row| row.count).sum::<u64>() as f64
-}
-
-fn words(
-    before: &BudgetReport,
-    after: &BudgetReport,
-    causes: &[DifferenceRow],
-    figures: &[DifferenceRow],
-) -> Vec<String> {
-    let changed: Vec<&DifferenceRow> = causes.iter().filter(|row| row.change() != 0.0).collect();
-    let same_figures = figures.iter().all(|row| row.before == row.after);
-    if changed.is_empty() && same_figures {
-        return vec!["No difference.".to_owned()];
-    }
-    let verdicts = [before, after].map(|report| report.run.verdict.as_ref());
-    let mut words = newly_failed(verdicts);
-    let by_cause: Vec<String> =
-        changed.iter().filter(|row| row.name != "all").map(|row| row.words()).collect();
-    if let Some(all) = causes.last() {
-        let by_cause =
-            if by_cause.is_empty() { "no cause changed".to_owned() } else { by_cause.join(", ") };
-        words.push(format!("Messages: {}; {by_cause}.", all.words()));
-    }
-    words.push(price(before, after));
-    let (one, other) = (&before.run, &after.run);
-    let are_known = !is_external(one) && !is_external(other);
-    if are_known && (&one.scenario, one.seed) != (&other.scenario, other.seed) {
-        words.push(format!(
-            "The runs differ in scenario or seed: {} seed {} and {} seed {}.",
-            one.scenario, one.seed, other.scenario, other.seed
-        ));
-    }
-    if one.puts != other.puts {
-        words.push(format!("Puts: {} and {}; compare the figures per put.", one.puts, other.puts));
-    }
-    words
-}
-
-/// What the clients have paid for the change: their latency, and the time without a leader.
-fn price(before: &BudgetReport, after: &BudgetReport) -> String {
-    let both = |of: fn(&BudgetReport) -> Option<u64>| {
-        let told = |report| of(report).map_or("unknown".to_owned(), |us| time(us as f64));
-        format!("{} to {}", told(before), told(after))
+        conditions: conditions(sides),
+        verdict: String::new(),
+        gate: None,
+        words: Vec::new(),
+        causes: causes(sides),
+        figures: figures(sides),
+        settings: settings(sides),
+        rates: rates(sides),
+        tone: Tone::Neutral,
+        sides: sides.map(Observation::clone),
     };
-    let mut words = format!(
-        "For clients, the median latency goes from {}, its 99th percentile from {}, and the time \
-         without a leader from {}.",
-        both(|report| Some(report.latency.first()?.total.p50_us)),
-        both(|report| Some(report.latency.first()?.total.p99_us)),
-        both(|report| leaderless_us(&report.run)),
-    );
-    if is_external(&before.run) || is_external(&after.run) {
-        words += " In a run of another simulator, the latency is only that inside the replicas.";
-    }
-    words
+    (difference.verdict, difference.tone) = words::verdict(&difference);
+    difference.words = words::changes(&difference);
+    difference
 }
 
-/// The checks that only one of both runs failed.
-fn newly_failed(verdicts: [Option<&RunVerdict>; 2]) -> Vec<String> {
-    let [Some(before), Some(after)] = verdicts else {
-        return Vec::new();
-    };
-    let only = |when, one: &RunVerdict, other: &RunVerdict| {
-        let failed = one.failed_checks.iter().filter(|name| !other.failed_checks.contains(name));
-        let names: Vec<&str> = failed.map(|name| failed_check(name)).collect();
-        (!names.is_empty()).then(|| format!("Failed only {when}: {}.", names.join("; ")))
-    };
-    [only("after", after, before), only("before", before, after)].into_iter().flatten().collect()
+/// The counts of the load and the duration that differ noticeably.
+fn changed_load(sides: [&Observation; 2]) -> Vec<ValueChange> {
+    let duration_us = |side: &Observation| Some((side.seconds * 1e6) as u64);
+    let counts = [
+        ("requests", sides.map(|side| side.requests)),
+        ("commits", sides.map(|side| side.commits)),
+        ("duration_us", sides.map(duration_us)),
+    ];
+    let changed = counts.into_iter().filter_map(|(name, [old, new])| {
+        let (old, new) = old.zip(new)?;
+        let differs = old.abs_diff(new) as f64 > SAME_LOAD * old.max(new) as f64;
+        differs.then(|| ValueChange::new(name, [old, new].map(Value::from)))
+    });
+    changed.collect()
 }
 
-impl Difference {
-    /// As headings, sentences and tables.
-    pub fn document(&self) -> Vec<Block> {
-        let mut blocks = vec![Block::Heading("What changed".to_owned())];
-        blocks.extend(self.words.iter().cloned().map(Block::Paragraph));
-        let cells = |row| cells(row, |messages| number(messages, 0));
-        blocks.push(table("cause", self.causes.iter().map(cells).collect()));
-        blocks.push(Block::Heading("Figures".to_owned()));
-        blocks.push(table("figure", self.figures.iter().map(cells_of_figure).collect()));
-        blocks
-    }
-}
-
-fn cells_of_figure(row: &DifferenceRow) -> Vec<String> {
-    match row.name.strip_suffix(", µs") {
-        Some(name) => cells(&DifferenceRow { name: name.to_owned(), ..row.clone() }, time),
-        None => cells(row, |value| number(value, 2)),
-    }
-}
-
-fn cells(row: &DifferenceRow, show: fn(f64) -> String) -> Vec<String> {
-    let cell = |value: Option<f64>| value.map_or("-".to_owned(), show);
-    let change = match row.before.and(row.after).map(|_| row.change()) {
-        Some(change) if change > 0.0 => format!("+{}", show(change)),
-        Some(change) if change < 0.0 => format!("-{}", show(-change)),
-        Some(_) => "0".to_owned(),
-        None => "-".to_owned(),
-    };
-    vec![spaced(&row.name), cell(row.before), cell(row.after), change]
-}
-
-fn table(what: &'static str, rows: Vec<Vec<String>>) -> Block {
-    Block::Table(Table { head: vec![what, "before", "after", "change"], rows, left: 1, bars: None })
-}
-
-/// A setting that differs between two runs.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct SettingChange {
-    /// Its name in a profile.
-    pub setting: String,
-    /// Its value in the first run.
-    pub before: Value,
-    /// Its value in the second run.
-    pub after: Value,
-}
-
-impl SettingChange {
-    /// Both values with their units.
-    pub(super) fn shown(&self) -> [String; 2] {
-        [&self.before, &self.after].map(|value| knob_value(&self.setting, value))
-    }
-}
-
-/// The settings that differ between two runs of Laconic's replicas, by name.
-fn changed_settings(reports: [&BudgetReport; 2]) -> Vec<SettingChange> {
-    if reports.iter().any(|report| report.program.is_some()) {
-        return Vec::new();
-    }
-
-    // A report lists only the settings that differ from the profile `course`.
-    let value_in = |report: &BudgetReport, listed: &ChangedKnob| {
-        let own = report.run.knobs.iter().find(|it| it.knob == listed.knob);
-        own.map_or(&listed.course, |it| &it.run).clone()
-    };
-    let change = |listed: &ChangedKnob| {
-        let [before, after] = reports.map(|report| value_in(report, listed));
-        SettingChange { setting: listed.knob.clone(), before, after }
-    };
-    let mut all = Vec::from_iter(reports.iter().flat_map(|it| &it.run.knobs).map(change));
+fn conditions(sides: [&Observation; 2]) -> Vec<ValueChange> {
+    let mut all = vec![
+        ValueChange::new("source", sides.map(|side| json!(side.source.words()))),
+        ValueChange::new("members", sides.map(|side| json!(side.members))),
+    ];
     all.retain(|change| change.before != change.after);
-    all.sort_by(|one, other| one.setting.cmp(&other.setting));
-    all.dedup();
+    all.extend(changed_load(sides));
+    all.extend(ValueChange::between(sides.map(|side| &side.conditions)));
     all
 }
 
-/// What two runs cannot show if these settings differ, as a sentence.
-pub(crate) fn caveat(changes: &[SettingChange]) -> Option<&'static str> {
-    let parts = ["heartbeat", "election", "promise", "inquiries", "quiet", "control", "detection"];
-    let affects_failover = |it: &SettingChange| parts.iter().any(|part| it.setting.contains(part));
-    changes.iter().any(affects_failover).then_some(
-        "The changed settings affect the failover, which `laconic compare profiles` measures.",
-    )
+fn settings(sides: [&Observation; 2]) -> Vec<ValueChange> {
+    let mut changes = ValueChange::between(sides.map(|side| &side.settings));
+    // An operator knows these settings by the flags of `laconic serve`.
+    if sides.iter().any(|side| side.source == Source::Served) {
+        for change in &mut changes {
+            let key = change.setting.as_str();
+            let flag = SharedSetting::called(key).map_or(key, |shared| shared.name());
+            change.setting = flag.trim_end_matches("_us").replace('_', "-");
+        }
+    }
+    changes
 }
 
-/// The `changes` as a part of a document; empty if there are none.
-pub fn table_of_settings(changes: &[SettingChange]) -> Vec<Block> {
-    if changes.is_empty() {
-        return Vec::new();
-    }
-    let row = |it: &SettingChange| [it.setting.clone()].into_iter().chain(it.shown()).collect();
-    let rows = changes.iter().map(row).collect();
-    let table = Table { head: vec!["setting", "before", "after"], rows, left: 1, bars: None };
-    let mut blocks = vec![Block::Heading("Settings that differ".to_owned()), Block::Table(table)];
-    blocks.extend(caveat(changes).map(|sentence| Block::Paragraph(sentence.to_owned())));
-    blocks
+fn causes([before, after]: [&Observation; 2]) -> Vec<DifferenceRow> {
+    let pairs = before.by_cause.iter().zip(&after.by_cause);
+    let used = pairs.filter(|(old, new)| old.1 + new.1 > 0.0);
+    let mut rows =
+        Vec::from_iter(used.map(|(old, new)| DifferenceRow::new(old.0, [old.1, new.1].map(Some))));
+    let size = |row: &DifferenceRow| row.change().unwrap_or(0.0).abs();
+    rows.sort_by(|one, other| size(other).total_cmp(&size(one)));
+    rows.push(DifferenceRow::new("all", [before, after].map(|side| Some(side.messages as f64))));
+    rows
+}
+
+fn figures(sides: [&Observation; 2]) -> Vec<DifferenceRow> {
+    let mut rows = Vec::from(FIGURES.map(|(title, of)| DifferenceRow::new(title, sides.map(of))));
+    rows.retain(|row| row.before.or(row.after).is_some());
+    rows.extend(paired(sides.map(|side| &side.other_figures), None));
+    rows
+}
+
+fn rates([before, after]: [&Observation; 2]) -> BTreeMap<&'static str, Vec<DifferenceRow>> {
+    let tables = before.rates.iter().zip(&after.rates);
+    tables.map(|((heading, old), (_, new))| (*heading, paired([old, new], Some(0.0)))).collect()
+}
+
+/// A row for each name in either map. A map that lacks the name has the value `absent`.
+fn paired(maps: [&BTreeMap<String, f64>; 2], absent: Option<f64>) -> Vec<DifferenceRow> {
+    let names = BTreeSet::from_iter(maps.iter().flat_map(|map| map.keys()));
+    let row =
+        |name: &String| DifferenceRow::new(name, maps.map(|map| map.get(name).copied().or(absent)));
+    names.into_iter().map(row).collect()
 }

@@ -4,8 +4,7 @@
 use laconic_records::archive::Unknown;
 use laconic_util::blocks::{Block, Table, heading, or_dash, table, two};
 use laconic_util::words::{
-    bytes, capital, count, counted, failed_check, limit as limit_in_words, limited, number,
-    percent, spaced, time, value,
+    bytes, capital, count, counted, failed_check, limited, number, percent, spaced, time, value,
 };
 
 use super::advice::{OVERLAP, expected_effect, findings, savings_overlap, sentences, verification};
@@ -15,7 +14,9 @@ use super::report::{
     Accounting, BudgetReport, ChangedKnob, Figure, FindingVerdict, Reference, RunSummary,
     RunVerdict,
 };
-use super::tables::{decisions, delays, events, latency, links, messages, phases_and_fates, story};
+use super::tables::{
+    decisions, delays, events, latency, limit_table, links, messages, phases_and_fates, story,
+};
 
 /// A part of the report: its ID in the page, the charts that the page draws for it, and its blocks,
 /// of which the first is its heading.
@@ -438,25 +439,5 @@ fn references(report: &BudgetReport) -> Block {
 }
 
 pub(super) fn limits(report: &BudgetReport) -> Vec<Block> {
-    if report.limits.is_empty() {
-        return Vec::new();
-    }
-
-    let rows = report.limits.iter().map(|limit| {
-        let verdict = match (limit.exceeded, limit.spent) {
-            (true, _) => "EXCEEDED",
-            (false, Some(_)) => "kept",
-            (false, None) => "too little data",
-        };
-        vec![
-            limit_in_words(limit.name),
-            limit.stated_by.to_owned(),
-            verdict.to_owned(),
-            limit.spent.map_or("-".to_owned(), |spent| limited(limit.name, spent)),
-            limited(limit.name, limit.allowed),
-        ]
-    });
-
-    let head = ["budget", "stated by", "verdict", "spent", "allowed"];
-    vec![heading("Budget"), table(&head, 3, rows.collect())]
+    limit_table(&report.limits, limited)
 }

@@ -224,8 +224,11 @@ fn excess(limit: &LimitRow) -> Number {
 /// The finding that limits were exceeded.
 pub fn exceeded(limits: &[LimitRow]) -> Finding {
     let over: Vec<&LimitRow> = limits.iter().filter(|limit| limit.exceeded).collect();
+    let without_load = limits.iter().find_map(LimitRow::complaint).filter(|_| over.is_empty());
     let (verdict, summary) = if limits.is_empty() {
         (FindingVerdict::Nothing, "No limits are stated.".to_owned())
+    } else if let Some(complaint) = without_load {
+        (FindingVerdict::TooLittle, format!("The run {complaint}."))
     } else if over.is_empty() {
         (FindingVerdict::Nothing, "No limit is exceeded.".to_owned())
     } else {

@@ -73,11 +73,13 @@ impl Tone {
         }
     }
 
-    /// The tone of a cost that goes from `before` to `after`. A fifth is noticeable.
+    /// The tone of a cost that goes from `before` to `after`. A seventh is noticeable, because
+    /// the percentiles of a served cluster move in steps of up to an eighth.
     pub fn of_cost(before: f64, after: f64) -> Tone {
-        if after > before * 1.2 {
+        const NOTICEABLE: f64 = 8.0 / 7.0;
+        if after > before * NOTICEABLE {
             Tone::Bad
-        } else if before > after * 1.2 {
+        } else if before > after * NOTICEABLE {
             Tone::Good
         } else {
             Tone::Neutral
@@ -111,6 +113,11 @@ impl FirstScreen {
 }
 
 impl BigFigure {
+    /// A figure without a tooltip.
+    pub fn new(title: &str, value: String, beside: String) -> BigFigure {
+        BigFigure { title: title.to_owned(), value, beside, tooltip: String::new() }
+    }
+
     pub(crate) fn html(&self) -> String {
         let tooltip = escaped(&self.tooltip).replace('"', "&quot;");
         let beside = if tooltip.is_empty() {
@@ -130,6 +137,16 @@ impl BigFigure {
 }
 
 impl PriceTile {
+    /// A cost `before` a change, and `after` it if there is one.
+    pub fn of(title: &str, before: f64, after: Option<f64>, words: fn(f64) -> String) -> PriceTile {
+        PriceTile {
+            title: title.to_owned(),
+            before: words(before),
+            after: after.map(words),
+            tone: after.map_or(Tone::Neutral, |after| Tone::of_cost(before, after)),
+        }
+    }
+
     fn html(&self) -> String {
         let value = match &self.after {
             Some(after) => format!("{} → {after}", self.before),

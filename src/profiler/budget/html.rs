@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
 use super::charts::{self, Chart, chart};
-use super::diff::{Difference, table_of_settings};
+use super::diff::Difference;
 use super::document::{
     is_simulated_here, judged, knobs, lost_credit, next_step, opening, partial, parts, setup,
     spent, title, verdict,
@@ -89,7 +89,8 @@ fn page(
 ) -> Result<String, serde_json::Error> {
     let names = names(reports, difference.is_some());
     let pair = <&[BudgetReport; 2]>::try_from(reports).ok().zip(difference);
-    let changes = pair.map(|(reports, difference)| above_both(reports, difference));
+    let changes =
+        difference.map(|difference| difference.first_screen().html() + &changes(difference));
     let runs =
         (reports.len() > 1).then(|| section("runs", &elements(&table_of_runs(reports, &names))));
     let above = [changes, runs].into_iter().flatten().collect::<String>();
@@ -120,13 +121,6 @@ fn page(
         rest = after;
     }
     Ok(filled + rest)
-}
-
-/// The first screen of a difference, and its tables.
-fn above_both(reports: &[BudgetReport; 2], difference: &Difference) -> String {
-    let mut blocks = difference.document();
-    blocks.extend(table_of_settings(&difference.settings));
-    overview::of_difference(reports, difference).html() + &section("changes", &elements(&blocks))
 }
 
 fn title_of_difference([before, after]: &[BudgetReport; 2]) -> String {

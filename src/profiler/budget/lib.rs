@@ -24,7 +24,7 @@
 //!   be saved, and by which knob; `space_time`: messages one by one;
 //! - [`outages`]: pauses, and the cause of each
 //!   election; `excerpt`: which messages of a long run are drawn;
-//! - [`report`]: the report, as types and as JSON; `diff`: what changed between two reports;
+//! - [`report`]: the report, as types and as JSON; `diff`: what changed between two observations;
 //! - `document`, `advice`, `tables`, `terms`: a report as headings, sentences and tables;
 //!   [`brief`]: its short form; `markdown`, `html`, `charts`: that document in each format;
 //!   [`first_screen`]: the top of a page, which [`overview`] fills; `page`: any other document with
@@ -78,7 +78,7 @@ pub use charts::{
     Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, bar_chart, chart, drawing,
     names as chart_names, scale, spreads, waterfall,
 };
-pub use diff::{Difference, DifferenceRow, SettingChange, diff, table_of_settings};
+pub use diff::{Difference, DifferenceRow, Gate, ValueChange, diff};
 pub use document::{document, summary};
 pub use findings::subject;
 pub use html::{html, html_of_difference};
@@ -86,8 +86,9 @@ pub use knobs::written;
 pub use knobs::{apply, turn};
 pub use markdown::markdown;
 pub use markup::escaped;
-pub use page::{elements, page};
+pub use page::{elements, page, page_below};
 pub use phases::Phases;
 pub use report::BudgetReport;
+pub use tables::limit_table;
 pub use throughput::answers_per_second;
 pub use timers::{Adjusted, adjust};

@@ -3,10 +3,9 @@
 
 use laconic_util::blocks::{Block, Table};
 
-use super::charts::{self, Chart};
+use super::charts::Chart;
+use super::html::style;
 use super::markup::escaped;
-
-const STYLE: &str = include_str!("assets/page.css");
 
 const HEAD: &str = "<!doctype html>
 <html lang=\"en\">
@@ -24,16 +23,18 @@ const HEAD: &str = "<!doctype html>
 
 /// One HTML file with these charts first and these blocks below them.
 pub fn page(title: &str, charts: &[Chart], blocks: &[Block]) -> String {
-    let colours = charts::colours();
+    page_below(title, &String::from_iter(charts.iter().map(section_of_chart)), blocks)
+}
+
+/// One HTML file with these blocks below the elements in `top`.
+pub fn page_below(title: &str, top: &str, blocks: &[Block]) -> String {
     let heading = escaped(title);
-    let charts: String = charts.iter().map(section_of_chart).collect();
     let parts = blocks.chunk_by(|_, next| !matches!(next, Block::Heading(_)));
     let blocks: String =
         parts.map(|part| format!("<section>\n{}</section>\n", elements(part))).collect();
-    let style = [colours.as_str(), STYLE, charts::STYLE].concat();
-    HEAD.replace("{{title}}", &heading).replace("{{style}}", &style)
+    HEAD.replace("{{title}}", &heading).replace("{{style}}", &style())
         + &format!("<header><div><h1>{heading}</h1></div></header>\n")
-        + &format!("<main>\n{charts}{blocks}</main>\n</body>\n</html>\n")
+        + &format!("<main>\n{top}{blocks}</main>\n</body>\n</html>\n")
 }
 
 /// The blocks as elements, one after the other.

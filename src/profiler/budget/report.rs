@@ -5,6 +5,7 @@
 mod change;
 mod message_row;
 mod model;
+mod observation;
 mod rerun;
 
 pub use laconic_model::limits::LimitRow;

@@ -9,10 +9,10 @@ use laconic_util::words::{
 
 use super::external::{self, is_external};
 use super::foreign::{if_known, is_unknown};
-use super::report::{BudgetReport, DecisionRow, Distribution, EventRow};
+use super::report::{BudgetReport, DecisionRow, Distribution, EventRow, LimitRow};
 use super::terms::{meanings, outcome};
 
-/// What stands in place of a figure that only our own simulator can measure.
+/// What stands in place of a figure that was not measured.
 const UNKNOWN: &str = "unknown";
 
 /// The maximum number of decisions of a controller in the document.
@@ -38,6 +38,32 @@ pub fn messages(report: &BudgetReport) -> Vec<Block> {
         table(&head, 2, rows.collect()),
         Block::List(meanings(report.table.iter().map(|row| row.cause))),
     ]
+}
+
+/// The stated `limits` beside what was spent; empty if there are none. `shown` puts a value of the
+/// named limit into words.
+pub fn limit_table(limits: &[LimitRow], shown: fn(&str, f64) -> String) -> Vec<Block> {
+    if limits.is_empty() {
+        return Vec::new();
+    }
+
+    let rows = limits.iter().map(|limit| {
+        let verdict = match limit.spent {
+            _ if limit.exceeded => "EXCEEDED",
+            Some(_) => "kept",
+            None if limit.lacks_load() => "NO LOAD",
+            None => "too little data",
+        };
+        vec![
+            limit_in_words(limit.name),
+            limit.stated_by.to_owned(),
+            verdict.to_owned(),
+            limit.spent.map_or(UNKNOWN.to_owned(), |spent| shown(limit.name, spent)),
+            shown(limit.name, limit.allowed),
+        ]
+    });
+    let head = ["budget", "stated by", "verdict", "spent", "allowed"];
+    vec![heading("Budget"), table(&head, 3, rows.collect())]
 }
 
 pub fn phases_and_fates(report: &BudgetReport) -> Vec<Block> {

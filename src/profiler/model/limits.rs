@@ -1,6 +1,7 @@
 //! The limits that a scenario or a profile states under `budget`, and what a run spent of them.
 
 use laconic_util::times::Unit;
+use laconic_util::words;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Limits. What is not named has no limit.
@@ -128,6 +129,24 @@ pub struct LimitRow {
     pub spent: Option<f64>,
     /// Whether more was spent than is allowed.
     pub exceeded: bool,
+}
+
+impl LimitRow {
+    /// Whether the limit is about requests, and there were none to measure.
+    pub fn lacks_load(&self) -> bool {
+        self.spent.is_none() && !["idle_messages_per_second", "leaderless_us"].contains(&self.name)
+    }
+
+    /// Whether the limit fails a check in CI. A run without load proves nothing, so it fails too.
+    pub fn is_missed(&self) -> bool {
+        self.exceeded || self.lacks_load()
+    }
+
+    /// What is wrong, to follow a subject such as "The run"; `None` unless the limit is missed.
+    pub fn complaint(&self) -> Option<String> {
+        let verb = if self.exceeded { "exceeds" } else { "has no measured load for" };
+        self.is_missed().then(|| format!("{verb} its limit on {}", words::limit(self.name)))
+    }
 }
 
 #[cfg(test)]

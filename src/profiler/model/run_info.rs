@@ -247,16 +247,6 @@ impl RunInfo {
         }
     }
 
-    /// The knobs that differ from those of the profile `course`.
-    pub fn changed_knobs(&self) -> Vec<ChangedKnob> {
-        let tell = |KnobChange { name, before, after }| ChangedKnob {
-            knob: name,
-            course: before,
-            run: after,
-        };
-        changed_knobs(&Tuning::course(), &self.tuning).into_iter().map(tell).collect()
-    }
-
     /// What the course's simulator demands of the run, in messages.
     pub fn simulator_floor(&self) -> f64 {
         let RunInfo { requests, mix, maximum_appends_batched_fraction, .. } = *self;
@@ -295,6 +285,18 @@ pub struct ChangedKnob {
     pub course: Value,
     /// Its value in the run.
     pub run: Value,
+}
+
+impl ChangedKnob {
+    /// The knobs of `tuning` that differ from those of the profile `course`.
+    pub fn all_of(tuning: &Tuning) -> Vec<ChangedKnob> {
+        let tell = |KnobChange { name, before, after }| ChangedKnob {
+            knob: name,
+            course: before,
+            run: after,
+        };
+        changed_knobs(&Tuning::course(), tuning).into_iter().map(tell).collect()
+    }
 }
 
 /// How a run was judged.

@@ -4,15 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
-use laconic_budget::{Chart, bar_chart};
+use laconic_budget::{Chart, bar_chart, limit_table};
 use laconic_doctor::{Diagnosis, Status, answer};
 use laconic_history::budget_words;
 use laconic_history::counts::part;
 use laconic_model::message_times;
 use laconic_util::blocks::{Block, heading, table};
-use laconic_util::words::{
-    bytes, count, counted, limit, limited, number, percent, size, spaced, time,
-};
+use laconic_util::words::{bytes, count, counted, limited, number, percent, size, spaced, time};
 
 use super::compliance::Resource;
 use super::etcd::EtcdCosts;
@@ -136,9 +134,7 @@ pub fn document(report: &Report) -> Vec<Block> {
 
 /// The report about etcd. With `is_full`, its table of timers has all timeouts.
 fn of_etcd(report: &Report, costs: &EtcdCosts, is_full: bool) -> Vec<Block> {
-    let mut blocks = Vec::from_iter(
-        client_impact_sentence(report).map(|words| Block::Paragraph(words.to_owned())),
-    );
+    let mut blocks = Vec::from_iter(client_impact_sentence(report).map(Block::Paragraph));
     blocks.extend(etcd_timers::document(costs.timers.as_ref(), is_full));
     blocks.extend(costs.document());
     blocks
@@ -244,7 +240,7 @@ fn summary(report: &Report) -> String {
 
 fn what_to_change(report: &Report, items: Vec<String>) -> [Block; 2] {
     let nothing = match report.replays {
-        Some(_) => "Nothing.",
+        Some(_) => "Nothing that the replays or the checks of clients have found.",
         None => "Nothing in the clients. `laconic budget` also tries other settings, in replays.",
     };
     let answer =
@@ -261,24 +257,13 @@ pub fn advice(report: &Report) -> Vec<Block> {
 }
 
 fn limits(report: &Report) -> Vec<Block> {
-    if report.limits.is_empty() {
-        return Vec::new();
-    }
-    let rows = report.limits.iter().map(|row| {
-        let resource = Resource::ALL.into_iter().find(|it| it.name() == row.name);
-        let shown =
-            |value| resource.map_or(limited(row.name, value), |it| budget_words::amount(it, value));
-        let verdict = if row.exceeded { "exceeded" } else { "" };
-        vec![
-            limit(row.name),
-            verdict.into(),
-            shown(row.allowed),
-            row.spent.map_or("-".into(), shown),
-        ]
+    let mut blocks = limit_table(&report.limits, |name, value| {
+        let resource = Resource::ALL.into_iter().find(|it| it.name() == name);
+        resource.map_or(limited(name, value), |it| budget_words::amount(it, value))
     });
-    let mut blocks =
-        vec![heading("Limits"), table(&["limit", "", "allowed", "spent"], 2, rows.collect())];
-    blocks.extend(report.budget.change_words().map(Block::Paragraph));
+    if !blocks.is_empty() {
+        blocks.extend(report.budget.change_words().map(Block::Paragraph));
+    }
     blocks
 }
 

@@ -1,5 +1,6 @@
 //! The costs of etcd, as far as its metrics show them.
 
+use laconic_budget::report::SCHEMA;
 use laconic_doctor::timer_advice;
 use laconic_history::counts::part;
 use laconic_history::{Evidence, MemberHistory, Operation, Period, Slice, TimerFlags};
@@ -47,6 +48,8 @@ pub struct Calls {
 /// for etcd.
 #[derive(Clone, Debug, Serialize)]
 pub struct EtcdCosts {
+    /// Version of the schema.
+    pub schema: u32,
     /// The members whose metrics were read.
     pub members: Vec<MemberCosts>,
     /// The calls of clients, the most frequent first.
@@ -93,6 +96,7 @@ impl EtcdCosts {
         let sampled = etcd.sampled.unwrap_or_default();
         let period = Period::new(period.from.max(sampled.from), period.until.min(sampled.until));
         let mut costs = EtcdCosts {
+            schema: SCHEMA,
             members: Vec::new(),
             calls: Vec::new(),
             timers: timer_advice(evidence, TimerFlags::default()),

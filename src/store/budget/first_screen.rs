@@ -2,8 +2,9 @@
 
 use laconic_budget::Chart;
 use laconic_budget::first_screen::{BigFigure, FirstScreen, PriceTile, Tone};
+use laconic_budget::report::LimitRow;
 use laconic_budget::waterfall::{Step, StepGroup, Total, Waterfall};
-use laconic_doctor::Status;
+use laconic_doctor::{Diagnosis, Severity, Status};
 use laconic_history::counts::part;
 use laconic_raft::{Cause, Micros};
 use laconic_timers::{Prediction, TimerAdvice, Timers, Verdict, rough};
@@ -14,36 +15,32 @@ use crate::findings::Finding;
 use crate::replays::{Figures, Replays};
 use crate::report::{Cost, Report};
 
-/// The first sentence of the doctor's verdict, if clients have suffered.
-pub fn client_impact_sentence(report: &Report) -> Option<&str> {
-    let verdict = &report.diagnosis.verdict;
+/// The first sentence of the doctor's verdict and its cause, if clients have suffered.
+pub fn client_impact_sentence(report: &Report) -> Option<String> {
+    let Diagnosis { verdict, troubles, .. } = &report.diagnosis;
     let first = verdict.words.split_inclusive(". ").next()?.trim_end();
-    (verdict.status == Status::Hurt).then_some(first)
+    let worst = troubles.iter().find(|trouble| trouble.severity == Severity::Hurt);
+    let cause =
+        worst.map_or("The cause is unknown", |trouble| trouble.headline.trim_end_matches('.'));
+    (verdict.status == Status::Hurt).then(|| format!("{first} {cause}."))
 }
 
-/// The verdict in one or two sentences: whether clients suffer, and what is left to gain.
+/// What is wrong for the clients or the budget, in sentences.
+fn faults(report: &Report) -> Vec<String> {
+    let missed = report.limits.iter().find_map(LimitRow::complaint);
+    let missed = missed.map(|complaint| format!("The cluster {complaint}."));
+    client_impact_sentence(report).into_iter().chain(missed).collect()
+}
+
+/// The verdict in a few sentences: what is wrong, and what is left to gain.
 pub fn headline(report: &Report) -> String {
-    let gain = match (&report.etcd, &report.replays) {
+    let mut sentences = faults(report);
+    sentences.extend(match (&report.etcd, &report.replays) {
         (Some(costs), _) => costs.timers.as_ref().map(TimerAdvice::action),
         (None, Some(replays)) => Some(replays.gain(report.findings.len())),
         (None, None) => None,
-    };
-    Vec::from_iter(client_impact_sentence(report).map(str::to_owned).into_iter().chain(gain))
-        .join(" ")
-}
-
-fn figure(title: &str, value: String, beside: String) -> BigFigure {
-    BigFigure { title: title.to_owned(), value, beside, tooltip: String::new() }
-}
-
-/// A cost `before` a change, and `after` it if there is one.
-fn cost_tile(title: &str, before: f64, after: Option<f64>, words: fn(f64) -> String) -> PriceTile {
-    PriceTile {
-        title: title.to_owned(),
-        before: words(before),
-        after: after.map(words),
-        tone: after.map_or(Tone::Neutral, |after| Tone::of_cost(before, after)),
-    }
+    });
+    sentences.join(" ")
 }
 
 fn rate(per_second: f64) -> String {
@@ -56,7 +53,7 @@ fn figures(report: &Report) -> Vec<BigFigure> {
             0 => "the minimum is 0".to_owned(),
             _ => format!("{} × the minimum at this latency", number(part(spent, minimum), 1)),
         };
-        figure(title, rate(spent as f64 / report.seconds), beside)
+        BigFigure::new(title, rate(spent as f64 / report.seconds), beside)
     };
 
     let latency = &report.latency;
@@ -68,7 +65,11 @@ fn figures(report: &Report) -> Vec<BigFigure> {
     vec![
         of_cost("Messages a second", report.costs.messages),
         of_cost("Syncs a second", report.costs.syncs),
-        figure("p99 of a request", latency.p99_us.map_or("-".to_owned(), rough), beside),
+        BigFigure::new(
+            "p99 of a request",
+            latency.p99_us.map_or("unknown".to_owned(), rough),
+            beside,
+        ),
     ]
 }
 
@@ -85,12 +86,7 @@ fn saved_cause(finding: &Finding, start: &Total) -> &'static str {
 /// The waterfall chart of the period's messages, and of how each finding, or else the user's
 /// what-if, would reduce them.
 pub fn waterfall(report: &Report) -> Option<Chart> {
-    let of_cause = |cause: &Cause| {
-        let rows = report.messages.iter().filter(|row| row.cause == cause.name());
-        (cause.name(), rows.map(|row| row.messages).sum::<u64>() as f64)
-    };
-    let start =
-        Total { name: "Observed".to_owned(), by_cause: Cause::ALL.iter().map(of_cause).collect() };
+    let start = Total::of("Observed", &report.observation());
     let all = start.messages();
     if all == 0.0 {
         return None;
@@ -144,7 +140,7 @@ fn prices(replays: &Replays) -> Vec<PriceTile> {
     let (before, after) = (&replays.unchanged, replays.after().map(|(_, figures)| figures));
     let of_time = |title: &str, time: fn(&Figures) -> Option<Micros>| {
         let us = |figures: &Figures| time(figures).map(|it| it.0 as f64);
-        Some(cost_tile(title, us(before)?, after.and_then(us), rough))
+        Some(PriceTile::of(title, us(before)?, after.and_then(us), rough))
     };
 
     let syncs = after.map(|figures| figures.syncs_per_second);
@@ -152,7 +148,7 @@ fn prices(replays: &Replays) -> Vec<PriceTile> {
         of_time("median request", |it| it.p50_us),
         of_time("p99 of a request", |it| it.p99_us),
         of_time("failover after a silent leader", |it| it.failover_us),
-        Some(cost_tile("log syncs a second", before.syncs_per_second, syncs, rate)),
+        Some(PriceTile::of("log syncs a second", before.syncs_per_second, syncs, rate)),
     ];
     tiles.into_iter().flatten().collect()
 }
@@ -161,7 +157,7 @@ fn of_laconic(report: &Report, replays: &Replays) -> FirstScreen {
     let has_change = replays.after().is_some();
     FirstScreen {
         verdict: headline(report),
-        tone: if has_change || !report.findings.is_empty() { Tone::Fair } else { Tone::Good },
+        tone: if has_change || !report.findings.is_empty() { Tone::Fair } else { Tone::Neutral },
         figures: figures(report),
         picture: waterfall(report),
         price_title: if has_change { "The price, before and after" } else { "In a replay" }
@@ -178,14 +174,14 @@ fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
     let pair = |title, value: fn(&Prediction) -> f64, words: fn(f64) -> String| {
         let beside =
             advised.map(|after| format!("{} with the advised timers", words(value(&after))));
-        figure(
+        BigFigure::new(
             title,
             words(value(&present)),
             beside.unwrap_or("with the present timers".to_owned()),
         )
     };
     let of_timers = |title, time: fn(Timers) -> Micros| {
-        cost_tile(
+        PriceTile::of(
             title,
             us(time(present.timers)),
             advised.map(|after| us(time(after.timers))),
@@ -209,7 +205,12 @@ fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
         }
         .to_owned(),
         prices: vec![
-            cost_tile("failover", us(present.failover), advised.map(|it| us(it.failover)), rough),
+            PriceTile::of(
+                "failover",
+                us(present.failover),
+                advised.map(|it| us(it.failover)),
+                rough,
+            ),
             of_timers("shortest lease", Timers::shortest_lease),
             of_timers("timeout of a request", Timers::request_timeout),
         ],
@@ -223,9 +224,5 @@ pub fn first_screen(report: &Report) -> Option<FirstScreen> {
         Some(costs) => of_etcd(report, costs.timers.as_ref()?),
         None => of_laconic(report, report.replays.as_ref()?),
     };
-    Some(if client_impact_sentence(report).is_some() {
-        FirstScreen { tone: Tone::Bad, ..screen }
-    } else {
-        screen
-    })
+    Some(if faults(report).is_empty() { screen } else { FirstScreen { tone: Tone::Bad, ..screen } })
 }

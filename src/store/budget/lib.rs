@@ -3,9 +3,9 @@
 //! - A [`Report`] has the costs in the members' observations, and the doctor's diagnosis. `totals`
 //!   adds the costs up, `minimum` compares them with the theoretical minimum, and `shares` divides
 //!   them among clients. `price` has the clients' latency. `findings` suggests changes to the
-//!   clients, and `replays` to the settings. `advice` writes those as a profile. `document` and
-//!   `diff` put it all into words, and `first_screen` sums it up. `curve` draws the effect of a
-//!   setting.
+//!   clients, and `replays` to the settings. `advice` writes those as a profile. `document` puts
+//!   it all into words, `first_screen` sums it up, and `observation` prepares it for a diff.
+//!   `curve` draws the effect of a setting.
 //! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and
 //!   [`etcd_timers`] the timers that suit etcd.
 //! - `clocks` aligns the members' records for a trace.
@@ -17,7 +17,6 @@ mod clocks;
 pub mod compliance;
 pub mod console;
 mod curve;
-mod diff;
 mod doctor;
 mod document;
 mod etcd;
@@ -26,6 +25,7 @@ mod findings;
 mod first_screen;
 mod in_force;
 mod minimum;
+mod observation;
 mod price;
 mod replays;
 mod report;
@@ -36,7 +36,6 @@ mod totals;
 
 pub use advice::advised_profile;
 pub use clocks::offsets;
-pub use diff::{Difference, diff};
 pub use doctor::{doctor, doctor_json};
 pub use document::{CHARTS, advice, brief, busiest, chart, details, document, spending};
 pub use etcd::{Calls, EtcdCosts, MemberCosts};

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::report::LimitRow;
+use laconic_budget::report::{LimitRow, SCHEMA};
 use laconic_doctor::Diagnosis;
 use laconic_history::counts::{
     ExplainedChange, NotableEvent, Observation, Sent, Storage, Tally, adjustment_words,
     leader_changes, part,
 };
 use laconic_history::{ErrorKind, Evidence, Period, Slice};
-use laconic_model::limits;
-use laconic_model::limits::{Limits, StatedBy};
+use laconic_model::limits::{Spent, StatedBy};
 use laconic_model::message_times::{MessageTime, TimeSamples};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
@@ -36,6 +35,8 @@ const MIN_TRADE_OFF_SHARE: f64 = 0.05;
 /// change.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
+    /// Version of the schema.
+    pub schema: u32,
     /// The names of the members that were observed.
     pub members: Vec<String>,
     /// For how long the members were observed.
@@ -88,6 +89,9 @@ pub struct Report {
     pub decisions: Vec<String>,
     /// The limits in the members' profile and flags.
     pub limits: Vec<LimitRow>,
+    /// The figures that limits are about, for the whole period.
+    #[serde(skip)]
+    pub spent: Spent,
     /// How well the controller has kept to the limits.
     pub budget: Compliance,
     /// Why the report is incomplete.
@@ -217,14 +221,13 @@ fn message_times(all: &[Observation], totals: &Totals) -> Vec<MessageTime> {
     samples.beside(&Vec::from_iter(totals.sent.iter().map(|row| (&*row.kind, row.messages))))
 }
 
-fn limit_rows(limits: &Limits, all: &[Observation], evidence: &Evidence) -> Vec<LimitRow> {
-    let totals = Totals::of(all);
-    let latency = Latency::of(all, &totals);
+fn spent(all: &[Observation], totals: &Totals, evidence: &Evidence) -> Spent {
+    let latency = Latency::of(all, totals);
     let changes = leader_changes(all, |rank| evidence.name_of(rank));
 
     let per =
         |purposes: &[Purpose], count| (count > 0).then(|| part(totals.messages(purposes), count));
-    let spent = limits::Spent {
+    Spent {
         messages_per_commit: per(&WRITE_PURPOSES, totals.spent.commits),
         messages_per_read: per(&READ_PURPOSES, totals.tally.reads),
         idle_messages_per_second: Some(
@@ -233,8 +236,7 @@ fn limit_rows(limits: &Limits, all: &[Observation], evidence: &Evidence) -> Vec<
         p50_latency_us: latency.p50_us,
         p99_latency_us: latency.p99_us,
         leaderless_us: Some(changes.iter().map(|change| change.leaderless_us).sum::<u64>() as f64),
-    };
-    limits.rows(StatedBy::Profile, &spent)
+    }
 }
 
 /// The limits that are only reported, each beside the figures of the time in which it was stated.
@@ -245,7 +247,8 @@ fn reported_limits(
 ) -> Vec<LimitRow> {
     let mut rows = Vec::new();
     for (limits, periods) in in_force.periods_by_limit(|budget| [budget.reported]) {
-        rows.extend(limit_rows(&limits, &in_force.observations(all, evidence, &periods), evidence));
+        let then = in_force.observations(all, evidence, &periods);
+        rows.extend(limits.rows(StatedBy::Profile, &spent(&then, &Totals::of(&then), evidence)));
     }
     rows
 }
@@ -350,6 +353,7 @@ impl Report {
         let latency = Latency::of(all, &totals);
         let reported_limits = reported_limits(all, evidence, &in_force);
         Report {
+            schema: SCHEMA,
             members: Vec::from_iter(BTreeSet::from_iter(all.iter().map(Observation::name))),
             seconds: totals.seconds,
             requests: totals.tally.requests,
@@ -383,6 +387,7 @@ impl Report {
                 _ => None,
             }),
             limits: budget.limit_rows().chain(reported_limits).collect(),
+            spent: spent(all, &totals, evidence),
             budget,
             message_times: message_times(all, &totals),
             leader_changes: changes,

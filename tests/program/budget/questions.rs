@@ -72,8 +72,8 @@ fn a_distant_replica_slows_a_quorum_only_if_the_quorum_needs_it() {
 fn closed_loop_clients_go_on_after_a_crash_of_the_leader() {
     let case = Case::new("simple-2");
     let crash = r#"--set events=[{"type":"kill_leader","time":0.5}] --set network.one_way_ms=10"#;
-    let words =
-        format!("sim simple-2 {CLOSED_LOOP} --set lifetime=20 --set clients=2 {crash} --json");
+    let longer = CLOSED_LOOP.replace("lifetime=5", "lifetime=20");
+    let words = format!("sim simple-2 {longer} --set clients=2 {crash} --json");
     let counts = case.json(&words)["counts"].take();
     assert_eq!(counts["puts"], 200, "{counts}");
 }

@@ -23,6 +23,7 @@ use strum::{EnumString, IntoStaticStr, VariantNames};
 pub use course_files::{COURSE, names};
 pub use fault::{Fault, FaultKind, FaultTarget, Found};
 pub use network::{Links, Network};
+pub use parse::MAX_PACKETS;
 
 /// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
 pub const USUAL_BATCHED_FRACTION: f64 = 0.5;

@@ -19,7 +19,7 @@ use super::{
 };
 
 /// The largest `max_packets`.
-const MAX_PACKETS: u64 = 900_000;
+pub const MAX_PACKETS: u64 = 900_000;
 /// Our own limit, eleven days: request times are computed from microseconds times requests, and
 /// must fit in 64 bits.
 const LONGEST_LIFETIME_SECONDS: u64 = 1_000_000;

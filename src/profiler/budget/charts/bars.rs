@@ -171,7 +171,7 @@ pub fn limits(report: &BudgetReport) -> Option<Chart> {
         let ratio = limit.spent.unwrap_or_default() / limit.allowed;
         let share = if limit.allowed > 0.0 { ratio } else { 1.0 };
         let spent = limit.spent.map(|spent| limited(limit.name, spent));
-        let spent = spent.unwrap_or_else(|| "too little data".to_owned());
+        let spent = spent.unwrap_or_else(|| "unknown".to_owned());
         let value = format!("{spent} of {}", limited(limit.name, limit.allowed));
         let over = if limit.exceeded { ", exceeded" } else { "" };
         Row {

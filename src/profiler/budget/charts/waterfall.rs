@@ -1,5 +1,6 @@
 //! A waterfall: the messages before, the change that each step makes, and the messages after.
 
+use laconic_model::observation::Observation;
 use laconic_util::words::{number, percent as share_in_words, spaced};
 
 use super::drawing::{Chart, Panel, bar, line, text, tip};
@@ -60,6 +61,11 @@ pub struct Step {
 }
 
 impl Total {
+    /// The messages of an observation.
+    pub fn of(name: &str, observed: &Observation) -> Total {
+        Total { name: name.to_owned(), by_cause: observed.by_cause.clone() }
+    }
+
     /// The messages of all causes.
     pub fn messages(&self) -> f64 {
         self.by_cause.iter().map(|(_, messages)| messages).sum()

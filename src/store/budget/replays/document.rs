@@ -99,8 +99,8 @@ impl Replays {
         }
         let Some(advised) = &self.advised else {
             return match findings {
-                0 => "The settings suit this load, and no change is advised.".to_owned(),
-                _ => "The settings suit this load, but there is other advice.".to_owned(),
+                0 => "The replays found no better settings.".to_owned(),
+                _ => "The replays found no better settings, but there is other advice.".to_owned(),
             };
         };
 

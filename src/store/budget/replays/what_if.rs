@@ -2,10 +2,11 @@
 
 use std::str::FromStr;
 
+use laconic_model::shared_settings::{SharedSetting, load_factor};
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
 use laconic_store_sim::{LatencyDistribution, Machine, Replay};
-use laconic_util::times;
+use laconic_util::times::{Unit, with_unit};
 use serde::Serialize;
 
 use super::figures::Figures;
@@ -39,9 +40,11 @@ enum Edit {
     HeartbeatInterval(Micros),
 }
 
-/// The time in `value`, which must be from `least` to `most`.
-fn time_in(value: &str, least: Micros, most: Micros) -> Result<Micros, String> {
-    let time = times::with_unit(value).and_then(|it| it.as_micros().try_into().ok());
+/// The time in the `value` of `key`, which must be from `least` to `most`.
+fn time_in(key: &str, value: &str, least: Micros, most: Micros) -> Result<Micros, String> {
+    let time =
+        if key.ends_with("_us") { Unit::Microseconds.parse(value) } else { with_unit(value) };
+    let time = time.and_then(|time| time.as_micros().try_into().ok());
     time.map(Micros).filter(|time| (least..=most).contains(time)).ok_or_else(|| {
         let [least, most] = [least, most].map(|it| it.0 / 1_000);
         format!("must be a time with its unit, from {least}ms to {most}ms")
@@ -55,26 +58,25 @@ impl FromStr for Change {
         let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE, such as members=5")?;
         let (member, key) = key.rsplit_once('.').map_or((None, key), |it| (Some(it.0), it.1));
         let member = member.map(str::to_owned);
-        let delay = || time_in(value, Micros(0), LONGEST_DELAY);
-        let timer = |least_ms| time_in(value, Micros::from_millis(least_ms), Goals::MAX_FAILOVER);
+        let delay = || time_in(key, value, Micros(0), LONGEST_DELAY);
+        let timer =
+            |least_ms| time_in(key, value, Micros::from_millis(least_ms), Goals::MAX_FAILOVER);
 
-        let edit = match (key.replace('_', "-").as_str(), &member) {
-            ("sync", _) => Edit::Sync(member, delay()?),
-            ("round-trip", _) => Edit::RoundTrip(member, delay()?),
-            ("members", None) => {
+        let edit = match (SharedSetting::called(key), &member) {
+            (Some(SharedSetting::Sync), _) => Edit::Sync(member, delay()?),
+            (Some(SharedSetting::RoundTrip), _) => Edit::RoundTrip(member, delay()?),
+            (Some(SharedSetting::Members), None) => {
                 let count = value.parse().ok().filter(|count| (1..=MAX_MEMBERS).contains(count));
                 Edit::Members(count.ok_or(format!("must be from 1 to {MAX_MEMBERS}"))?)
             }
-            ("load", None) => {
-                let factor = value.trim_end_matches('x').parse().ok();
-                let factor = factor.filter(|factor| (0.1..=100.0).contains(factor));
-                Edit::Load(factor.ok_or("must be a factor from 0.1 to 100")?)
+            (Some(SharedSetting::Load), None) => Edit::Load(load_factor(value)?),
+            (Some(SharedSetting::BatchWait), None) => Edit::BatchWait(delay()?),
+            (Some(SharedSetting::ElectionTimeout), None) => Edit::ElectionTimeout(timer(50)?),
+            (Some(SharedSetting::HeartbeatInterval), None) => Edit::HeartbeatInterval(timer(5)?),
+            (None, None) if key == "leader" => Edit::Leader(value.to_owned()),
+            (None, None) if key.replace('_', "-") == "failover-goal" => {
+                Edit::FailoverGoal(timer(200)?)
             }
-            ("leader", None) => Edit::Leader(value.to_owned()),
-            ("batch-wait", None) => Edit::BatchWait(delay()?),
-            ("failover-goal", None) => Edit::FailoverGoal(timer(200)?),
-            ("election-timeout", None) => Edit::ElectionTimeout(timer(50)?),
-            ("heartbeat-interval", None) => Edit::HeartbeatInterval(timer(5)?),
             _ => return Err(format!("the keys are {KEYS}")),
         };
         Ok(Change { text: text.to_owned(), edit })

@@ -1,0 +1,196 @@
+//! `laconic budget diff`: the difference between two runs, captures or served clusters.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use laconic_budget::{BudgetReport, Difference, diff, html_of_difference, markdown, page_below};
+use laconic_model::observation::Observation;
+use laconic_util::terminal::text;
+use serde_json::Value;
+
+use super::arguments::is_page;
+use super::check_beside_runs;
+use super::runs::RunBudget;
+use super::show::{emit, status};
+use crate::cli::failure::{ExitStatus, Failure};
+use crate::cli::saved_run::SavedRun;
+
+/// The keys of a scenario that describe the load or the cluster, beyond what a report has.
+const CONDITIONS: [&str; 13] = [
+    "clients",
+    "mix",
+    "burst",
+    "value_bytes",
+    "shared_keys",
+    "events",
+    "clock_drift_ppm",
+    "network.one_way_ms",
+    "network.links",
+    "network.duplicates",
+    "network.delayed",
+    "network.delay_max_ms",
+    "network.faults",
+];
+
+/// Compare two runs, captures or served clusters: the messages saved, and the price in latency
+#[derive(Args)]
+#[command(after_help = "\
+Example:
+  laconic sim simple-2 --seed 1 --out one
+  laconic sim simple-2 --seed 1 --profile quiet --out other
+  laconic budget diff one other
+  laconic budget diff one other --format html -o diff.html
+  laconic budget diff one other --fail-above 10%
+
+Exit status: as for laconic budget. With --fail-above also 3 if the gate fails,
+and 1 if the second run fails a check that the first has passed.")]
+pub struct DiffArguments {
+    /// The first run's directory
+    before: PathBuf,
+    /// The second run's directory
+    after: PathBuf,
+    /// Exit with 3 if the messages per commit rise by more than this, such as 10%, or if a side has
+    /// no load
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    fail_above: Option<f64>,
+    #[command(flatten)]
+    form: DifferenceForm,
+}
+
+/// Output options for a difference.
+#[derive(Args)]
+pub struct DifferenceForm {
+    /// Output format; html has a chart of the change, and the reports of two runs [default: text,
+    /// or html for -o FILE.html]
+    #[arg(long, value_enum)]
+    format: Option<DiffFormat>,
+    /// Write to this file instead of standard output
+    #[arg(long, short, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Open the output file in its default application
+    #[arg(long, requires = "output")]
+    open: bool,
+}
+
+/// The form in which a difference is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum DiffFormat {
+    /// For the terminal, 80 columns
+    Text,
+    /// An object: conditions, verdict, words, causes, figures, settings
+    Json,
+    /// For pages and pull requests
+    Markdown,
+    /// One self-contained page
+    Html,
+}
+
+/// Reads `10%` or `10` as the share 0.1.
+fn parse_percent(text: &str) -> Result<f64, &'static str> {
+    let percent = text.trim_end_matches('%').trim().parse::<f64>().ok();
+    let percent = percent.filter(|percent| percent.is_finite() && *percent >= 0.0);
+    Ok(percent.ok_or("must be a percentage from 0 on, such as 10%")? / 100.0)
+}
+
+/// One side of a difference.
+pub struct Side {
+    observation: Observation,
+    /// A page shows the whole reports of two runs.
+    report: Option<BudgetReport>,
+}
+
+impl Side {
+    /// The run with this `report`, and with this `scenario` as JSON.
+    pub fn of_run(report: BudgetReport, scenario: &Value) -> Side {
+        let mut observation = report.observation();
+        // A run has no conditions if its scenario is only a guess.
+        if !observation.conditions.is_empty() {
+            for key in CONDITIONS {
+                let value = key.split('.').fold(scenario, |object, part| &object[part]);
+                observation.conditions.insert(key.to_owned(), value.clone());
+            }
+        }
+        Side { observation, report: Some(report) }
+    }
+
+    /// What is saved in `path`, and the exit status of its own report.
+    pub fn read(path: &Path) -> Result<(Side, ExitStatus), Failure> {
+        #[cfg(feature = "serve")]
+        if crate::cli::live::is_stored(path) {
+            let budget = crate::cli::live::stored(path)?;
+            if budget.report.etcd.is_some() {
+                let words = "etcd's metrics have no messages to compare; import a capture instead";
+                return Err(Failure::input_at(path, words));
+            }
+            let side = Side { observation: budget.report.observation(), report: None };
+            return Ok((side, status(&[budget])));
+        }
+
+        let budget = RunBudget::plain(path)?;
+        let own_status = status(std::slice::from_ref(&budget));
+        let mut side = Side::of_run(budget.report, &SavedRun::open(path)?.json()["scenario"]);
+        side.observation.answers_per_second = budget.throughput.map(|it| it.answers_per_second);
+        Ok((side, own_status))
+    }
+
+    /// What changed from the first side to the second.
+    pub fn difference([before, after]: &[Side; 2]) -> Difference {
+        diff(&before.observation, &after.observation)
+    }
+}
+
+impl DifferenceForm {
+    /// The format that was asked for, by the flag or by the file's name.
+    fn format(&self) -> DiffFormat {
+        let is_page = self.output.as_deref().is_some_and(is_page);
+        self.format.unwrap_or(if is_page { DiffFormat::Html } else { DiffFormat::Text })
+    }
+
+    /// Whether text is printed for a person.
+    pub fn is_for_terminal(&self) -> bool {
+        self.format() == DiffFormat::Text && self.output.is_none()
+    }
+
+    /// Writes the `difference` of these `sides` into the file, or prints it.
+    pub fn emit(&self, sides: [Side; 2], difference: &Difference) -> Result<(), Failure> {
+        let blocks = difference.document();
+        let rendered = match (self.format(), sides.map(|side| side.report)) {
+            (DiffFormat::Text, _) => Ok(text(&blocks)),
+            (DiffFormat::Markdown, _) => Ok(markdown(&blocks)),
+            (DiffFormat::Json, _) => serde_json::to_string(difference).map(|json| json + "\n"),
+            (DiffFormat::Html, [Some(before), Some(after)]) => {
+                html_of_difference(&[before, after], difference)
+            }
+            (DiffFormat::Html, _) => {
+                Ok(page_below("Before and after", &difference.first_screen().html(), &blocks))
+            }
+        };
+        let rendered = rendered.map_err(Failure::environment)?;
+        emit(&rendered, self.format() == DiffFormat::Text, self.output.as_deref(), self.open)
+    }
+}
+
+/// Compares both sides.
+pub fn run(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
+    let DiffArguments { before, after, fail_above, form } = arguments;
+    check_beside_runs(form.output.as_deref().as_slice(), &[before.clone(), after.clone()])?;
+    let ((before, first_status), (after, second_status)) =
+        (Side::read(before)?, Side::read(after)?);
+    let mut statuses = vec![first_status, second_status];
+
+    let sides = [before, after];
+    let mut difference = Side::difference(&sides);
+    if let Some(allowed) = fail_above {
+        if !difference.check(*allowed).passed {
+            statuses.push(ExitStatus::BudgetExceeded);
+        }
+        // A run that loses requests may well send fewer messages.
+        if difference.fails_only_after() {
+            statuses.push(ExitStatus::CheckFailed);
+        }
+    }
+    form.emit(sides, &difference)?;
+
+    let worst_first = [ExitStatus::BadInput, ExitStatus::CheckFailed, ExitStatus::BudgetExceeded];
+    Ok(worst_first.into_iter().find(|it| statuses.contains(it)).unwrap_or(ExitStatus::Good))
+}

@@ -1,0 +1,137 @@
+//! A difference as a document, and as the top of a page.
+
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{capital, counted, number, spaced, time};
+
+use super::words::{caveat, conditions};
+use super::{Difference, DifferenceRow, FIGURES, ValueChange};
+use crate::charts::waterfall::{Step, StepGroup, Total, Waterfall};
+use crate::first_screen::{BigFigure, FirstScreen, PriceTile};
+
+/// The first screen names at most this many settings.
+const MAX_SETTINGS: usize = 6;
+
+impl DifferenceRow {
+    fn cells(&self, name: &str, show: fn(f64) -> String) -> Vec<String> {
+        let [before, after] =
+            [self.before, self.after].map(|it| it.map_or("unknown".to_owned(), show));
+        let change = match self.change() {
+            Some(change) if change > 0.0 => format!("+{}", show(change)),
+            Some(change) if change < 0.0 => format!("-{}", show(-change)),
+            Some(_) => "0".to_owned(),
+            None => "-".to_owned(),
+        };
+        let rise = self
+            .rise()
+            .map_or("-".to_owned(), |rise| format!("{:+}", (rise * 100.0).round() + 0.0));
+        vec![name.to_owned(), before, after, change, rise]
+    }
+}
+
+fn table_of(
+    what: &'static str,
+    rows: &[DifferenceRow],
+    cells: fn(&DifferenceRow) -> Vec<String>,
+) -> Block {
+    table(&[what, "before", "after", "change", "%"], 1, rows.iter().map(cells).collect())
+}
+
+impl Difference {
+    /// As headings, sentences and tables.
+    pub fn document(&self) -> Vec<Block> {
+        let mut sentences = Vec::from_iter(conditions(&self.conditions));
+        sentences.extend(self.gate.map(|gate| gate.words()));
+        sentences.push(self.verdict.clone());
+        sentences.extend_from_slice(&self.words);
+
+        let mut blocks = vec![heading("What changed")];
+        blocks.extend(sentences.into_iter().map(Block::Paragraph));
+        blocks.push(table_of("cause", &self.causes, |row| {
+            row.cells(&spaced(&row.name), |it| number(it, 0))
+        }));
+        blocks.push(heading("Figures"));
+        blocks.push(table_of("figure", &self.figures, |row| match row.name.strip_suffix(", µs") {
+            Some(name) => row.cells(name, time),
+            None => row.cells(&row.name, |value| number(value, 2)),
+        }));
+
+        if !self.settings.is_empty() {
+            let row = |it: &ValueChange| [&[it.setting.clone()][..], &it.shown].concat();
+            blocks.push(heading("Settings that differ"));
+            blocks.push(table(
+                &["setting", "before", "after"],
+                1,
+                self.settings.iter().map(row).collect(),
+            ));
+            blocks.extend(caveat(&self.settings).map(|words| Block::Paragraph(words.to_owned())));
+        }
+        for (what, rows) in self.rates.iter().filter(|(_, rows)| !rows.is_empty()) {
+            blocks.push(heading(&format!("Messages per second, by {what}")));
+            blocks.push(table_of(what, rows, |row| row.cells(&row.name, |rate| number(rate, 1))));
+        }
+        blocks
+    }
+
+    /// The top of its page.
+    pub fn first_screen(&self) -> FirstScreen {
+        let [before, after] = &self.sides;
+        let figures = FIGURES[..3].iter().map(|(title, of)| {
+            let shown = |side| of(side).map_or("unknown".to_owned(), |value| number(value, 2));
+            BigFigure::new(title, shown(after), format!("before: {}", shown(before)))
+        });
+        let waits = before.waits().into_iter().zip(after.waits());
+        let prices = waits.filter_map(|((title, old), (_, new))| {
+            Some(PriceTile::of(title, old?, Some(new?), time))
+        });
+
+        let mut verdict = Vec::from_iter(conditions(&self.conditions));
+        verdict.push(self.verdict.clone());
+        let mut notes = Vec::from_iter(self.gate.map(|gate| gate.words()));
+        notes.push(settings_in_words(&self.settings));
+        notes.extend(caveat(&self.settings).map(str::to_owned));
+        FirstScreen {
+            verdict: verdict.join(" "),
+            tone: self.tone,
+            figures: figures.collect(),
+            picture: Some(self.waterfall().chart()),
+            price_title: "The price, before and after".to_owned(),
+            prices: prices.collect(),
+            notes,
+        }
+    }
+
+    /// From the first side to the second, cause by cause.
+    fn waterfall(&self) -> Waterfall {
+        let [before, after] = &self.sides;
+        let changed = before.by_cause.iter().zip(&after.by_cause).filter(|(old, new)| old != new);
+        let mut steps = Vec::from_iter(changed.map(|(&(cause, old), &(_, new))| Step {
+            name: capital(&spaced(cause)),
+            detail: format!("{} → {} messages", number(old, 0), number(new, 0)),
+            change: new - old,
+            cause,
+        }));
+        steps.sort_by(|one, other| one.change.total_cmp(&other.change));
+
+        Waterfall {
+            title: "Where the messages go, and which causes have changed".to_owned(),
+            start: Total::of("Before", before),
+            groups: vec![StepGroup { heading: None, steps }],
+            end: Some(Total::of("After", after)),
+            minimum: after.minimum.map(|it| ("Minimum at the new timers".to_owned(), it)),
+        }
+    }
+}
+
+fn settings_in_words(changes: &[ValueChange]) -> String {
+    let listed = changes.iter().take(MAX_SETTINGS);
+    let listed = listed.map(|it| format!("`{}` {} → {}", it.setting, it.shown[0], it.shown[1]));
+    let listed = Vec::from_iter(listed).join(", ");
+    match changes.len() {
+        0 => "No setting is known to differ.".to_owned(),
+        1..=MAX_SETTINGS => format!("Changed: {listed}."),
+        all => {
+            let others = counted((all - MAX_SETTINGS) as u64, "other setting", "other settings");
+            format!("Changed: {listed}, and {others}, which are listed below.")
+        }
+    }
+}
