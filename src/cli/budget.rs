@@ -16,21 +16,23 @@ use laconic_sim::directory::files_of_a_run;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain};
-use super::saved_run::SavedRun;
-use super::subject::is_scenario;
+use super::saved_run::{SavedRun, is_scenario};
 use arguments::BudgetCommand;
 use runs::RunBudget;
 use show::{chart_of, show};
 
 pub use arguments::BudgetArguments;
-pub(super) use diff::{DifferenceForm, Side};
+pub(super) use arguments::DifferenceForm;
+pub(super) use diff::Side;
 pub(super) use experiments::{Plan, Results};
-pub(super) use runs::{analyse, experiment_of};
+pub(super) use runs::analyse;
 pub(super) use throughput::Throughput;
 
 /// Analyses the runs.
 pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
     if let Some(BudgetCommand::Diff(arguments)) = &arguments.command {
+        let runs = [arguments.before.clone(), arguments.after.clone()];
+        check_beside_runs(arguments.form.output.as_deref().as_slice(), &runs)?;
         return diff::run(arguments);
     }
     check_outputs(arguments)?;

@@ -2,16 +2,26 @@
 
 use std::path::{Path, PathBuf};
 
-use laconic_model::run_info::read_run;
+use laconic_model::run_info::{RunInfo, read_run};
+use laconic_raft::Micros;
 use laconic_records::archive::{HistoryError, RunRecords, read_history};
-use laconic_records::{ClientRequest, Record};
+use laconic_records::{ClientRequest, Fact, Record, SIMULATOR};
 use laconic_sim::external::ExternalRun;
 use laconic_sim::scenario::Scenario;
 use laconic_util::text_file::shell_word;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::failure::Failure;
-use super::subject::is_scenario;
+
+/// Whether `path` names a scenario. A directory hides a built-in scenario of the same name.
+pub fn is_scenario(path: &Path) -> bool {
+    if path.exists() {
+        let is_json = path.extension().is_some_and(|ending| ending == "json");
+        path.is_file() && is_json && !path.ends_with("run.json")
+    } else {
+        Scenario::embedded(&path.to_string_lossy()).is_some()
+    }
+}
 
 /// A saved run.
 pub enum SavedRun {
@@ -76,4 +86,40 @@ impl SavedRun {
             SavedRun::External(run) => &run.problems,
         }
     }
+}
+
+/// The run in `directory`, and how it was done. If it was killed, its end is taken from the
+/// records, and that is reported as a problem.
+pub fn read_facts(
+    directory: &Path,
+    problems: &mut Vec<String>,
+) -> Result<(SavedRun, RunInfo), Failure> {
+    let run = SavedRun::open(directory)?;
+    let mut json = run.json().clone();
+    let path = match run {
+        SavedRun::Described { .. } => directory.join("run.json"),
+        SavedRun::External(_) => directory.to_owned(),
+    };
+    if json["outcome"].is_object() && json["outcome"]["ended_at_us"].is_null() {
+        complete(&mut json["outcome"], directory)?;
+        let words = "the run was killed: using its last record as its end";
+        problems.push(format!("{}: {words}", path.display()));
+    }
+    let facts = RunInfo::from_json(&json).map_err(|reason| Failure::input_at(&path, reason))?;
+    Ok((run, facts))
+}
+
+/// Completes the `outcome` of a killed run in `directory` from its records: how many messages the
+/// simulator has counted, and when it recorded something last.
+fn complete(outcome: &mut Value, directory: &Path) -> Result<(), Failure> {
+    let mut ended_at = Micros(0);
+    let mut counted = 0;
+    let records = RunRecords::open(directory).map_err(Failure::input)?;
+    for record in records.filter(|record| record.source == SIMULATOR) {
+        ended_at = ended_at.max(record.at);
+        counted += u64::from(matches!(record.fact, Fact::Routed { .. }));
+    }
+    outcome["ended_at_us"] = ended_at.0.into();
+    outcome["messages"] = json!({ "counted": counted });
+    Ok(())
 }

@@ -22,12 +22,12 @@ use super::output::{check_files, claim, complain, open, print, write};
 use super::overrides::Overrides;
 use super::trace::{DrawingOptions, draw_run};
 use arguments::Job;
-use engines::Done;
+use engines::{Done, Engine};
 use series::Series;
 
 pub use arguments::SimArguments;
 pub(super) use arguments::parse_seed;
-pub(super) use engines::{Engine, whole_real_run};
+pub(super) use engines::whole_real_run;
 
 /// Runs what the arguments ask for.
 pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {

@@ -3,17 +3,22 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use laconic_model::faults::APPLIED_FAULTS;
 use laconic_model::limits::Limits;
+use laconic_model::run_info::RunInfo;
 use laconic_model::tuning_file::{self, Profile};
+use laconic_sim::directory::{self, Tuned};
+use laconic_sim::outcome::{RunMeasurements, Setup, judge};
 use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{self, Keep};
 use laconic_tune::Experiment;
+use serde_json::json;
+use tempfile::TempDir;
 
-use super::budget::experiment_of;
 use super::failure::Failure;
-use super::output::complain;
-use super::overrides::Overrides;
-use super::saved_run::SavedRun;
-use super::sim::parse_seed;
+use super::output::{complain, file_name};
+use super::overrides::{OVERRIDES, Overrides};
+use super::saved_run::{SavedRun, is_scenario, read_facts};
 
 /// What a scenario needs to become a run.
 #[derive(Args)]
@@ -22,7 +27,7 @@ pub struct ScenarioFlags {
     #[arg(long)]
     profile: Option<String>,
     /// The seed with which a scenario runs [default: its own, or else 1]
-    #[arg(long, value_name = "N", value_parser = parse_seed)]
+    #[arg(long, value_name = "N")]
     seed: Option<u64>,
 }
 
@@ -41,29 +46,19 @@ impl ScenarioFlags {
     }
 }
 
-/// Whether `path` names a scenario. A directory hides a built-in scenario of the same name.
-pub fn is_scenario(path: &Path) -> bool {
-    if path.exists() {
-        let is_json = path.extension().is_some_and(|ending| ending == "json");
-        path.is_file() && is_json && !path.ends_with("run.json")
-    } else {
-        Scenario::embedded(&path.to_string_lossy()).is_some()
-    }
-}
-
 /// All that decides a run in virtual time.
 #[derive(Clone)]
 pub struct Subject {
     /// It has one seed.
     pub experiment: Experiment,
     /// The name or the file of the profile.
-    pub profile: String,
+    profile: String,
     /// The limits that the profile states.
-    pub limits: Limits,
+    limits: Limits,
     /// Whether the scenario was a built-in one before `--set` changed it.
-    pub is_built_in: bool,
+    is_built_in: bool,
     /// The changes that the experiment already has.
-    pub overrides: Overrides,
+    overrides: Overrides,
 }
 
 impl Subject {
@@ -117,4 +112,68 @@ impl Subject {
         changed.overrides.extend(changes);
         Ok(changed)
     }
+
+    /// Does the run, and saves it in a temporary directory.
+    pub fn save(&self) -> Result<TempDir, Failure> {
+        let Experiment { scenario, tuning, precise, seeds } = &self.experiment;
+        let tuned = Tuned { tuning: Some(tuning), budget: &self.limits };
+        let setup = Setup {
+            engine: "virtual",
+            timing: if *precise { "precise" } else { "course" },
+            foreign: false,
+            profile: file_name(Path::new(&self.profile)),
+        };
+        let scratch = directory::scratch().map_err(Failure::environment)?;
+        let before = directory::run_json_before(scenario, tuned, &setup, seeds[0]);
+        directory::begin(scratch.path(), &before).map_err(Failure::environment)?;
+
+        let records = Keep::Folder(scratch.path().to_owned());
+        let options = self.experiment.options(tuning, seeds[0], records);
+        let mut run = virtual_time::run(scenario, &options).map_err(Failure::environment)?;
+        let faults = std::mem::take(&mut run.applied_faults);
+        let outcome = judge(scenario, setup, RunMeasurements::of_virtual(run).0);
+
+        let mut json = directory::run_json(scenario, tuned, &outcome);
+        json[APPLIED_FAULTS] = json!(faults);
+        json[OVERRIDES] = json!(self.overrides);
+        json["own_scenario"] = json!(!self.is_built_in);
+        let requests = directory::client_requests(&outcome.conclusion.history);
+        directory::finish(scratch.path(), &json, &requests).map_err(Failure::environment)?;
+        Ok(scratch)
+    }
+}
+
+/// The run in `directory` as an experiment with `seeds` seeds, starting with the run's seed.
+pub fn experiment_of(directory: &Path, seeds: u64) -> Result<(Experiment, RunInfo), Failure> {
+    let (run, facts) = read_facts(directory, &mut Vec::new())?;
+    if matches!(run, SavedRun::External(_)) {
+        let words = "another simulator has done this run, so it cannot be repeated: its scenario \
+                     is unknown";
+        return Err(Failure::input_at(directory, words));
+    }
+    let scenario = scenario_of(directory, &run, &facts)?;
+    Ok((experiment_with(directory, scenario, &facts, seeds)?, facts))
+}
+
+/// The scenario of the `run` in `directory`.
+pub fn scenario_of(directory: &Path, run: &SavedRun, facts: &RunInfo) -> Result<Scenario, Failure> {
+    let path = directory.join("run.json").display().to_string();
+    let text = run.json()["scenario"].to_string();
+    Scenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)
+}
+
+/// The run with these `facts` as an experiment with this `scenario`.
+pub fn experiment_with(
+    directory: &Path,
+    scenario: Scenario,
+    facts: &RunInfo,
+    seeds: u64,
+) -> Result<Experiment, Failure> {
+    facts.tuning.check().map_err(|violation| Failure::input_at(directory, violation))?;
+    Ok(Experiment {
+        scenario,
+        tuning: facts.tuning.clone(),
+        precise: facts.timing == "precise",
+        seeds: (0..seeds).map(|place| facts.seed.wrapping_add(place)).collect(),
+    })
 }

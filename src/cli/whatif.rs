@@ -13,12 +13,12 @@ use laconic_util::terminal::text;
 use laconic_util::words::value;
 use serde_json::{Value, json};
 
-use super::budget::{DifferenceForm, Side, check_beside_runs, experiment_of};
+use super::budget::{DifferenceForm, Side, check_beside_runs};
 use super::failure::{ExitStatus, Failure};
 use super::output::print_styled;
 use super::overrides::{Overrides, hint_for, keys, parse_override};
-use super::sim::Engine;
-use super::subject::{ScenarioFlags, Subject, is_scenario};
+use super::saved_run::is_scenario;
+use super::subject::{ScenarioFlags, Subject, experiment_of};
 use super::trace::parse_moment;
 
 /// Repeat a simulated run with a change, and show the difference
@@ -69,10 +69,10 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
 
     let sides = if let Some(at) = *at {
         let retuning = Retuning { at, tuning: changed.experiment.tuning };
-        let scratch = is_scenario(run).then(|| Engine::save(&original)).transpose()?;
+        let scratch = is_scenario(run).then(|| original.save()).transpose()?;
         forked(arguments, scratch.as_ref().map_or(run.as_path(), |it| it.path()), &retuning)?
     } else {
-        let side = |subject| Side::read(Engine::save(subject)?.path()).map(|(side, _)| side);
+        let side = |subject: &Subject| Side::read(subject.save()?.path()).map(|(side, _)| side);
         [side(&original)?, side(&changed)?]
     };
 

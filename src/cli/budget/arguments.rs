@@ -7,7 +7,6 @@ use clap::{Args, Subcommand, ValueEnum};
 use laconic_util::times::Unit;
 use serde_json::Value;
 
-use super::diff::DiffArguments;
 use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
 use crate::cli::failure::Failure;
 use crate::cli::overrides::{check_distinct, parse_override};
@@ -147,6 +146,74 @@ pub enum BudgetCommand {
     Diff(DiffArguments),
 }
 
+/// Compare two runs, captures or served clusters: the messages saved, and the price in latency
+#[derive(Args)]
+#[command(after_help = "\
+Example:
+  laconic sim simple-2 --seed 1 --out one
+  laconic sim simple-2 --seed 1 --profile quiet --out other
+  laconic budget diff one other
+  laconic budget diff one other --format html -o diff.html
+  laconic budget diff one other --fail-above 10%
+
+Exit status: as for laconic budget. With --fail-above also 3 if the gate fails,
+and 1 if the second run fails a check that the first has passed.")]
+pub struct DiffArguments {
+    /// The first run's directory
+    pub before: PathBuf,
+    /// The second run's directory
+    pub after: PathBuf,
+    /// Exit with 3 if the messages per commit rise by more than this, such as 10%, or if a side has
+    /// no load
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    pub fail_above: Option<f64>,
+    #[command(flatten)]
+    pub form: DifferenceForm,
+}
+
+/// Output options for a difference.
+#[derive(Args)]
+pub struct DifferenceForm {
+    /// Output format; html has a chart of the change, and the reports of two runs [default: text,
+    /// or html for -o FILE.html]
+    #[arg(long, value_enum)]
+    format: Option<DiffFormat>,
+    /// Write to this file instead of standard output
+    #[arg(long, short, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Open the output file in its default application
+    #[arg(long, requires = "output")]
+    pub open: bool,
+}
+
+/// The form in which a difference is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum DiffFormat {
+    /// For the terminal, 80 columns
+    Text,
+    /// An object: conditions, verdict, words, causes, figures, settings
+    Json,
+    /// For pages and pull requests
+    Markdown,
+    /// One self-contained page
+    Html,
+}
+
+/// Reads `10%` or `10` as the share 0.1.
+fn parse_percent(text: &str) -> Result<f64, &'static str> {
+    let percent = text.trim_end_matches('%').trim().parse::<f64>().ok();
+    let percent = percent.filter(|percent| percent.is_finite() && *percent >= 0.0);
+    Ok(percent.ok_or("must be a percentage from 0 on, such as 10%")? / 100.0)
+}
+
+impl DifferenceForm {
+    /// The format that was asked for, by the flag or by the file's name.
+    pub fn format(&self) -> DiffFormat {
+        let is_page = self.output.as_deref().is_some_and(is_page);
+        self.format.unwrap_or(if is_page { DiffFormat::Html } else { DiffFormat::Text })
+    }
+}
+
 impl BudgetArguments {
     /// The format that was asked for, by the flag or by the file's name.
     pub fn format(&self) -> Format {
@@ -156,7 +223,7 @@ impl BudgetArguments {
 }
 
 /// Whether the file's name asks for HTML.
-pub fn is_page(path: &Path) -> bool {
+fn is_page(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending == "html" || ending == "htm")
 }
 

@@ -1,15 +1,13 @@
 //! `laconic budget diff`: the difference between two runs, captures or served clusters.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::{Args, ValueEnum};
 use laconic_budget::{BudgetReport, Difference, diff, html_of_difference, markdown, page_below};
 use laconic_model::observation::Observation;
 use laconic_util::terminal::text;
 use serde_json::Value;
 
-use super::arguments::is_page;
-use super::check_beside_runs;
+use super::arguments::{DiffArguments, DiffFormat, DifferenceForm};
 use super::runs::RunBudget;
 use super::show::{emit, status};
 use crate::cli::failure::{ExitStatus, Failure};
@@ -31,66 +29,6 @@ const CONDITIONS: [&str; 13] = [
     "network.delay_max_ms",
     "network.faults",
 ];
-
-/// Compare two runs, captures or served clusters: the messages saved, and the price in latency
-#[derive(Args)]
-#[command(after_help = "\
-Example:
-  laconic sim simple-2 --seed 1 --out one
-  laconic sim simple-2 --seed 1 --profile quiet --out other
-  laconic budget diff one other
-  laconic budget diff one other --format html -o diff.html
-  laconic budget diff one other --fail-above 10%
-
-Exit status: as for laconic budget. With --fail-above also 3 if the gate fails,
-and 1 if the second run fails a check that the first has passed.")]
-pub struct DiffArguments {
-    /// The first run's directory
-    before: PathBuf,
-    /// The second run's directory
-    after: PathBuf,
-    /// Exit with 3 if the messages per commit rise by more than this, such as 10%, or if a side has
-    /// no load
-    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
-    fail_above: Option<f64>,
-    #[command(flatten)]
-    form: DifferenceForm,
-}
-
-/// Output options for a difference.
-#[derive(Args)]
-pub struct DifferenceForm {
-    /// Output format; html has a chart of the change, and the reports of two runs [default: text,
-    /// or html for -o FILE.html]
-    #[arg(long, value_enum)]
-    format: Option<DiffFormat>,
-    /// Write to this file instead of standard output
-    #[arg(long, short, value_name = "FILE")]
-    pub output: Option<PathBuf>,
-    /// Open the output file in its default application
-    #[arg(long, requires = "output")]
-    open: bool,
-}
-
-/// The form in which a difference is shown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum DiffFormat {
-    /// For the terminal, 80 columns
-    Text,
-    /// An object: conditions, verdict, words, causes, figures, settings
-    Json,
-    /// For pages and pull requests
-    Markdown,
-    /// One self-contained page
-    Html,
-}
-
-/// Reads `10%` or `10` as the share 0.1.
-fn parse_percent(text: &str) -> Result<f64, &'static str> {
-    let percent = text.trim_end_matches('%').trim().parse::<f64>().ok();
-    let percent = percent.filter(|percent| percent.is_finite() && *percent >= 0.0);
-    Ok(percent.ok_or("must be a percentage from 0 on, such as 10%")? / 100.0)
-}
 
 /// One side of a difference.
 pub struct Side {
@@ -140,12 +78,6 @@ impl Side {
 }
 
 impl DifferenceForm {
-    /// The format that was asked for, by the flag or by the file's name.
-    fn format(&self) -> DiffFormat {
-        let is_page = self.output.as_deref().is_some_and(is_page);
-        self.format.unwrap_or(if is_page { DiffFormat::Html } else { DiffFormat::Text })
-    }
-
     /// Whether text is printed for a person.
     pub fn is_for_terminal(&self) -> bool {
         self.format() == DiffFormat::Text && self.output.is_none()
@@ -173,7 +105,6 @@ impl DifferenceForm {
 /// Compares both sides.
 pub fn run(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
     let DiffArguments { before, after, fail_above, form } = arguments;
-    check_beside_runs(form.output.as_deref().as_slice(), &[before.clone(), after.clone()])?;
     let ((before, first_status), (after, second_status)) =
         (Side::read(before)?, Side::read(after)?);
     let mut statuses = vec![first_status, second_status];

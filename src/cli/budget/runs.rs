@@ -14,10 +14,9 @@ use laconic_model::message_times;
 use laconic_model::message_times::{MessageTime, TimeSamples};
 use laconic_model::run_info::RunInfo;
 use laconic_raft::Micros;
+use laconic_records::Sink;
 use laconic_records::archive::RunRecords;
-use laconic_records::{Fact, SIMULATOR, Sink};
 use laconic_sim::course::Over;
-use laconic_sim::scenario::Scenario;
 use laconic_tune::{
     AcceptedPrice, Advice, Choice, Detail, Experiment, advised_profile, model, rebuilt_scenario,
     thorough_seeds,
@@ -25,7 +24,7 @@ use laconic_tune::{
 use laconic_util::blocks::Block;
 use laconic_util::text_file::shell_word;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::arguments::{BudgetArguments, Format};
@@ -35,9 +34,8 @@ use super::throughput::Throughput;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
 use crate::cli::overrides::Overrides;
-use crate::cli::saved_run::SavedRun;
-use crate::cli::sim::Engine;
-use crate::cli::subject::{Subject, is_scenario};
+use crate::cli::saved_run::{SavedRun, is_scenario, read_facts};
+use crate::cli::subject::{Subject, experiment_with, scenario_of};
 use crate::cli::trace::open_spans;
 
 /// The budget of a run. It adds the reruns and the spans to the analysis of the records.
@@ -78,7 +76,7 @@ impl RunBudget {
     pub fn of(path: &Path, arguments: &BudgetArguments) -> Result<RunBudget, Failure> {
         let changes = Overrides::new(&arguments.what_if.parsed()?);
         let mut budget = if is_scenario(path) || !changes.is_empty() {
-            let scratch = Engine::save(&Subject::of(path, &arguments.scenario)?.with(&changes)?)?;
+            let scratch = Subject::of(path, &arguments.scenario)?.with(&changes)?.save()?;
             let plain = RunBudget::plain(scratch.path())?;
             RunBudget { scratch: Some(scratch), ..plain }
         } else {
@@ -312,39 +310,6 @@ fn model_of(directory: &Path, report: &BudgetReport) -> Result<Model, Failure> {
     model(report, &facts.tuning, &requests).map_err(Failure::environment)
 }
 
-/// The run in `directory` as an experiment with `seeds` seeds, starting with the run's seed.
-pub fn experiment_of(directory: &Path, seeds: u64) -> Result<(Experiment, RunInfo), Failure> {
-    let (run, facts) = read_facts(directory, &mut Vec::new())?;
-    if matches!(run, SavedRun::External(_)) {
-        let words = "another simulator has done this run, so it cannot be repeated: its scenario \
-                     is unknown";
-        return Err(Failure::input_at(directory, words));
-    }
-    let scenario = scenario_of(directory, &run, &facts)?;
-    Ok((experiment_with(directory, scenario, &facts, seeds)?, facts))
-}
-
-fn scenario_of(directory: &Path, run: &SavedRun, facts: &RunInfo) -> Result<Scenario, Failure> {
-    let path = directory.join("run.json").display().to_string();
-    let text = run.json()["scenario"].to_string();
-    Scenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)
-}
-
-fn experiment_with(
-    directory: &Path,
-    scenario: Scenario,
-    facts: &RunInfo,
-    seeds: u64,
-) -> Result<Experiment, Failure> {
-    facts.tuning.check().map_err(|violation| Failure::input_at(directory, violation))?;
-    Ok(Experiment {
-        scenario,
-        tuning: facts.tuning.clone(),
-        precise: facts.timing == "precise",
-        seeds: (0..seeds).map(|place| facts.seed.wrapping_add(place)).collect(),
-    })
-}
-
 /// The analysis of the run in `directory`.
 pub fn analyse(directory: &Path) -> Result<BudgetReport, Failure> {
     RunBudget::plain(directory).map(|budget| budget.report)
@@ -388,40 +353,4 @@ fn message_times_of(directory: &Path, report: &BudgetReport) -> Result<Vec<Messa
     }
     problems.iter().for_each(complain);
     Ok(samples.beside(&Vec::from_iter(report.table.iter().map(|row| (row.kind, row.count)))))
-}
-
-/// The run in `directory`, and how it was done. If it was killed, its end is taken from the
-/// records, and that is reported as a problem.
-fn read_facts(
-    directory: &Path,
-    problems: &mut Vec<String>,
-) -> Result<(SavedRun, RunInfo), Failure> {
-    let run = SavedRun::open(directory)?;
-    let mut json = run.json().clone();
-    let path = match run {
-        SavedRun::Described { .. } => directory.join("run.json"),
-        SavedRun::External(_) => directory.to_owned(),
-    };
-    if json["outcome"].is_object() && json["outcome"]["ended_at_us"].is_null() {
-        complete(&mut json["outcome"], directory)?;
-        let words = "the run was killed: using its last record as its end";
-        problems.push(format!("{}: {words}", path.display()));
-    }
-    let facts = RunInfo::from_json(&json).map_err(|reason| Failure::input_at(&path, reason))?;
-    Ok((run, facts))
-}
-
-/// Completes the `outcome` of a killed run in `directory` from its records: how many messages the
-/// simulator has counted, and when it recorded something last.
-fn complete(outcome: &mut Value, directory: &Path) -> Result<(), Failure> {
-    let mut ended_at = Micros(0);
-    let mut counted = 0;
-    let records = RunRecords::open(directory).map_err(Failure::input)?;
-    for record in records.filter(|record| record.source == SIMULATOR) {
-        ended_at = ended_at.max(record.at);
-        counted += u64::from(matches!(record.fact, Fact::Routed { .. }));
-    }
-    outcome["ended_at_us"] = ended_at.0.into();
-    outcome["messages"] = json!({ "counted": counted });
-    Ok(())
 }

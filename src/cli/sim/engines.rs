@@ -26,7 +26,7 @@ use laconic_util::text_file::shell_word;
 use rustix::fs::{Access, access};
 use serde::Serialize;
 use serde_json::{Value, json};
-use tempfile::{NamedTempFile, TempDir};
+use tempfile::NamedTempFile;
 
 use super::arguments::{Job, SimArguments};
 use crate::cli::budget::{Plan, Results, Throughput, analyse};
@@ -34,7 +34,6 @@ use crate::cli::failure::Failure;
 use crate::cli::import::course::{LexiconFile, explain};
 use crate::cli::output::{complain, file_name, write};
 use crate::cli::overrides::{OVERRIDES, Overrides};
-use crate::cli::subject::Subject;
 
 /// What an engine hands over, and the records if they are in memory.
 type Ended = (RunMeasurements, Vec<Record>);
@@ -170,40 +169,13 @@ impl Engine {
         })
     }
 
-    /// Runs `subject` in virtual time, and saves it in a temporary directory.
-    pub fn save(subject: &Subject) -> Result<TempDir, Failure> {
-        let Experiment { scenario, tuning, precise, seeds } = subject.experiment.clone();
-        let engine = Engine {
-            profile: Profile { tuning, budget: subject.limits },
-            setup: Setup {
-                engine: "virtual",
-                timing: if precise { "precise" } else { "course" },
-                foreign: false,
-                profile: file_name(Path::new(&subject.profile)),
-            },
-            delays: Delays::embedded(),
-            real: None,
-            analyses: false,
-            open_metrics: None,
-            lexicon: None,
-            overrides: subject.overrides.clone(),
-            scenarios: Vec::from_iter(subject.is_built_in.then(|| scenario.name.clone())),
-            _profile_file: None,
-        };
-
-        let scratch = directory::scratch().map_err(Failure::environment)?;
-        let out = Some(scratch.path().to_owned());
-        engine.run(&Job { scenario: scenario.into(), seed: seeds[0], out })?;
-        Ok(scratch)
-    }
-
     /// Whether runs can be done in parallel. Virtual ones can.
     pub fn is_parallel(&self) -> bool {
         self.real.is_none()
     }
 
     /// Does one run, judges it, writes its directory and analyses its budget.
-    pub(super) fn run(&self, job: &Job) -> Result<Done, Failure> {
+    pub fn run(&self, job: &Job) -> Result<Done, Failure> {
         if self.setup.foreign && job.out.is_none() {
             // Another program is analysed from its saved datagrams, so it needs a directory.
             let scratch = directory::scratch().map_err(Failure::environment)?;
@@ -271,7 +243,7 @@ impl Engine {
 
     /// Measures the advice and the curves for the `report` of `job`. Returns the report's page, and
     /// what the reruns have shown.
-    pub(super) fn page(
+    pub fn page(
         &self,
         job: &Job,
         outcome: &RunOutcome,

@@ -373,7 +373,7 @@ pub(super) fn figures(report: &BudgetReport) -> Block {
     let rows = report.figures.iter().map(|figure| {
         vec![
             figure.title.to_owned(),
-            or_dash(figure.value),
+            figure.value.map_or("unknown".to_owned(), two),
             or_dash(figure.floor),
             or_dash(figure.ratio),
         ]

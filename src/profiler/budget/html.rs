@@ -6,7 +6,7 @@ use laconic_util::words::{count, number};
 use serde::Serialize;
 
 use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
-use super::charts::{self, Chart, chart};
+use super::charts::{Chart, chart};
 use super::diff::Difference;
 use super::document::{
     is_simulated_here, judged, knobs, lost_credit, next_step, opening, partial, parts, setup,
@@ -19,9 +19,9 @@ use super::page::elements;
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
 
 pub use super::document::problems;
+pub use super::page::style;
 
 const PAGE: &str = include_str!("assets/page.html");
-const STYLE: &str = include_str!("assets/page.css");
 
 /// The script that every page has: element builders, number formats, tooltips and the theme.
 pub const HELPERS: &str = include_str!("assets/page.js");
@@ -132,11 +132,6 @@ fn title_of_difference([before, after]: &[BudgetReport; 2]) -> String {
     } else {
         format!("From {} to {}", title(old), title(new))
     }
-}
-
-/// The style of every page.
-pub fn style() -> String {
-    [charts::colours().as_str(), STYLE, charts::STYLE].concat()
 }
 
 /// These scripts as elements.

@@ -24,7 +24,8 @@
 //!   be saved, and by which knob; `space_time`: messages one by one;
 //! - [`outages`]: pauses, and the cause of each
 //!   election; `excerpt`: which messages of a long run are drawn;
-//! - [`report`]: the report, as types and as JSON; `diff`: what changed between two observations;
+//! - [`report`]: the report, as types and as JSON; `observation`: its summary; `diff`: what
+//!   changed between two observations;
 //! - `document`, `advice`, `tables`, `terms`: a report as headings, sentences and tables;
 //!   [`brief`]: its short form; `markdown`, `html`, `charts`: that document in each format;
 //!   [`first_screen`]: the top of a page, which [`overview`] fills; `page`: any other document with
@@ -60,6 +61,7 @@ mod ledger;
 mod markdown;
 mod markup;
 mod message;
+mod observation;
 pub mod outages;
 pub mod overview;
 mod page;

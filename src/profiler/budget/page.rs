@@ -3,8 +3,7 @@
 
 use laconic_util::blocks::{Block, Table};
 
-use super::charts::Chart;
-use super::html::style;
+use super::charts::{self, Chart};
 use super::markup::escaped;
 
 const HEAD: &str = "<!doctype html>
@@ -20,6 +19,11 @@ const HEAD: &str = "<!doctype html>
 </head>
 <body>
 ";
+
+/// The style of every page.
+pub fn style() -> String {
+    [charts::colours().as_str(), include_str!("assets/page.css"), charts::STYLE].concat()
+}
 
 /// One HTML file with these charts first and these blocks below them.
 pub fn page(title: &str, charts: &[Chart], blocks: &[Block]) -> String {

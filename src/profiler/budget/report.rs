@@ -5,7 +5,6 @@
 mod change;
 mod message_row;
 mod model;
-mod observation;
 mod rerun;
 
 pub use laconic_model::limits::LimitRow;

@@ -99,6 +99,16 @@ fn runs_captures_and_served_clusters_are_compared_with_each_other() {
 
 #[test]
 #[cfg(feature = "serve")]
+fn a_verdict_that_clients_are_hurt_has_its_cause_and_no_praise() {
+    let case = Case::new("simple-2");
+    add_released(&case, "doctor", "hurt");
+    let text = case.text("budget hurt/evidence.gz");
+    assert!(text.starts_with("Message budget Clients are hurt. The quota is full"), "{text}");
+    assert!(!text.contains("suit"), "{text}");
+}
+
+#[test]
+#[cfg(feature = "serve")]
 fn every_report_has_its_schema_and_the_manual_lists_its_keys() {
     let case = runs(&[]);
     add_released(&case, "imported", "capture");

@@ -23,8 +23,9 @@ use strum::{EnumString, IntoStaticStr, VariantNames};
 pub use course_files::{COURSE, names};
 pub use fault::{Fault, FaultKind, FaultTarget, Found};
 pub use network::{Links, Network};
-pub use parse::MAX_PACKETS;
 
+/// The largest `max_packets`.
+pub const MAX_PACKETS: u64 = 900_000;
 /// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
 pub const USUAL_BATCHED_FRACTION: f64 = 0.5;
 

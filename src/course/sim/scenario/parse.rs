@@ -14,12 +14,10 @@ use super::fault_json::{LONGEST_DELAY_MS, faults, members, milliseconds};
 use super::fields::{Asked, Fields, not, time_in};
 use super::network::Links;
 use super::{
-    Event, EventKind, Fault, Network, Scenario, ScenarioError, Tests, Thresholds,
+    Event, EventKind, Fault, MAX_PACKETS, Network, Scenario, ScenarioError, Tests, Thresholds,
     USUAL_BATCHED_FRACTION, Warning,
 };
 
-/// The largest `max_packets`.
-pub const MAX_PACKETS: u64 = 900_000;
 /// Our own limit, eleven days: request times are computed from microseconds times requests, and
 /// must fit in 64 bits.
 const LONGEST_LIFETIME_SECONDS: u64 = 1_000_000;

@@ -3,8 +3,8 @@
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{capital, counted, number, spaced, time};
 
+use super::difference::{Difference, DifferenceRow, FIGURES, ValueChange};
 use super::words::{caveat, conditions};
-use super::{Difference, DifferenceRow, FIGURES, ValueChange};
 use crate::charts::waterfall::{Step, StepGroup, Total, Waterfall};
 use crate::first_screen::{BigFigure, FirstScreen, PriceTile};
 

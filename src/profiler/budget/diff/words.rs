@@ -3,7 +3,7 @@
 use laconic_model::observation::Observation;
 use laconic_util::words::{failed_check, limit, number, percent, spaced, time};
 
-use super::{Difference, DifferenceRow, Gate, ValueChange, changed_load};
+use super::difference::{Difference, DifferenceRow, Gate, ValueChange, changed_load};
 use crate::first_screen::Tone;
 
 /// A sentence shows a changed list, such as a scenario's faults, only up to this length.
@@ -151,7 +151,7 @@ fn price(before: &Observation, after: &Observation) -> String {
 }
 
 /// The checks that `one` has failed and `other` has passed.
-pub(super) fn failed_only(when: &str, one: &Observation, other: &Observation) -> Option<String> {
+fn failed_only(when: &str, one: &Observation, other: &Observation) -> Option<String> {
     let (own, others) = one.failed_checks.as_ref().zip(other.failed_checks.as_ref())?;
     let names = own.iter().filter(|name| !others.contains(name)).map(|name| failed_check(name));
     let names = Vec::from_iter(names);
@@ -166,6 +166,13 @@ pub(super) fn caveat(changes: &[ValueChange]) -> Option<&'static str> {
         .iter()
         .any(affects_failover)
         .then_some("The changed settings affect the failover, which `laconic budget` measures.")
+}
+
+impl Difference {
+    /// Whether the second side has failed a check that the first has passed.
+    pub fn fails_only_after(&self) -> bool {
+        failed_only("after", &self.sides[1], &self.sides[0]).is_some()
+    }
 }
 
 impl Gate {

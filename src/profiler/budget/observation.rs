@@ -8,9 +8,10 @@ use laconic_raft::Tuning;
 use laconic_records::archive::Unknown;
 use serde_json::{Value, json};
 
-use super::{BudgetReport, spent};
-use crate::external::{is_external, leaderless_us};
-use crate::foreign::is_unknown;
+use super::document::is_simulated_here;
+use super::external::{is_external, leaderless_us};
+use super::foreign::is_unknown;
+use super::report::{BudgetReport, spent};
 
 impl BudgetReport {
     /// What the run has in common with any other source.
@@ -58,7 +59,7 @@ impl BudgetReport {
     /// Only our own simulator knows how a run was set up.
     fn conditions(&self) -> BTreeMap<String, Value> {
         let run = &self.run;
-        if !crate::document::is_simulated_here(run) {
+        if !is_simulated_here(run) {
             return BTreeMap::new();
         }
         let known = [
