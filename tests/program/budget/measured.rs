@@ -209,7 +209,7 @@ fn a_run_with_overrides_and_without_grades_can_be_repeated() {
 #[test]
 fn a_likely_mistake_gets_its_correction() {
     for (words, hint) in [
-        ("budget simple-2", "laconic sim simple-2 --out run"),
+        ("budget diff simple-2 simple-2", "laconic sim simple-2 --out run"),
         ("sim simple-2 --replicas 3", "--set replicas=3"),
         ("sim simple-2 --profile flash", "for served clusters"),
         ("sim simple-2 --set linger_us=2,000", "takes microseconds: 2000"),
