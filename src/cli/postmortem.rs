@@ -10,15 +10,17 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use laconic_instruments::recorder::{Postmortem, ReadBox, examine, read_box};
+use laconic_model::run_info::read_run;
 use laconic_raft::Member;
 use laconic_records::ClientRequest;
 use laconic_records::archive::{RecordFileError, RunFiles, read_records};
+use laconic_util::terminal::text;
 use serde::Serialize;
 
 use super::endpoints::Endpoints;
 use super::failure::{ExitStatus, Failure};
 use super::names::names_in;
-use super::output::{complain, print};
+use super::output::{complain, print, print_styled};
 use super::saved_run::SavedRun;
 use from_records::{Recovered, collect};
 
@@ -34,8 +36,9 @@ virtual or imported, is read from its records. In a capture, a member counts as
 failed if it sent nothing in the last three seconds. The boxes of laconic serve
 show no failure (kind none) unless a member has missed another.
 
-If a virtual run had pauses or other faults but no crash, the output has the
-cause of each election instead. Its JSON has only failure and events.
+If a simulated run had no crash, but a partition, another fault or a failed
+check, the output has the cause of each election instead. Its JSON has only
+failure and events.
 
 JSON (--json): failure (replica, at_us, kind, silent_for_us), leaders,
 replicas (role, term, last, commit, last_sent, box_ends_us, records, torn),
@@ -102,6 +105,7 @@ pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
     print(&text_of(&postmortem, &names, arguments.json))?;
     if !arguments.json {
         print(&unreceived_requests(directory, &postmortem))?;
+        print_styled(&text(&from_faults::wrong_answers(&read_run(directory).unwrap_or_default())))?;
     }
     Ok(if evidence.complete { ExitStatus::Good } else { ExitStatus::BadInput })
 }

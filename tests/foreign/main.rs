@@ -7,3 +7,4 @@ mod inference;
 mod labelled;
 mod learn;
 mod programs;
+mod twins;

@@ -75,6 +75,13 @@ fn two_candidates_whose_requests_alternate_are_no_storm() {
     assert_eq!(first_finding(&datagrams_of("mapped-two-candidates")), SymptomKind::CommitAlone);
 }
 
+/// In this run, many appends follow a heartbeat closely, but no heartbeat follows an append so.
+#[test]
+fn a_healthy_program_gets_no_finding_in_a_course_scenario() {
+    let datagrams = datagrams_of("healthy-simple-2");
+    assert_eq!(learn(&datagrams, &suggest(&datagrams, REPLICAS).lexicon).symptoms, []);
+}
+
 #[test]
 fn resends_to_a_dead_follower_are_not_the_whole_log() {
     let mut datagrams = datagrams_of("hasty");

@@ -171,6 +171,10 @@ pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
          the minimum of a commit, and for advice on either."
             .to_owned()
     };
+    let mut unknown = learnt.unknown.clone();
+    if learnt.pace.election_timeout().is_none() {
+        unknown.insert(Unknown::ElectionTimeout);
+    }
     Program {
         command,
         names: Vec::new(),
@@ -180,12 +184,12 @@ pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
         symptoms: learnt.symptoms.clone(),
         missing: Vec::from_iter(learnt.unknown.contains(&Unknown::Batches).then(lacks_entries)),
         doubts: Vec::new(),
-        unknown: learnt.unknown.clone(),
+        unknown,
     }
 }
 
 /// Knobs that match a program's observed timers, with textbook Raft as the default. Floors take
-/// their failure detection time from them.
+/// their failure detection time from them, if it was observed.
 pub(in crate::cli) fn assumed_knobs(learnt: &Learnt) -> Result<Tuning, Failure> {
     let mut tuning = tuning_file::load("textbook").map_err(Failure::environment)?.tuning;
     if let Some(timeout) = learnt.pace.election_timeout().filter(|timeout| *timeout > Micros(0)) {

@@ -135,9 +135,13 @@ fn row(program: &Program, job: &Job, done: &Done) -> Vec<String> {
     let median = median.map_or("-".to_owned(), |median| format!("{:.1}", median.0 as f64 / 1e3));
     let symptoms = done.budget.iter().filter_map(|report| report.program.as_ref());
     let first = symptoms.flat_map(|program| &program.symptoms).next();
-    let first = first.map_or("nothing".to_owned(), |symptom| match symptom.disease {
+    let is_checked = done.budget.is_some() && outcome.passed;
+    let otherwise = if is_checked { "nothing found" } else { "unknown" };
+    let first = first.map_or(otherwise.to_owned(), |symptom| match symptom.disease {
         // The error is more useful than the generic title.
-        SymptomKind::Failed => symptom.example.first().unwrap_or(&symptom.what).clone(),
+        SymptomKind::Failed | SymptomKind::Exited | SymptomKind::FailedCheck => {
+            symptom.example.first().unwrap_or(&symptom.what).clone()
+        }
         disease => disease.title().to_owned(),
     });
     let scenario = job.scenario.name.clone();

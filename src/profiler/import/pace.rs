@@ -1,6 +1,6 @@
 //! Estimates a program's heartbeat interval and election timeout.
 
-use laconic_raft::{Cause, Kind, Micros, Why};
+use laconic_raft::{Cause, Kind, MemberSet, Micros, Why};
 
 use super::message::SeenMessage;
 
@@ -17,6 +17,8 @@ pub struct Pace {
     heard_at: Vec<Option<Micros>>,
     /// By replica: when it last asked for votes.
     stood_at: Vec<Option<Micros>>,
+    /// The replicas that have led since they last asked for votes.
+    have_led: MemberSet,
     /// From an append to the next heartbeat, and from one heartbeat to the next.
     after_append_us: Vec<u64>,
     after_heartbeat_us: Vec<u64>,
@@ -31,6 +33,7 @@ impl Pace {
             sent_at: vec![(None, None); replicas * replicas],
             heard_at: vec![None; replicas],
             stood_at: vec![None; replicas],
+            have_led: MemberSet::EMPTY,
             after_append_us: Vec::new(),
             after_heartbeat_us: Vec::new(),
             silences_us: Vec::new(),
@@ -42,6 +45,9 @@ impl Pace {
         let SeenMessage { at, from, to, .. } = *message;
         match message.kind {
             Some(Kind::Append) => {
+                if matches!(why, Why::Own(_)) {
+                    self.have_led.insert(from);
+                }
                 let (append, heartbeat) =
                     &mut self.sent_at[from.rank() * self.replicas + to.rank()];
                 let before = append.replace(at);
@@ -53,7 +59,11 @@ impl Pace {
             Some(Kind::PreVote | Kind::Vote) if why == Why::Own(Cause::Campaign) => {
                 // Ignore the first election: replicas start at different times.
                 let before = self.stood_at[from.rank()].replace(at);
+                // A deposed leader often stands at once, because its timer ran out long ago.
+                let has_led = self.have_led.contains(from);
+                self.have_led.remove(from);
                 if let Some(heard) = self.heard_at[from.rank()]
+                    && !has_led
                     && before.is_none_or(|before| before < heard)
                 {
                     keep(&mut self.silences_us, Some(heard), at);

@@ -13,6 +13,8 @@ use super::message::SeenMessage;
 #[derive(Clone, Debug, Default)]
 struct State {
     leads: Option<Term>,
+    /// The last term in which it was deposed, and when.
+    deposed: Option<(Term, Micros)>,
     /// The newest candidacy that it was seen in.
     stands: Option<(Term, Kind)>,
     /// Last index that it was sent, or has sent.
@@ -29,6 +31,9 @@ struct State {
 
 /// This long after the last put, a leader has sent its whole log.
 const ALL_SENT: Micros = Micros::from_millis(500);
+
+/// A deposed leader may go on sending for this long, until it has read what deposed it.
+const LAST_APPENDS: Micros = Micros::from_millis(100);
 
 /// The maximum number of puts whose places are remembered.
 const MAX_PLACES: usize = 1 << 20;
@@ -70,7 +75,11 @@ impl States {
                 }
             }
             (Some(Kind::Append), Why::Own(_)) => {
-                if self.members[from.rank()].leads != Some(term) {
+                let State { leads, deposed, .. } = self.members[from.rank()];
+                if leads != Some(term) {
+                    if deposed.is_some_and(|(led, when)| led == term && at <= when + LAST_APPENDS) {
+                        return;
+                    }
                     self.lead(at, from, term, out);
                 }
                 let state = &mut self.members[from.rank()];
@@ -104,6 +113,7 @@ impl States {
             && (term > led || (term == led && message.kind == Some(Kind::Append)))
         {
             self.members[to.rank()].leads = None;
+            self.members[to.rank()].deposed = Some((led, at));
             let event = Event::SteppedDown { term: led, reason: Deposed::HigherTerm };
             out.record(&Record { at, source: to, fact: Fact::State(event) });
         }

@@ -24,6 +24,8 @@ pub enum Unknown {
     Batches,
     /// How many puts there were.
     Puts,
+    /// The election timeout, because no follower timed out.
+    ElectionTimeout,
 }
 
 /// The result of analysing a program's messages.
@@ -67,7 +69,7 @@ impl Unknown {
             Unknown::Indexes => Some("first"),
             Unknown::Entries => Some("entries"),
             Unknown::Bytes => Some("bytes"),
-            Unknown::Terms | Unknown::Batches | Unknown::Puts => None,
+            Unknown::Terms | Unknown::Batches | Unknown::Puts | Unknown::ElectionTimeout => None,
         }
     }
 }

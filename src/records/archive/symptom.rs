@@ -22,8 +22,16 @@ use strum::{EnumString, IntoStaticStr, VariantArray};
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum SymptomKind {
-    /// The program exited or never answered.
+    /// The program never answered a request.
     Failed,
+    /// A replica exited without being killed.
+    Exited,
+    /// A replica was sent a message before it had said hello.
+    LateHello,
+    /// The run failed a check, and no other problem explains that.
+    FailedCheck,
+    /// Puts that were answered `ok` are missing from a later leader's log.
+    LostPuts,
     /// Keys and values never reach the followers.
     EmptyEntries,
     /// Followers delete entries that they have confirmed.
@@ -88,6 +96,10 @@ impl SymptomKind {
     pub const fn title(self) -> &'static str {
         match self {
             SymptomKind::Failed => "The program does not run",
+            SymptomKind::Exited => "A replica exits by itself",
+            SymptomKind::LateHello => "A replica says hello too late",
+            SymptomKind::FailedCheck => "The run fails a check",
+            SymptomKind::LostPuts => "Acknowledged puts are lost",
             SymptomKind::EmptyEntries => "Keys and values never reach the followers",
             SymptomKind::ForgottenEntries => "Followers delete entries that they have confirmed",
             SymptomKind::OldValue => "A get returned an old value",
@@ -121,11 +133,13 @@ impl SymptomKind {
     /// latency.
     pub const fn rank(self) -> u8 {
         match self {
-            SymptomKind::Failed => 0,
-            SymptomKind::EmptyEntries | SymptomKind::ForgottenEntries => 1,
+            SymptomKind::Failed | SymptomKind::Exited => 0,
+            SymptomKind::EmptyEntries | SymptomKind::ForgottenEntries | SymptomKind::LostPuts => 1,
             SymptomKind::OldValue => 2,
             SymptomKind::EarlyOk => 3,
             SymptomKind::LateAnswers
+            | SymptomKind::LateHello
+            | SymptomKind::FailedCheck
             | SymptomKind::OneEntryAtATime
             | SymptomKind::LostWaiting
             | SymptomKind::FailsWithoutLeader

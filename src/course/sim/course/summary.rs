@@ -3,6 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use laconic_raft::Member;
+use laconic_records::Address;
 use laconic_util::words::{failed_check, passed_check};
 
 use super::effect::Over;
@@ -75,10 +76,8 @@ impl Display for OneLine<'_> {
 
 fn write_counts(f: &mut Formatter<'_>, run: &Conclusion) -> fmt::Result {
     let counts = &run.counts;
-    let leaders: Vec<String> = run.leader_changes.iter().map(ToString::to_string).collect();
-    let leaders = if leaders.is_empty() { "none".to_owned() } else { leaders.join(" ") };
     let mut line = |name: &str, value: &dyn Display| writeln!(f, "{name:<38}{value}");
-    line("Leaders seen:", &leaders)?;
+    line("Leaders seen:", &leaders(&run.leader_changes))?;
     line("Replicas that died/were killed:", &pair(counts.died, counts.killed))?;
     line("Messages sent:", &counts.messages)?;
     line("Messages dropped:", &counts.dropped)?;
@@ -96,6 +95,17 @@ fn write_counts(f: &mut Formatter<'_>, run: &Conclusion) -> fmt::Result {
         line("Mean/median latency:", &latency)?;
     }
     Ok(())
+}
+
+/// The first `changes` of leader. In an election storm there are thousands.
+fn leaders(changes: &[Address]) -> String {
+    const MAX_NAMED: usize = 12;
+    let named = Vec::from_iter(changes.iter().take(MAX_NAMED).map(ToString::to_string)).join(" ");
+    match changes.len() {
+        0 => "none".to_owned(),
+        1..=MAX_NAMED => named,
+        all => format!("{named}, and {} more", all - MAX_NAMED),
+    }
 }
 
 fn pair(first: impl Display, second: impl Display) -> String {

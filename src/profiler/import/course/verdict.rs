@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use laconic_raft::{Member, Micros};
+use laconic_raft::{Member, MemberSet, Micros};
+use laconic_records::Fate;
 use laconic_records::archive::datagram::Datagram;
 use laconic_util::words::{counted, failed_check};
 use serde_json::Value;
@@ -55,7 +56,7 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
     let count = counted(ends.len() as u64, "replica", "replicas");
     if let Some((sender, kind)) = before_hello(datagrams, replica) {
         return Some(symptom(
-            SymptomKind::Failed,
+            SymptomKind::LateHello,
             format!("{count} counted as dead from the beginning."),
             Some(format!(
                 "{sender} sent {replica} a message of type {kind:?} before {replica} had said \
@@ -74,7 +75,7 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
         ),
     };
     let what = format!("{count} ended without being killed, the first one ({replica}) at {at}.");
-    Some(symptom(SymptomKind::Failed, what, Some(why), change))
+    Some(symptom(SymptomKind::Exited, what, Some(why), change))
 }
 
 /// The sender and type of the first message sent to `replica` before its hello.
@@ -201,7 +202,28 @@ fn answered_twice(outcome: &Value) -> Option<Symptom> {
     Some(symptom(SymptomKind::AnsweredTwice, what, Some(example), change))
 }
 
-/// Unanswered requests, except those lost with their replica.
+/// The course's worst tier.
+const NO_CREDIT: u64 = 3;
+
+/// Whether a partition kept the replica of an unanswered `request` from a majority.
+fn was_cut_off(request: &Value, datagrams: &[Datagram]) -> bool {
+    let at = time(request, "created_at_us");
+    let later = &datagrams[datagrams.partition_point(|sent| sent.at < at)..];
+    let soon = later.iter().take_while(|sent| sent.at <= at + Micros::from_seconds(1));
+    let own = soon.filter(|sent| sent.from.is_some_and(|it| request["sent_to"] == it.to_string()));
+
+    let (mut addressed, mut cut_off) = (MemberSet::EMPTY, MemberSet::EMPTY);
+    for &(to, fate) in own.flat_map(|sent| &sent.to) {
+        addressed.insert(to);
+        if fate == Fate::CutOff {
+            cut_off.insert(to);
+        }
+    }
+    cut_off.len() * 2 > addressed.len()
+}
+
+/// Unanswered requests, except those lost with their replica. A replica without a majority cannot
+/// serve its requests either, so they count only if they cost the run its credit.
 fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
     let died_with_it = |request: &&Value| {
         let killed = request["killed_at_us"].as_u64();
@@ -209,8 +231,12 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
             Micros(at).since(time(request, "created_at_us")) <= Micros::from_millis(20)
         })
     };
-    let open: Vec<&Value> =
-        list(outcome, "unanswered").iter().filter(|request| !died_with_it(request)).collect();
+    let is_worst_tier = |it: &Value| it["name"] == "failures" && it["tier"] == NO_CREDIT;
+    let has_credit =
+        outcome["passed"] == true && !list(outcome, "benchmarks").iter().any(is_worst_tier);
+    let is_excused =
+        |request: &&Value| died_with_it(request) || (has_credit && was_cut_off(request, datagrams));
+    let open = Vec::from_iter(list(outcome, "unanswered").iter().filter(|it| !is_excused(it)));
     if open.len() < 3 {
         return None;
     }
@@ -222,6 +248,7 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
         let leader = datagrams[..before].iter().rev().find(own)?.body["leader"].as_str()?;
         let has_ended = |end: &Value| end["replica"] == leader && time(end, "at_us") <= at;
         Some(match leader {
+            _ if was_cut_off(request, datagrams) => "a replica that was cut off",
             leader if leader == to => "the leader",
             "FFFF" => "a replica that knew no leader",
             _ if list(outcome, "ends").iter().any(has_ended) => "a follower whose leader had died",
@@ -237,6 +264,10 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
         "the leader" => {
             "Answer a put when its entry is committed, and a get at once or after a round. Look \
              for requests that the leader drops, or keeps in a queue that nothing empties."
+        }
+        "a replica that was cut off" => {
+            "Keep such requests, and redirect them as soon as another leader is known. That \
+             includes each put whose entry the new leader overwrites."
         }
         "a follower that knew the leader" => "Redirect each request that comes to a follower.",
         _ => "Keep requests while there is no leader, and redirect them as soon as there is one.",
@@ -271,7 +302,7 @@ fn failed(outcome: &Value) -> Option<Symptom> {
     });
     (is_failed && !told.is_empty()).then(|| {
         let what = format!("The run failed: {}.", told.join("; "));
-        symptom(SymptomKind::Failed, what, incident, "Begin with the first of these checks.")
+        symptom(SymptomKind::FailedCheck, what, incident, "Begin with the first of these checks.")
     })
 }
 
@@ -280,7 +311,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use laconic_records::Fate;
 
     fn sent(at: u64, from: Option<u8>, to: &[u8], body: Value) -> Datagram {
         let to = to.iter().map(|rank| (Member(*rank), Fate::Delivered)).collect();
@@ -290,8 +320,7 @@ mod tests {
     fn first(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> String {
         let found = judge(outcome, printed, datagrams, &Lexicon::default(), &[]);
         let symptom = found.first().expect("a finding");
-        assert_eq!(symptom.disease, SymptomKind::Failed);
-        format!("{} {}", symptom.what, symptom.example.join(" "))
+        format!("{}. {} {}", symptom.disease.title(), symptom.what, symptom.example.join(" "))
     }
 
     #[test]
@@ -307,15 +336,33 @@ mod tests {
             told.contains("(0001) at 1.500 s") && told.contains("Last error: KeyError: 'term'"),
             "{told}"
         );
+        assert!(told.starts_with("A replica exits by itself."), "{told}");
 
         let early = sent(5, Some(0), &[1], json!({ "type": "requestVote" }));
         let late = sent(9, Some(1), &[], json!({ "type": "hello" }));
         let told = first(&ended, "", &[hello(0), early, late]);
         assert!(told.contains("0000 sent 0001 a message of type \"requestVote\" before"), "{told}");
+        assert!(told.starts_with("A replica says hello too late."), "{told}");
 
         let asked = sent(5, None, &[0], json!({ "type": "get", "MID": "1", "key": "k" }));
         let told = first(&json!({ "passed": false }), "", &[hello(0), asked]);
-        assert!(told.contains("None of 1 requests was answered."), "{told}");
+        assert!(
+            told.starts_with("The program does not run. None of 1 requests was answered."),
+            "{told}"
+        );
+    }
+
+    #[test]
+    fn a_leader_that_is_cut_off_is_not_said_to_drop_requests() {
+        let request = json!({ "sent_to": "0000", "created_at_us": 10 });
+        let outcome = |passed| json!({ "passed": passed, "unanswered": vec![&request; 3] });
+        let append = |at| sent(at, Some(0), &[1, 2], json!({ "leader": "0000" }));
+        assert!(first(&outcome(true), "", &[append(5), append(20)]).contains("to the leader"));
+
+        let to = [1, 2].map(|rank| (Member(rank), Fate::CutOff)).into_iter().collect();
+        let cut = [append(5), Datagram { to, ..append(20) }];
+        assert_eq!(judge(&outcome(true), "", &cut, &Lexicon::default(), &[]), []);
+        assert!(first(&outcome(false), "", &cut).contains("a replica that was cut off"));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Heartbeats that a program could leave out.
 
-use laconic_raft::Micros;
+use laconic_raft::{Cause, Micros};
 
 use super::symptom::{Symptom, SymptomKind, seconds};
 use crate::message::SeenMessage;
@@ -10,6 +10,8 @@ use crate::pace::Pace;
 const HEARTBEATS_ENOUGH: u64 = 4;
 /// The heartbeat interval that the Raft of the paper has on such a network.
 const USUAL_INTERVAL: Micros = Micros::from_millis(150);
+/// No program waits longer than this from one heartbeat to the next.
+const LONGEST_INTERVAL: Micros = Micros::from_seconds(3);
 /// The maximum number of appends whose times are kept.
 const MAX_SAMPLES: usize = 1 << 20;
 
@@ -18,7 +20,28 @@ const MAX_SAMPLES: usize = 1 << 20;
 struct Sent {
     link: usize,
     at: Micros,
-    is_heartbeat: bool,
+    cause: Cause,
+}
+
+/// The time on a link from one append that is no heartbeat to the next, or to the link's last
+/// heartbeat.
+#[derive(Clone, Copy, Debug)]
+struct Silence {
+    from: Micros,
+    to: Micros,
+    /// The heartbeats in it.
+    heartbeats: u64,
+}
+
+impl Silence {
+    const fn since(at: Micros) -> Silence {
+        Silence { from: at, to: at, heartbeats: 0 }
+    }
+
+    /// How many heartbeats a timer of `interval` sends in it, if each append restarts the timer.
+    fn needs(&self, interval: Micros) -> u64 {
+        self.to.since(self.from).0 / interval.0.max(1)
+    }
 }
 
 /// Finds needless heartbeats.
@@ -39,13 +62,13 @@ impl Heartbeats {
         Heartbeats { replicas, append_at: vec![None; replicas * replicas], ..Heartbeats::default() }
     }
 
-    pub fn on_append(&mut self, message: &SeenMessage, is_heartbeat: bool) {
+    pub fn on_append(&mut self, message: &SeenMessage, cause: Cause) {
         let SeenMessage { at, from, to, .. } = *message;
         let link = from.rank() * self.replicas + to.rank();
         if self.sent.len() < MAX_SAMPLES {
-            self.sent.push(Sent { link, at, is_heartbeat });
+            self.sent.push(Sent { link, at, cause });
         }
-        if !is_heartbeat {
+        if cause != Cause::Heartbeat {
             self.append_at[link] = Some(at);
             return;
         }
@@ -63,24 +86,65 @@ impl Heartbeats {
         }
     }
 
-    /// How many heartbeats would be saved if each append reset the timer.
-    fn beside_appends(&self, interval: Micros) -> u64 {
-        let mut links: Vec<(Option<Micros>, u64)> = vec![(None, 0); self.append_at.len()];
-        let mut spared = 0;
-        for Sent { link, at, is_heartbeat } in &self.sent {
-            let (since, heartbeats) = &mut links[*link];
-            if *is_heartbeat {
-                *heartbeats += 1;
+    /// The silences of all links, if no append had the cause `left_out`.
+    fn silences(&self, left_out: Option<Cause>) -> Vec<Silence> {
+        let mut open: Vec<Option<Silence>> = vec![None; self.append_at.len()];
+        let mut silences = Vec::new();
+        for &Sent { link, at, cause } in &self.sent {
+            let silence = open[link].get_or_insert(Silence::since(at));
+            // A longer pause is no silence of a leader: another replica has led meanwhile.
+            let has_paused = at.since(silence.to) > LONGEST_INTERVAL;
+            if !has_paused {
+                silence.to = at;
+            }
+            if cause == Cause::Heartbeat && !has_paused {
+                silence.heartbeats += 1;
+            } else if Some(cause) != left_out || has_paused {
+                silences.push(std::mem::replace(silence, Silence::since(at)));
+            }
+        }
+        silences.extend(open.into_iter().flatten());
+        silences
+    }
+
+    /// Whether appends restart the timer. If they do not, a heartbeat keeps its `interval` from the
+    /// previous one, even soon after an append.
+    fn is_timer_restarted(&self, interval: Micros) -> bool {
+        let mut links = vec![(None, None); self.append_at.len()];
+        let (mut after_append, mut unmoved) = (0, 0);
+        for &Sent { link, at, cause } in &self.sent {
+            let (heartbeat_at, append_at) = &mut links[link];
+            if cause != Cause::Heartbeat {
+                *append_at = Some(at);
                 continue;
             }
-            if let Some(since) = since.replace(*at) {
-                // The append that ends the wait can itself be what the timer was about to send.
-                let needed = (at.since(since).0 * 8 / interval.0.max(1)).saturating_sub(1) / 8;
-                spared += heartbeats.saturating_sub(needed);
+            if let (Some(heartbeat_at), Some(append_at)) = (*heartbeat_at, *append_at) {
+                let is_on_time = at.since(heartbeat_at).0.abs_diff(interval.0) <= interval.0 / 4;
+                let is_soon = at.since(append_at).0 * 4 < interval.0 * 3;
+                after_append += 1;
+                unmoved += u64::from(is_on_time && is_soon);
             }
-            *heartbeats = 0;
+            links[link] = (Some(at), None);
         }
-        spared
+        unmoved * 5 <= after_append
+    }
+
+    /// How many heartbeats a timer of `interval` would save, if each append restarted it.
+    fn spared_by_restarts(&self, interval: Micros) -> u64 {
+        let spared = |silence: &Silence| silence.heartbeats.saturating_sub(silence.needs(interval));
+        self.silences(None).iter().map(spared).sum()
+    }
+
+    /// How many more heartbeats the program would send without its appends of this `cause`.
+    pub fn added_without(&self, cause: Cause, pace: &Pace) -> u64 {
+        let Some(interval) = pace.heartbeat_interval().filter(|it| self.is_timer_restarted(*it))
+        else {
+            return 0;
+        };
+        let needed = |left_out| -> u64 {
+            self.silences(left_out).iter().map(|silence| silence.needs(interval)).sum()
+        };
+        needed(Some(cause)).saturating_sub(needed(None))
     }
 
     /// The findings. `with_answers` adds the replies to a number of heartbeats.
@@ -89,8 +153,9 @@ impl Heartbeats {
         let Some(interval) = pace.heartbeat_interval().filter(|interval| interval.0 > 0) else {
             return found;
         };
-        let beside = self.beside_appends(interval);
-        if beside > 5 && beside * 10 > self.all {
+        let is_restarted = self.is_timer_restarted(interval);
+        let beside = self.spared_by_restarts(interval);
+        if !is_restarted && beside > 5 && beside * 10 > self.all {
             let every = interval.0 / 1_000;
             found.push(Symptom {
                 disease: SymptomKind::BesideAppends,
@@ -111,6 +176,11 @@ impl Heartbeats {
             .map_or(USUAL_INTERVAL, |wait| Micros(wait.0 / HEARTBEATS_ENOUGH))
             .max(USUAL_INTERVAL);
         if interval.0 * 2 <= enough.0 {
+            let spared = if is_restarted {
+                self.spared_by_restarts(enough)
+            } else {
+                self.all - self.all * interval.0 / enough.0
+            };
             found.push(Symptom {
                 disease: SymptomKind::FrequentHeartbeats,
                 what: format!(
@@ -119,7 +189,7 @@ impl Heartbeats {
                 ),
                 example: Vec::new(),
                 change: advice(enough, wait),
-                saving: with_answers(self.all - self.all * interval.0 / enough.0),
+                saving: with_answers(spared),
             });
         }
         found

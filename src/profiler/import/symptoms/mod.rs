@@ -1,11 +1,12 @@
 //! Finds a program's bugs and inefficiencies in its messages. The findings address the program's
 //! author.
 //!
-//! - `symptom`: helpers for findings; `wrong`: incorrect answers; `trouble`: elections and
-//!   redirects; `waiting`: needless delays of puts;
+//! - `symptom`: helpers for findings; `wrong`: incorrect answers; `lost`: acknowledged puts that
+//!   are lost; `trouble`: elections and redirects; `waiting`: needless delays of puts;
 //! - `waste`: messages that could be left out; `heartbeats`: those among them that are heartbeats.
 
 mod heartbeats;
+mod lost;
 mod symptom;
 mod trouble;
 mod waiting;
@@ -62,6 +63,7 @@ impl Symptoms {
     /// A client's request came to a replica.
     pub fn on_request(&mut self, request: &Request) {
         self.waiting.on_request(request);
+        self.waste.on_request(request);
     }
 
     /// `leader` leads from now on.

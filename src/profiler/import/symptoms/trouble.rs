@@ -1,8 +1,8 @@
 //! Finds problems with elections and redirects.
 
 use laconic_raft::{Cause, Kind, Member, MemberSet, Micros, Term};
-use laconic_records::AnswerKind;
-use laconic_util::words::counted;
+use laconic_records::{AnswerKind, Fate};
+use laconic_util::words::{count, counted};
 
 use super::symptom::{Seen, Symptom, SymptomKind, seconds};
 use crate::infer::Inferred;
@@ -14,6 +14,8 @@ use crate::pace::Pace;
 const SAME_ELECTION: Micros = Micros::from_seconds(1);
 /// A candidate sends its requests to all others within this time.
 const ONE_ROUND: Micros = Micros::from_millis(50);
+/// An election timeout of this many heartbeat intervals survives the loss of two heartbeats.
+const AMPLE_HEARTBEATS: u64 = 3;
 /// An ordinary election is shorter than this.
 const LONG: Micros = Micros::from_seconds(3);
 
@@ -35,7 +37,10 @@ pub(super) struct Trouble {
     in_vain: Seen,
     /// Elections though the leader lived.
     needless: Seen,
-    has_died: bool,
+    /// Whether the leader's death or a partition explains the next election.
+    has_fault: bool,
+    /// Whether the last candidacy lost a request or a reply.
+    has_lost_vote: bool,
     /// The replicas that have asked for votes since they last became the leader.
     have_stood: MemberSet,
     /// Whether messages were lost, or replicas cut off.
@@ -62,21 +67,28 @@ impl Trouble {
 
     pub fn on_sent(&mut self, message: &SeenMessage, sent_for: Inferred) {
         let SeenMessage { at, from, .. } = *message;
-        self.has_losses |=
-            message.fate.is_some_and(|fate| fate.is_counted() && !fate.is_received())
-                && self.living.contains(message.to);
+        let is_lost = message.fate.is_some_and(|fate| fate.is_counted() && !fate.is_received())
+            && self.living.contains(message.to);
+        self.has_losses |= is_lost;
+        self.has_fault |= message.fate == Some(Fate::CutOff);
+
         let leads_on = self.led_last == Some(from) && self.living.contains(from);
         if message.kind == Some(Kind::Append) && leads_on {
             // Another replica started an election and lost.
             self.leader = Some(from);
             self.end_leaderless(at);
         }
-        let is_vote = matches!(message.kind, Some(Kind::Vote | Kind::PreVote));
-        self.votes += u64::from(is_vote || message.kind == Some(Kind::VoteReply));
-        if message.kind != Some(Kind::Vote) || sent_for.why.cause() != Cause::Campaign {
-            return;
+
+        if message.kind == Some(Kind::Vote) && sent_for.why.cause() == Cause::Campaign {
+            self.on_vote_request(at, from, message.term.unwrap_or_default());
         }
-        let term = message.term.unwrap_or_default();
+        if matches!(message.kind, Some(Kind::Vote | Kind::PreVote | Kind::VoteReply)) {
+            self.votes += 1;
+            self.has_lost_vote |= is_lost;
+        }
+    }
+
+    fn on_vote_request(&mut self, at: Micros, from: Member, term: Term) {
         // The requests of two candidates can alternate.
         let asked = &mut self.asked[from.rank()];
         let goes_on = asked.is_some_and(|(since, of)| of == term && at.since(since) <= ONE_ROUND);
@@ -86,8 +98,12 @@ impl Trouble {
         *asked = Some((at, term));
         self.candidacies += 1;
         self.have_stood.insert(from);
+
+        // After a lost vote, the next candidate is needed. Only one who stands at once is a rival.
+        let rivals_within = if self.has_lost_vote { ONE_ROUND } else { SAME_ELECTION };
+        self.has_lost_vote = false;
         if let Some((before, who, _)) = self.stood
-            && at.since(before) <= SAME_ELECTION
+            && at.since(before) <= rivals_within
             && self.leader.is_none()
         {
             let ago = at.since(before).0 / 1_000;
@@ -111,7 +127,7 @@ impl Trouble {
         self.elections += u64::from(is_election);
         if let Some(before) = self.led_last.replace(leader)
             && is_election
-            && !std::mem::take(&mut self.has_died)
+            && !std::mem::take(&mut self.has_fault)
         {
             self.needless.note(|| {
                 format!(
@@ -136,7 +152,7 @@ impl Trouble {
 
     pub fn on_killed(&mut self, at: Micros, member: Member) {
         self.living.remove(member);
-        self.has_died |= self.led_last == Some(member);
+        self.has_fault |= self.led_last == Some(member);
         if self.leader == Some(member) {
             self.leaderless(at);
         }
@@ -182,12 +198,10 @@ impl Trouble {
         self.end_leaderless(end);
         found.extend(self.needless_fails());
         if self.circles.times > 10 {
-            let times = self.circles.times;
+            let times = count(self.circles.times);
             found.push(Symptom {
                 disease: SymptomKind::RedirectCircle,
-                what: format!(
-                    "{times} clients were redirected to a replica that redirected them again."
-                ),
+                what: format!("{times} redirects named a replica that also redirected clients."),
                 example: self.circles.example.clone(),
                 change: "Name a leader only after an append of its present term, forget it when \
                          you start an election, and answer fail (or wait) while no leader is \
@@ -196,12 +210,19 @@ impl Trouble {
                 saving: 0,
             });
         }
+        if self.has_losses && has_ample_timeout(pace) {
+            // Lost heartbeats have caused these elections, and the timers are as we would advise.
+            self.needless = Seen::default();
+        }
         let (in_vain, needless) = (self.in_vain.times, self.needless.times);
         if in_vain + needless < 5 && needless > 0 && !self.has_losses {
             found.push(self.needless_election(pace));
         }
         if in_vain + needless >= 5 {
             let example = [self.needless.example, self.in_vain.example].concat();
+            let votes = self.votes * (in_vain + needless) / self.candidacies.max(1);
+            // Each new leader sends every follower an append, and gets a reply.
+            let greetings = needless * 2 * (self.asked.len() as u64 - 1);
             found.push(Symptom {
                 disease: SymptomKind::ElectionStorm,
                 what: format!(
@@ -217,7 +238,7 @@ impl Trouble {
                          where T is several heartbeat intervals (say 500 to 1000 ms for a \
                          heartbeat every 150 ms). Restart the timer when you vote."
                     .to_owned(),
-                saving: self.votes * (in_vain + needless) / self.candidacies.max(1),
+                saving: votes + greetings,
             });
         }
         let (since, until) = self.longest;
@@ -227,7 +248,8 @@ impl Trouble {
                 what: format!("For {:.1} s there was no leader.", until.since(since).as_seconds()),
                 example: vec![format!("From {} to {}.", seconds(since), seconds(until))],
                 change: "A follower that hears no leader for its election timeout must start an \
-                         election, and retry if there is no winner."
+                         election, and retry if there is no winner. If messages are lost, repeat \
+                         unanswered vote requests before that."
                     .to_owned(),
                 saving: 0,
             });
@@ -275,5 +297,53 @@ impl Trouble {
             change,
             saving: 0,
         }
+    }
+}
+
+fn has_ample_timeout(pace: &Pace) -> bool {
+    let timers = pace.election_timeout().zip(pace.heartbeat_interval());
+    timers.is_some_and(|(timeout, interval)| timeout.0 >= AMPLE_HEARTBEATS * interval.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use laconic_raft::Why;
+    use laconic_records::archive::Ground;
+
+    use super::*;
+
+    /// Whether nine candidacies, `gap_ms` apart and with requests of this `fate`, are a storm.
+    fn is_storm(gap_ms: u64, fate: Fate, do_win: bool) -> bool {
+        let mut trouble = Trouble::new(3);
+        for term in 1..10 {
+            let (at, from) = (Micros::from_millis(term * gap_ms), Member(term as u8 % 2));
+            let request = SeenMessage {
+                kind: Some(Kind::Vote),
+                term: Some(term),
+                fate: Some(fate),
+                ..SeenMessage::new(at, from, Member(2))
+            };
+            let why = Why::Own(Cause::Campaign);
+            trouble.on_sent(&request, Inferred { why, ground: Ground::Stated });
+            if do_win {
+                trouble.on_leader(at, from);
+            }
+        }
+
+        let found = trouble.finish(Micros::from_millis(10 * gap_ms), 100, &Pace::new(3));
+        found.iter().any(|symptom| symptom.disease == SymptomKind::ElectionStorm)
+    }
+
+    #[test]
+    fn candidates_that_fail_because_votes_are_lost_are_no_storm() {
+        assert!(is_storm(500, Fate::Delivered, false));
+        assert!(!is_storm(500, Fate::Dropped, false));
+        assert!(is_storm(5, Fate::Dropped, false));
+    }
+
+    #[test]
+    fn elections_during_partitions_are_no_storm() {
+        assert!(is_storm(500, Fate::Delivered, true));
+        assert!(!is_storm(500, Fate::CutOff, true));
     }
 }

@@ -2,10 +2,12 @@
 
 use laconic_raft::{Cause, Index, Kind, Member, Micros, Why};
 use laconic_records::archive::Ground;
+use rustc_hash::FxHashMap;
 
 use super::heartbeats::Heartbeats;
 use super::symptom::{Fields, Seen, Symptom, SymptomKind, called, seconds};
 use crate::infer::Inferred;
+use crate::log::Request;
 use crate::message::SeenMessage;
 use crate::pace::Pace;
 
@@ -13,6 +15,9 @@ use crate::pace::Pace;
 const TOGETHER: Micros = Micros::from_millis(8);
 /// The same limit while the previous append is unanswered, when batching adds no delay.
 const WHILE_WAITING: Micros = Micros::from_millis(50);
+/// The advised wait for more puts. Reading until the socket is empty would merge only those puts
+/// that arrive before the program wakes, and messages do not show when that is.
+const BATCH_WAIT: Micros = Micros::from_millis(2);
 /// Entries that go out again so soon can hardly have been lost.
 const HASTY: Micros = Micros::from_millis(50);
 
@@ -24,6 +29,8 @@ struct Link {
     is_answered: bool,
     /// When an append with entries went last.
     entries_at: Option<Micros>,
+    /// When the last batch would have left after [`BATCH_WAIT`].
+    batch_due_at: Option<Micros>,
 }
 
 /// Appends by cause, and how many of them were answered.
@@ -50,6 +57,10 @@ pub(super) struct Waste {
     links: Vec<Link>,
     heartbeats: Heartbeats,
     one_by_one: Seen,
+    /// When the put of each index came to the leader, where that is known.
+    put_at: FxHashMap<Index, Micros>,
+    /// Appends that [`BATCH_WAIT`] would have merged with the previous one.
+    merged: u64,
     /// Appends with entries.
     appends: u64,
     hasty: Seen,
@@ -80,6 +91,12 @@ impl Waste {
 
     fn link(&mut self, from: Member, to: Member) -> &mut Link {
         &mut self.links[from.rank() * self.replicas + to.rank()]
+    }
+
+    pub fn on_request(&mut self, request: &Request) {
+        if let Some(entry) = &request.entry {
+            self.put_at.insert(entry.index, request.at);
+        }
     }
 
     pub fn on_sent(&mut self, message: &SeenMessage, sent_for: Inferred) {
@@ -119,13 +136,9 @@ impl Waste {
 
     fn on_empty(&mut self, message: &SeenMessage, cause: Cause) {
         let SeenMessage { at, from, to, .. } = *message;
-        let is_heartbeat = if message.why.is_some() {
-            cause == Cause::Heartbeat
-        } else {
-            // What only looks like a probe usually comes from the program's heartbeat timer.
-            !matches!(cause, Cause::Commit | Cause::Confirm)
-        };
-        self.heartbeats.on_append(message, is_heartbeat);
+        // What only looks like a probe usually comes from the program's heartbeat timer.
+        let is_guess = message.why.is_none() && !matches!(cause, Cause::Commit | Cause::Confirm);
+        self.heartbeats.on_append(message, if is_guess { Cause::Heartbeat } else { cause });
         let name = called(message);
         match cause {
             Cause::Commit => {
@@ -143,7 +156,7 @@ impl Waste {
 
     fn on_entries(&mut self, message: &SeenMessage, cause: Cause) {
         let SeenMessage { at, from, to, .. } = *message;
-        self.heartbeats.on_append(message, false);
+        self.heartbeats.on_append(message, Cause::Replicate);
         let count = message.entries.unwrap_or_default();
         let through = message.through().unwrap_or_default();
         let link = *self.link(from, to);
@@ -177,10 +190,21 @@ impl Waste {
                 )
             });
         }
-        let link = self.link(from, to);
-        link.entries_at = Some(at);
+        self.link(from, to).entries_at = Some(at);
         if is_new {
-            (link.new_at, link.is_answered) = (Some(at), false);
+            self.on_batch(message, through);
+        }
+    }
+
+    /// Notes an append whose newest entry, `through`, is new to its receiver.
+    fn on_batch(&mut self, message: &SeenMessage, through: Index) {
+        let put_at = self.put_at.get(&through).copied().unwrap_or(message.at);
+        let link = self.link(message.from, message.to);
+        (link.new_at, link.is_answered) = (Some(message.at), false);
+        if link.batch_due_at.is_some_and(|due_at| put_at <= due_at) {
+            self.merged += 1;
+        } else {
+            link.batch_due_at = Some(put_at + BATCH_WAIT);
         }
     }
 
@@ -206,8 +230,8 @@ impl Waste {
             self.answers_to_all(),
             self.hasty_resends(fields),
             self.one_by_one(),
-            self.commits_alone(fields),
-            self.read_rounds(),
+            self.commits_alone(fields, pace),
+            self.read_rounds(pace),
             other_messages(others),
         ];
         found.into_iter().flatten().chain(heartbeats).collect()
@@ -292,15 +316,23 @@ impl Waste {
                 TOGETHER.0 / 1_000
             ),
             example: self.one_by_one.example.clone(),
-            change:
-                "Collect the puts that arrive together: add them to the log, and send one append \
-                 with a list of them when the socket has no more to read."
-                    .to_owned(),
-            saving: self.traffic.with_answers(times, Cause::Replicate),
+            change: format!(
+                "After a put, wait {} ms for more, and send one append with all of them. Each put \
+                 then takes up to that much longer.",
+                BATCH_WAIT.0 / 1_000
+            ),
+            saving: self.traffic.with_answers(self.merged, Cause::Replicate),
         })
     }
 
-    fn commits_alone(&self, fields: &Fields) -> Option<Symptom> {
+    /// The messages that are saved without `times` empty appends of this `cause`.
+    fn saved_without(&self, times: u64, cause: Cause, pace: &Pace) -> u64 {
+        let heartbeats = self.heartbeats.added_without(cause, pace);
+        let added = self.traffic.with_answers(heartbeats, Cause::Heartbeat);
+        self.traffic.with_answers(times, cause).saturating_sub(added)
+    }
+
+    fn commits_alone(&self, fields: &Fields, pace: &Pace) -> Option<Symptom> {
         let (times, commit) = (self.commits.times, &fields.commit);
         (times > 5).then(|| Symptom {
             disease: SymptomKind::CommitAlone,
@@ -313,21 +345,21 @@ impl Waste {
                 "Let the next append or heartbeat carry the {commit}. Followers do not answer \
                  clients, so they need not know it at once."
             ),
-            saving: self.traffic.with_answers(times, Cause::Commit),
+            saving: self.saved_without(times, Cause::Commit, pace),
         })
     }
 
-    fn read_rounds(&self) -> Option<Symptom> {
+    fn read_rounds(&self, pace: &Pace) -> Option<Symptom> {
         let times = self.reads.times;
         (times > 5).then(|| Symptom {
             disease: SymptomKind::ReadRounds,
             what: format!("{times} messages only ask whether the leader still leads, for gets."),
             example: self.reads.example.clone(),
-            // A lease would save more, but is unsafe without rules for votes and for clocks.
-            change: "Let all gets that wait share one round. That round must begin after they \
-                     have arrived."
+            change: "Use a lease: answer a get at once if a majority has confirmed an append that \
+                     was sent less than half an election timeout ago. That is safe only if \
+                     followers ignore vote requests for an election timeout after each append."
                 .to_owned(),
-            saving: self.traffic.with_answers(times, Cause::Confirm),
+            saving: self.saved_without(times, Cause::Confirm, pace),
         })
     }
 }
@@ -347,12 +379,14 @@ fn other_messages(others: u64) -> Option<Symptom> {
 mod tests {
     use super::*;
 
-    /// Whether heartbeats are blamed if each new entry is followed by an empty append of `cause`.
-    fn blames_heartbeats(cause: Cause) -> bool {
+    /// Whether heartbeats are blamed if each new entry is followed, after `delay_ms` of its second,
+    /// by an empty append of `cause`.
+    fn blames_heartbeats(cause: Cause, delay_ms: fn(u64) -> u64) -> bool {
         let mut waste = Waste::new(3);
         let mut pace = Pace::new(3);
         for second in 0..20 {
-            for (millis, entries, cause) in [(0, 1, Cause::Replicate), (999, 0, cause)] {
+            let entry_ms = 999 - delay_ms(second);
+            for (millis, entries, cause) in [(entry_ms, 1, Cause::Replicate), (999, 0, cause)] {
                 let at = Micros::from_millis(1_000 * second + millis);
                 let why = Why::Own(cause);
                 let message = SeenMessage {
@@ -372,7 +406,13 @@ mod tests {
 
     #[test]
     fn a_stated_probe_is_no_needless_heartbeat() {
-        assert!(blames_heartbeats(Cause::Heartbeat));
-        assert!(!blames_heartbeats(Cause::Probe));
+        let at_any_distance = |second| 10 + second * 45;
+        assert!(blames_heartbeats(Cause::Heartbeat, at_any_distance));
+        assert!(!blames_heartbeats(Cause::Probe, at_any_distance));
+    }
+
+    #[test]
+    fn a_heartbeat_shortly_before_the_next_append_was_needed() {
+        assert!(!blames_heartbeats(Cause::Heartbeat, |_| 999));
     }
 }

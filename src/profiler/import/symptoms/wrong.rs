@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use laconic_raft::{Member, Micros, Term};
 use laconic_records::{AnswerKind, OperationKind, Text};
+use laconic_util::words::counted;
 
+use super::lost::Lost;
 use super::symptom::{Seen, Symptom, SymptomKind, seconds};
 use crate::log::Request;
 
@@ -29,6 +31,7 @@ pub(super) struct Wrong {
     early: Seen,
     all: u64,
     old: Seen,
+    lost: Lost,
 }
 
 impl Wrong {
@@ -37,6 +40,7 @@ impl Wrong {
     }
 
     pub fn on_leader(&mut self, at: Micros, leader: Member, term: Term) {
+        self.lost.on_leader(at, leader);
         self.turns.push((at, format!("At {} {leader} became leader in term {term}.", seconds(at))));
     }
 
@@ -61,9 +65,9 @@ impl Wrong {
 
     fn on_put(&mut self, at: Micros, by: Member, request: &Request, holders: Option<usize>) {
         self.all += 1;
-        if let Some(holders) =
-            holders.filter(|holders| *holders < self.others / 2 + self.others % 2)
-        {
+        let is_safe = holders.is_some_and(|holders| holders >= self.others.div_ceil(2));
+        self.lost.on_put(at, by, request, is_safe);
+        if let Some(holders) = holders.filter(|_| !is_safe) {
             let others = self.others;
             self.early.note(|| {
                 format!(
@@ -135,8 +139,8 @@ impl Wrong {
             found.push(Symptom {
                 disease: SymptomKind::OldValue,
                 what: format!(
-                    "{} gets returned a value that had been overwritten.",
-                    self.old.times
+                    "{} returned a value that had been overwritten.",
+                    counted(self.old.times, "get", "gets")
                 ),
                 example: self.old.example,
                 change: "Answer a put only when a majority has its entry; vote only for a \
@@ -147,6 +151,8 @@ impl Wrong {
             });
         }
         if self.early.times * 50 > self.all {
+            // In other programs, a put that seems to lack a majority was only not recognised.
+            found.extend(self.lost.finish());
             found.push(Symptom {
                 disease: SymptomKind::EarlyOk,
                 what: format!(

@@ -306,6 +306,17 @@ fn tiers_are_shown_only_if_all_checks_passed() {
 }
 
 #[test]
+fn a_storm_of_leaders_fits_into_a_line() {
+    let mut run = Run::plain();
+    for leader in ["0001", "0002"].repeat(500) {
+        run.message(0, "0001", leader);
+    }
+    let text = Summary(&run.conclude()).to_string();
+    let line = text.lines().find(|line| line.starts_with("Leaders seen:")).unwrap();
+    assert!(line.ends_with(" 0002, and 988 more") && line.len() < 120, "{line}");
+}
+
+#[test]
 fn each_change_of_leader_is_told_and_each_request_sent_again_is_counted() {
     let mut run = Run::plain();
     for leader in ["FFFF", "0003", "0003", "0001", "FFFF", "0003"] {
