@@ -75,7 +75,7 @@ impl KeptMetrics {
                 metrics.add(&members, &info.tuning);
             }
         }
-        KeptMetrics {
+        let mut kept = KeptMetrics {
             metrics,
             states: vec![KnownState::new(is_ours); info.replicas],
             living: MemberSet::all(info.replicas),
@@ -83,7 +83,10 @@ impl KeptMetrics {
             sample_at: INTERVAL,
             is_ours,
             info,
-        }
+        };
+        // Prometheus sees only increases from a sample on, and the first election comes early.
+        kept.sample_all(Micros(0));
+        kept
     }
 
     fn sample(&mut self, now: Micros, member: Member) {
@@ -137,6 +140,7 @@ impl Sink for KeptMetrics {
         match record.fact {
             Fact::Killed { member, .. } if self.living.contains(member) => {
                 self.sample(record.at, member);
+                self.metrics.end_roles(record.at, member);
                 self.living.remove(member);
             }
             Fact::Began { .. } if record.source.rank() < self.states.len() => {

@@ -11,7 +11,7 @@ use laconic_records::{Membership, Observable, Record, Sink};
 use laconic_util::text_file::printable;
 
 use super::exposition::{Format, Series, escaped, samples};
-use super::family::{FAMILIES, Family, FamilyKind};
+use super::family::{FAMILIES, Family, FamilyKind, LEADER, ROLE};
 use super::sink::MetricsSink;
 use crate::recorder::KnownState;
 
@@ -111,6 +111,19 @@ impl OpenMetrics {
         if let Some(sink) = self.replicas.get_mut(member.rank()) {
             sink.publish_known(now, tuning, state);
             self.keep(now, member.rank(), include);
+        }
+    }
+
+    /// Notes that `member` has died at `now`. A file cannot mark a series as stale, so Prometheus
+    /// would show a dead leader as leading for five more minutes.
+    pub(super) fn end_roles(&mut self, now: Micros, member: Member) {
+        let of_member = format!("replica=\"{member}\"");
+        for (series, points) in &mut self.series {
+            let is_role = series.name == ROLE.name || series.name == LEADER.name;
+            if is_role && series.labels.contains(&of_member) {
+                points.pop_if(|(at, _)| *at >= now);
+                points.push((now, 0.0));
+            }
         }
     }
 
