@@ -61,6 +61,14 @@ fn the_books_balance_and_latencies_add_up() {
 }
 
 #[test]
+fn the_simulators_summary_and_the_report_have_the_same_median() {
+    let scenario = scenario("crash-2");
+    let (records, outcome) = records(&scenario, 1);
+    let median_us = report(&scenario, &records, &outcome).latency[0].total.p50_us;
+    assert_eq!(outcome.conclusion.median_latency.map(|median| median.0), Some(median_us));
+}
+
+#[test]
 #[ignore = "slow"]
 fn slow_the_books_of_the_seventeen_balance_and_latencies_add_up() {
     check_books(&COURSE);

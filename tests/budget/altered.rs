@@ -234,8 +234,8 @@ fn a_run_without_puts_says_nothing_of_a_put() {
     }
 }
 
-/// Four followers hear from an idle leader every 1.3 s, and it hears from one. Any partition splits
-/// an idle time. A part counts only if it is as long as the detection time.
+/// Two watchers must hear from an idle leader every 1.3 s, and it hears from one. Any partition
+/// splits an idle time. A part counts only if it is as long as the detection time.
 #[test]
 fn a_cut_ends_an_idle_time() {
     let mut kept = Kept::read("reads");
@@ -245,7 +245,7 @@ fn a_cut_ends_an_idle_time() {
         figures.into_iter().find(|figure| figure.name == "idle_messages_per_second").unwrap()
     };
     let whole = idle(&kept);
-    assert!((whole.floor.unwrap() - 5.0 / 1.3).abs() < 1e-9, "{whole:?}");
+    assert!((whole.floor.unwrap() - 3.0 / 1.3).abs() < 1e-9, "{whole:?}");
     let mut majority = MemberSet::all(5);
     majority.remove(Member(4));
     for second in 0..9 {

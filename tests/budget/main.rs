@@ -8,6 +8,7 @@ mod costs;
 mod disks;
 mod formats;
 mod kept;
+mod minimum;
 mod verification;
 
 use laconic_budget::BudgetReport;

@@ -329,7 +329,9 @@ fn report_of(
         problems.push(error.to_string());
         Vec::new()
     });
-    let mut analysis = Analysis::new(facts).with_faults(&AppliedFault::all_of(run.json()));
+    let mut analysis = Analysis::new(facts)
+        .with_faults(&AppliedFault::all_of(run.json()))
+        .with_clients(run.json()["scenario"]["clients"].as_u64());
     if let Ok(program) = Program::deserialize(&run.json()["program"]) {
         analysis = analysis.of_program(program);
     }

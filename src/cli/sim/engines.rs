@@ -215,7 +215,8 @@ impl Engine {
             return Ok(Done::new(job, outcome, None));
         }
         let facts = RunInfo::from_json(&run).map_err(Failure::environment)?;
-        let mut analysis = Analysis::new(facts).with_faults(&faults);
+        let mut analysis =
+            Analysis::new(facts).with_faults(&faults).with_clients(job.scenario.clients);
         let problems = feed(&mut analysis, records, job.out.as_deref())?;
         let mut report = analysis.finish(&requests, problems);
         report.run.command = self.overrides.add_to(&report.run.command);

@@ -70,7 +70,7 @@ impl Experiment {
         let tuned = Tuned { tuning: Some(tuning), budget: &Default::default() };
         let facts = RunInfo::from_json(&run_json(&self.scenario, tuned, &outcome))
             .map_err(ExperimentError::Facts)?;
-        let mut analysis = Analysis::new(facts);
+        let mut analysis = Analysis::new(facts).with_clients(self.scenario.clients);
         analysis.take_in(records);
         let requests = client_requests(&outcome.conclusion.history);
         let report = analysis.finish(&requests, Vec::new());

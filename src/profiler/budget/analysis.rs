@@ -2,7 +2,7 @@
 
 use laconic_model::faults::AppliedFault;
 use laconic_model::run_info::{ChangedKnob, EXTERNAL_ENGINE, RunInfo};
-use laconic_raft::{Cause, Deposed, Event, Index, Member, MemberSet, Micros};
+use laconic_raft::{Cause, Index, Member, Micros};
 use laconic_records::archive::Program;
 use laconic_records::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR, Sink};
 use rustc_hash::FxHashMap;
@@ -19,16 +19,16 @@ use super::idle::IdleTimes;
 use super::knobs::longest_heartbeat_us;
 use super::latency::Requests;
 use super::leaderships::Leaderships;
-use super::ledger::{Delivery, Ledger};
+use super::ledger::{Closed, Delivery, Ledger};
+use super::minimum::{Minimum, Noticed, closed_loop_clients, detection};
 use super::outages;
 use super::outages::event_of;
 use super::phases::Phases;
-use super::premise;
 use super::report::spent;
 use super::report::{
-    Accounting, BudgetReport, DecisionRow, EventRow, LinkRow, RequestStory, RunSummary, SCHEMA,
+    Accounting, BudgetReport, EventRow, Figure, LimitRow, LinkRow, RunSummary, SCHEMA,
 };
-use super::run_data::{OwnFloor, RunData};
+use super::run_data::RunData;
 use super::space_time::space_time;
 
 /// How many of a run's first messages are kept one by one, for the space-time diagram.
@@ -60,6 +60,8 @@ pub struct Analysis {
     coming: Vec<EventRow>,
     disks: Disks,
     program: Option<Program>,
+    /// The number of clients, if they are known to be a closed loop.
+    clients: Option<u64>,
 }
 
 impl Analysis {
@@ -78,12 +80,13 @@ impl Analysis {
             answered: FxHashMap::default(),
             puts: 0,
             reads: 0,
-            idle: IdleTimes::new(replicas, premise::detection(&info.tuning)),
+            idle: IdleTimes::new(replicas, detection(&info.tuning)),
             newest: Micros(0),
             answers: Excerpt::new(MAX_MESSAGES_KEPT),
             coming: Vec::new(),
             disks: Disks::default(),
             program: None,
+            clients: None,
             info,
         }
     }
@@ -98,10 +101,16 @@ impl Analysis {
         Analysis { coming: faults.iter().rev().map(event_of).collect(), ..self }
     }
 
+    /// States the number of closed-loop `clients`, if the scenario has such clients. Their requests
+    /// do not show it, because the simulator sends each from a random address.
+    pub fn with_clients(self, clients: Option<u64>) -> Analysis {
+        Analysis { clients, ..self }
+    }
+
     /// Replaces the provisional run description after the last record. Returns `None` if the final
     /// detection time is shorter than the provisional one, because idle times are missing then.
     pub fn settle(self, info: RunInfo, program: Program) -> Option<Analysis> {
-        let is_known = premise::detection(&info.tuning) >= premise::detection(&self.info.tuning);
+        let is_known = detection(&info.tuning) >= detection(&self.info.tuning);
         is_known.then_some(Analysis { info, program: Some(program), ..self })
     }
 
@@ -130,71 +139,34 @@ impl Analysis {
             return;
         }
 
-        // A new leader may answer a put again (rule R3), so each index counts only once.
+        // A new leader may answer a put again (rule R3), so each index counts only once. But
+        // another program may lose an entry, and give its index to the next put.
+        let has_only_first_answers = self.program.is_some() && self.info.engine == "real";
         let word = self.answered.entry(index / 64).or_default();
         let bit = 1 << (index % 64);
-        if *word & bit == 0 {
+        if *word & bit == 0 || has_only_first_answers {
             self.puts += 1;
         }
         *word |= bit;
     }
 
-    fn add_event(&mut self, at: Micros, kind: &'static str, member: Option<Member>, text: String) {
-        if self.events.len() < MAX_EVENTS {
-            let member = member.map(|member| member.0);
-            self.events.push(EventRow { at_us: at.0, kind, member, text });
+    fn add_event(&mut self, event: EventRow) {
+        // All replicas are retuned at once, so report one event.
+        let mut latest = self.events.iter().rev().take_while(|other| other.at_us == event.at_us);
+        let is_repeated = event.kind == "retuned" && latest.any(|other| *other == event);
+        if self.events.len() < MAX_EVENTS && !is_repeated {
+            self.events.push(event);
             self.ledger.on_event();
             self.answers.on_event();
         }
     }
 
     fn on_event(&mut self, record: &Record) {
-        let (at, source) = (record.at, record.source);
-        while let Some(fault) = self.coming.pop_if(|fault| fault.at_us <= at.0) {
-            self.add_event(Micros(fault.at_us), fault.kind, fault.member.map(Member), fault.text);
+        while let Some(fault) = self.coming.pop_if(|fault| fault.at_us <= record.at.0) {
+            self.add_event(fault);
         }
-
-        match record.fact {
-            Fact::State(Event::BecameLeader { term, .. }) => {
-                let text = format!("{source} leads term {term}");
-                self.add_event(at, "leader", Some(source), text);
-            }
-            Fact::State(Event::SteppedDown { term, reason: Deposed::Silent }) => {
-                let text = format!("{source} fell silent; it led term {term}");
-                self.add_event(at, "silent", Some(source), text);
-            }
-            Fact::State(Event::SteppedDown { term, reason }) => {
-                let why = reason.name();
-                let text = format!("{source} stepped down in term {term} ({why})");
-                self.add_event(at, "stepped_down", Some(source), text);
-            }
-            // All replicas are retuned at once, so report one event.
-            Fact::Retuned { .. } => {
-                let mut latest = self.events.iter().rev().take_while(|event| event.at_us == at.0);
-                if !latest.any(|event| event.kind == "retuned") {
-                    self.add_event(at, "retuned", None, "the replicas were retuned".to_owned());
-                }
-            }
-            Fact::Killed { member, by_itself: false } => {
-                let text = format!("{member} was killed");
-                self.add_event(at, "killed", Some(member), text);
-            }
-            Fact::Began { life, .. } if life > 1 => {
-                self.add_event(at, "began", Some(source), format!("{source} restarted"));
-            }
-            Fact::Killed { member, by_itself: true } => {
-                let text = format!("{member} exited");
-                self.add_event(at, "ended", Some(member), text);
-            }
-            Fact::Partitioned { majority: MemberSet::EMPTY } => {
-                self.add_event(at, "healed", None, "the partition ended".to_owned());
-            }
-            Fact::Partitioned { majority } => {
-                let side: Vec<String> = majority.iter().map(|member| member.to_string()).collect();
-                let text = format!("{} cut off from the others", side.join(" "));
-                self.add_event(at, "partitioned", None, text);
-            }
-            _ => {}
+        if let Some(event) = outages::event_in(record) {
+            self.add_event(event);
         }
     }
 
@@ -218,48 +190,65 @@ impl Analysis {
         self.evidence.finish(end);
         let ledger = self.ledger.finish();
 
-        // Without a simulator's records, a loss shows only as a message that nobody has read.
-        let is_external = self.info.engine == EXTERNAL_ENGINE;
-        let lost = if is_external { Fate::UnreadByReceiver } else { Fate::Dropped };
-        let dropped = ledger.count(|cell| cell.fate == lost);
-        let counted = ledger.count(|cell| cell.fate.is_counted());
-
         let led = self.leaderships.finish(end);
         let a_batch = figures::messages_per_batch(&ledger, &led);
-        let gathered = RunData {
-            floor: OwnFloor::of(&self.info, &led),
+        let noticed = Noticed::of(&self.info.tuning, self.program.as_ref());
+        let fastest_way = self.evidence.fastest_way.unwrap_or_default();
+        let clients = self.clients.or_else(|| closed_loop_clients(requests));
+        let run = RunData {
+            minimum: Minimum::of(&self.info, &led, clients, fastest_way, noticed),
             linger: figures::linger(&self.info.tuning, &led, a_batch),
             led,
             evidence: self.evidence,
             puts: self.puts,
             reads: self.reads,
-            idle: self.idle.finish(end, premise::detection(&self.info.tuning)),
-            loss: dropped as f64 / counted.max(1) as f64,
+            idle: self.idle.finish(end, detection(&self.info.tuning)),
+            loss: loss(&self.info, &ledger),
             ledger,
             latency,
             disks: self.disks,
             info: self.info,
         };
 
-        let (answers, _) = self.answers.finish();
-        let (events, decisions) = (self.events, self.decisions.finish());
-        let parts = Parts {
-            durations,
-            leaderless,
-            story,
-            events,
-            decisions,
-            answers,
-            problems,
-            // These have no records.
-            others: self.program.as_ref().map(Program::others),
-        };
+        let figures = figures::figures(&run);
+        let limits = run.limits(&figures, leaderless);
+        // The findings about another program are made when it is imported.
+        let mut findings = if self.program.is_none() { findings::findings(&run) } else { vec![] };
+        findings.push(findings::exceeded(&limits));
 
-        let mut report = gathered.report(end, parts);
+        let (decisions, decisions_left_out) = self.decisions.finish();
+        let mut report = BudgetReport {
+            schema: SCHEMA,
+            laconic_version: env!("CARGO_PKG_VERSION"),
+            run: run.summary(end, leaderless, problems),
+            figures,
+            references: figures::references(&run),
+            table: figures::table(&run),
+            books: run.accounting(self.program.as_ref()),
+            phases: figures::phases(&run, &durations),
+            fates: figures::fates(&run),
+            causes: Cause::ALL.map(Cause::name).to_vec(),
+            seconds: run.ledger.seconds.rows.iter().map(|row| row.to_vec()).collect(),
+            seconds_each: run.ledger.seconds.each,
+            links: run.links(),
+            events: self.events,
+            decisions,
+            decisions_left_out,
+            story,
+            trade_off: figures::trade_off(&run),
+            space_time: space_time(&run.ledger, self.answers.finish().0),
+            linger: run.linger,
+            latency: run.latency,
+            findings,
+            limits,
+            verification: None,
+            model: None,
+            program: None,
+        };
         outages::note_pauses(&mut report, requests);
         match self.program {
             Some(program) => foreign::report(report, program),
-            None if is_external => external::report(report),
+            None if external::is_external(&report.run) => external::report(report),
             None => report,
         }
     }
@@ -319,64 +308,18 @@ impl Sink for Analysis {
     }
 }
 
-/// Results that go into the report unchanged.
-struct Parts {
-    durations: [Micros; 5],
-    leaderless: Micros,
-    story: Option<RequestStory>,
-    events: Vec<EventRow>,
-    decisions: (Vec<DecisionRow>, u64),
-    answers: Vec<(u64, u8, bool)>,
-    problems: Vec<String>,
-    /// The number of non-Raft messages of another program.
-    others: Option<u64>,
+/// The share of the messages that were lost at random.
+fn loss(info: &RunInfo, ledger: &Closed) -> f64 {
+    // Without a simulator's records, a loss shows only as a message that nobody has read.
+    let lost = if info.engine == EXTERNAL_ENGINE { Fate::UnreadByReceiver } else { Fate::Dropped };
+    let counted = ledger.count(|cell| cell.fate.is_counted());
+    ledger.count(|cell| cell.fate == lost) as f64 / counted.max(1) as f64
 }
 
 impl RunData {
-    fn report(self, end: Micros, parts: Parts) -> BudgetReport {
-        let Parts { durations, leaderless, story, events, answers, problems, .. } = parts;
-        let (decisions, decisions_left_out) = parts.decisions;
-        let all = self.ledger.sum(|_| true);
-        let books = self.accounting(all.count + parts.others.unwrap_or_default());
-        let figures = figures::figures(&self);
-
-        // The findings about another program are made when it is imported.
-        let is_ours = parts.others.is_none();
-        let mut findings = if is_ours { findings::findings(&self) } else { Vec::new() };
-        let spent = spent(&figures, &self.latency, leaderless.0);
-        let limits: Vec<_> =
-            self.info.limits.iter().flat_map(|(by, limits)| limits.rows(*by, &spent)).collect();
-        findings.push(findings::exceeded(&limits));
-
-        let space_time = space_time(&self.ledger, answers);
-        BudgetReport {
-            schema: SCHEMA,
-            laconic_version: env!("CARGO_PKG_VERSION"),
-            run: self.summary(end, leaderless, problems),
-            figures,
-            references: figures::references(&self),
-            table: figures::table(&self),
-            books,
-            phases: figures::phases(&self, &durations),
-            fates: figures::fates(&self),
-            causes: Cause::ALL.map(Cause::name).to_vec(),
-            seconds: self.ledger.seconds.rows.iter().map(|row| row.to_vec()).collect(),
-            seconds_each: self.ledger.seconds.each,
-            links: self.links(),
-            events,
-            decisions,
-            decisions_left_out,
-            story,
-            trade_off: figures::trade_off(&self),
-            linger: self.linger,
-            latency: self.latency,
-            findings,
-            limits,
-            space_time,
-            verification: None,
-            model: None,
-            program: None,
-        }
+    fn limits(&self, figures: &[Figure], leaderless: Micros) -> Vec<LimitRow> {
+        let spent = spent(figures, &self.latency, leaderless.0);
+        self.info.limits.iter().flat_map(|(by, limits)| limits.rows(*by, &spent)).collect()
     }
 
     fn summary(&self, end: Micros, leaderless: Micros, problems: Vec<String>) -> RunSummary {
@@ -406,8 +349,10 @@ impl RunData {
         }
     }
 
-    fn accounting(&self, sent: u64) -> Accounting {
+    fn accounting(&self, program: Option<&Program>) -> Accounting {
         use Fate::{LostInSocket, UnreadBySimulator};
+        // Another program's messages that are not part of Raft have no records.
+        let sent = self.ledger.count(|_| true) + program.map_or(0, Program::others);
         let unread = self.ledger.count(|cell| cell.fate == UnreadBySimulator);
         let lost = self.ledger.count(|cell| cell.fate == LostInSocket);
         let counted = self.info.counted;

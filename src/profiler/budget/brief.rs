@@ -5,11 +5,12 @@ use std::cmp::Reverse;
 
 use laconic_util::blocks::{Block, Table, heading, or_dash};
 use laconic_util::terminal::text;
-use laconic_util::words::{count, counted, time};
+use laconic_util::words::{capital, count, counted, time};
 
 use super::advice::{OVERLAP, expected_effect, findings_with, savings_overlap, sentences};
 use super::document::{accounting, figures, latency_name, limits, opening, partial, problems};
 use super::external::{self, has_gaps};
+use super::findings::MIN_MESSAGES;
 use super::foreign;
 use super::report::{BudgetReport, Finding, FindingVerdict};
 use super::terms::meanings;
@@ -117,14 +118,20 @@ pub fn shortest(report: &BudgetReport, more_figures: &[Block]) -> Vec<Block> {
     counts(report, more_figures, Room { rows: 5, items: 3, has_legend: false })
 }
 
-/// The findings without their remedies.
+/// The findings that a reader can act on, the largest first. `--full` has the others.
+fn with_remedy(report: &BudgetReport) -> impl Iterator<Item = &Finding> {
+    findings_with(report, FindingVerdict::Found).filter(|finding| {
+        report.program.is_some() || finding.advice.is_some() || !finding.changes.is_empty()
+    })
+}
+
+/// The findings beside measured advice, which has the remedies of those that reruns have confirmed.
 fn explanations(report: &BudgetReport, room: Room) -> Vec<Block> {
-    let explain = |finding: &Finding| match &finding.advice {
-        Some(advice) => format!("{}. {advice}", finding.title),
-        None if finding.changes.is_empty() => finding.summary.clone(),
-        None => format!("{}.", finding.title),
+    let explain = |finding: &Finding| match finding.measured {
+        Some(_) => format!("{}.", finding.title),
+        None => item(report, finding),
     };
-    let found = Vec::from_iter(findings_with(report, FindingVerdict::Found).map(explain));
+    let found = Vec::from_iter(with_remedy(report).map(explain));
     if found.is_empty() || room.items == 0 {
         return Vec::new();
     }
@@ -180,26 +187,13 @@ fn messages(report: &BudgetReport, room: Room) -> Vec<Block> {
 }
 
 fn what_to_change(report: &BudgetReport, room: Room) -> Vec<Block> {
-    let has_remedy = |finding: &&Finding| {
-        report.program.is_some() || finding.advice.is_some() || !finding.changes.is_empty()
-    };
-    let (advised, noted): (Vec<_>, Vec<_>) =
-        findings_with(report, FindingVerdict::Found).partition(has_remedy);
-    let mut blocks = vec![heading("What to change")];
-    if advised.is_empty() {
-        blocks.push(Block::Paragraph(no_change(report)));
-    } else {
-        let items = advised.iter().map(|finding| item(report, finding));
-        blocks.push(Block::List(room.shorten(items.collect())));
-        if savings_overlap(report) {
-            blocks.push(Block::Paragraph(OVERLAP.to_owned()));
-        }
+    let items = Vec::from_iter(with_remedy(report).map(|finding| item(report, finding)));
+    if items.is_empty() {
+        return vec![heading("What to change"), Block::Paragraph(no_change(report))];
     }
-    // These matter less, so they get only the room that the advice has left.
-    let notes = noted.iter().take(room.items.saturating_sub(advised.len()));
-    let notes = Vec::from_iter(notes.map(|finding| finding.summary.clone()));
-    if !notes.is_empty() {
-        blocks.extend([heading("Also seen"), Block::List(notes)]);
+    let mut blocks = vec![heading("What to change"), Block::List(room.shorten(items))];
+    if savings_overlap(report) {
+        blocks.push(Block::Paragraph(OVERLAP.to_owned()));
     }
     blocks
 }
@@ -207,7 +201,7 @@ fn what_to_change(report: &BudgetReport, room: Room) -> Vec<Block> {
 /// Why the report suggests nothing.
 fn no_change(report: &BudgetReport) -> String {
     if let Some(program) = &report.program {
-        return format!("Nothing: {}.", foreign::advice(report, program));
+        return format!("{}.", capital(&foreign::advice(report, program)));
     }
     if has_gaps(&report.run) {
         return "Advice needs the records and the last metrics of all replicas.".to_owned();
@@ -218,6 +212,7 @@ fn no_change(report: &BudgetReport) -> String {
     let checks = |verdict| findings_with(report, verdict).count() as u64;
     let passed = counted(checks(FindingVerdict::Nothing), "check", "checks");
     match checks(FindingVerdict::TooLittle) {
+        _ if report.run.messages < MIN_MESSAGES => "The run is too short to say.".to_owned(),
         0 => format!("Nothing: {passed} found no messages worth saving."),
         others => format!(
             "Nothing: {passed} found no messages worth saving, and {others} had too little data."

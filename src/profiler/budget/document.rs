@@ -22,7 +22,7 @@ use super::tables::{
 /// of which the first is its heading.
 pub(super) type Part = (&'static str, &'static [&'static str], Vec<Block>);
 
-/// The minimum is proven for a run's own batch wait and election timeout. Other settings can get
+/// The minimum is proven for a run's own latency and election timeout. Other settings can get
 /// below it, so a ratio to the minimum always names this condition.
 pub(super) const CONDITION: &str = "at these timers";
 
@@ -142,10 +142,8 @@ pub(super) fn cost(report: &BudgetReport) -> String {
 
     let mut words = format!("{} messages per commit", number(cost, 2));
     if let Some(ratio) = ratio {
-        words += &format!(
-            ", {} × the minimum at this batch wait and election timeout",
-            number(ratio, 2)
-        );
+        words +=
+            &format!(", {} × the minimum at this latency and election timeout", number(ratio, 2));
     }
     words
 }
@@ -397,7 +395,7 @@ pub(super) fn floor_means(figure: &Figure) -> String {
     }
     if let Some(lower) = figure.watched_floor.filter(|lower| Some(*lower) != figure.floor) {
         let lower = number(lower, 2);
-        words += &format!(" If heartbeats went only to a majority, the minimum would be {lower}.");
+        words += &format!(" With heartbeats to a majority, the minimum would be {lower}.");
     }
     words
 }

@@ -26,7 +26,7 @@ struct Resend {
     number: u64,
     to: Member,
     through: Index,
-    sent_at: Micros,
+    at: Micros,
     /// Messages that the resend caused: itself and its answer.
     messages: u64,
     /// Whether the answer to an earlier sending came after the resend.
@@ -48,35 +48,6 @@ pub struct NeededHeartbeats {
     pub rotation: u64,
 }
 
-/// The models of the run and of its alternatives.
-#[derive(Debug, Default)]
-struct HeartbeatModels([HeartbeatModel; 5]);
-
-impl HeartbeatModels {
-    fn new(replicas: usize, interval: Micros, longer_us: u64) -> HeartbeatModels {
-        let different = [
-            Variation::Nothing,
-            Variation::Interval(Micros(longer_us)),
-            Variation::Without(Cause::Confirm),
-            Variation::Without(Cause::Commit),
-            Variation::Rotation,
-        ];
-        HeartbeatModels(
-            different.map(|different| HeartbeatModel::new(replicas, interval, different)),
-        )
-    }
-
-    fn each(&mut self, act: impl Fn(&mut HeartbeatModel)) {
-        self.0.iter_mut().for_each(act);
-    }
-
-    fn finish(&mut self, end: Micros) -> NeededHeartbeats {
-        let [as_run, longer_interval, without_confirm, without_commit, rotation] =
-            self.0.each_mut().map(|model| model.finish(end));
-        NeededHeartbeats { as_run, longer_interval, without_confirm, without_commit, rotation }
-    }
-}
-
 /// What was seen in the run's records.
 #[derive(Debug, Default)]
 pub struct Evidence {
@@ -84,7 +55,8 @@ pub struct Evidence {
     ample_lag: u64,
     others_needed: usize,
     replicas: usize,
-    models: HeartbeatModels,
+    /// The models of the run and of its alternatives, in the order of [`NeededHeartbeats`].
+    models: [HeartbeatModel; 5],
     /// Catch-up messages for a small lag that have not been received yet.
     needless: FxHashSet<(Member, u64, Member)>,
     resends: Vec<Resend>,
@@ -110,6 +82,8 @@ pub struct Evidence {
     pub long_round_trip_us: u64,
     /// The median time from a message's sending to its arrival, in microseconds.
     pub one_way_us: u64,
+    /// The shortest such time.
+    pub fastest_way: Option<Micros>,
     round_trips_us: Vec<u64>,
     one_ways_us: Vec<u64>,
     /// Candidacies that asked for pre-votes.
@@ -128,12 +102,20 @@ pub struct Evidence {
 impl Evidence {
     /// For a run with these knobs.
     pub fn new(replicas: usize, tuning: &Tuning, longer_interval_us: u64) -> Evidence {
+        let variations = [
+            Variation::Nothing,
+            Variation::Interval(Micros(longer_interval_us)),
+            Variation::Without(Cause::Confirm),
+            Variation::Without(Cause::Commit),
+            Variation::Rotation,
+        ];
         Evidence {
             heartbeat_interval: tuning.heartbeat_interval(),
             ample_lag: ample_lag(replicas),
             others_needed: replicas / 2,
             replicas,
-            models: HeartbeatModels::new(replicas, tuning.heartbeat_interval(), longer_interval_us),
+            models: variations
+                .map(|it| HeartbeatModel::new(replicas, tuning.heartbeat_interval(), it)),
             answered: vec![vec![Micros(0); replicas]; replicas],
             ..Evidence::default()
         }
@@ -142,11 +124,9 @@ impl Evidence {
     /// Processes a record of a replica.
     pub fn record(&mut self, record: &Record, phases: &Phases) {
         match record.fact {
-            Fact::Sent { to, number, kind: Kind::Append, why, term, first, entries, .. } => {
-                let through = last_index(Kind::Append, first, entries);
-                let append = Append { number, why, term, through, entries };
+            Fact::Sent { to, kind: Kind::Append, .. } => {
                 for to in to.receivers(record.source, self.replicas).iter() {
-                    self.on_append(record.at, record.source, to, &append, phases.now());
+                    self.on_append(record, to, phases.now());
                 }
             }
             Fact::State(event) => self.on_state(record.source, event, phases),
@@ -154,8 +134,10 @@ impl Evidence {
         }
     }
 
-    fn on_append(&mut self, at: Micros, from: Member, to: Member, append: &Append, phase: Phase) {
-        let Append { number, why, term, through, entries } = *append;
+    fn on_append(&mut self, record: &Record, to: Member, phase: Phase) {
+        let Fact::Sent { number, why, term, first, entries, .. } = record.fact else { return };
+        let (at, from) = (record.at, record.source);
+        let through = last_index(Kind::Append, first, entries);
         match why {
             Why::Own(Cause::Heartbeat) => self.heartbeats += 1,
             Why::Own(Cause::CatchUp)
@@ -167,31 +149,22 @@ impl Evidence {
                 self.needless.insert((from, number, to));
             }
             Why::Own(Cause::Resend) => {
-                let sent_at = at;
                 self.settle_before(at);
-                let early = false;
-                self.resends.push(Resend {
-                    term,
-                    number,
-                    to,
-                    through,
-                    sent_at,
-                    messages: 1,
-                    early,
-                });
+                let (messages, early) = (1, false);
+                self.resends.push(Resend { term, number, to, through, at, messages, early });
             }
             _ => {}
         }
         if entries > 0 {
             let before = self.sent_through.entry((term, to)).or_default();
-            let first = through + 1 - Index::from(entries);
             self.entries_sent_again +=
                 (*before + 1).saturating_sub(first).min(Index::from(entries));
             *before = through.max(*before);
         }
         if why != Why::Own(Cause::Heartbeat) {
-            let cause = why.cause();
-            self.models.each(|model| model.append(at, from, to, term, cause));
+            for model in &mut self.models {
+                model.append(at, from, to, term, why.cause());
+            }
         }
     }
 
@@ -234,8 +207,10 @@ impl Evidence {
 
     /// Samples a message's one-way delay.
     pub fn note_way(&mut self, hop: &Hop) {
+        let took = hop.received_at.since(hop.sending.at);
+        self.fastest_way = Some(self.fastest_way.map_or(took, |fastest| fastest.min(took)));
         if self.one_ways_us.len() < MAX_SAMPLES {
-            self.one_ways_us.push(hop.received_at.since(hop.sending.at).0);
+            self.one_ways_us.push(took.0);
         }
     }
 
@@ -285,41 +260,29 @@ impl Evidence {
         quorum_at > Micros(0) && at <= quorum_at + Micros(self.heartbeat_interval.0 / 2)
     }
 
+    /// Counts the resends to which all answers have arrived at `now`.
     fn settle_before(&mut self, now: Micros) {
-        let is_settled = |resend: &Resend| now.since(resend.sent_at) > SETTLED_AFTER;
-        while self.resends.first().is_some_and(is_settled) {
-            let resend = self.resends.remove(0);
-            self.settle(&resend);
-        }
-    }
-
-    fn settle(&mut self, resend: &Resend) {
-        if resend.early {
-            self.early_resends += 1;
-            self.early_resend_messages += resend.messages;
-        } else {
-            self.needed_resends += 1;
+        let settled = self.resends.partition_point(|resend| now.since(resend.at) > SETTLED_AFTER);
+        for resend in self.resends.drain(..settled) {
+            if resend.early {
+                self.early_resends += 1;
+                self.early_resend_messages += resend.messages;
+            } else {
+                self.needed_resends += 1;
+            }
         }
     }
 
     /// The run is over at `end`.
     pub fn finish(&mut self, end: Micros) {
-        for resend in std::mem::take(&mut self.resends) {
-            self.settle(&resend);
-        }
-        self.needed_heartbeats = self.models.finish(end);
+        self.settle_before(Micros::NEVER);
+        let [as_run, longer_interval, without_confirm, without_commit, rotation] =
+            self.models.each_mut().map(|model| model.finish(end));
+        self.needed_heartbeats =
+            NeededHeartbeats { as_run, longer_interval, without_confirm, without_commit, rotation };
         self.long_round_trip_us = of_unsorted(&mut self.round_trips_us, 0.999).unwrap_or(0);
         self.one_way_us = of_unsorted(&mut self.one_ways_us, 0.5).unwrap_or(0);
     }
-}
-
-/// An append, as its sender recorded it.
-struct Append {
-    number: u64,
-    why: Why,
-    term: Term,
-    through: Index,
-    entries: u32,
 }
 
 #[cfg(test)]

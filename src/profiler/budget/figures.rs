@@ -2,21 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use laconic_model::bounds;
-use laconic_model::run_info::RunInfo;
+use laconic_model::bounds::{self, LedSpan, Wait};
 use laconic_raft::{Cause, Micros, Tuning, Why};
 use laconic_records::Fate;
-use laconic_util::words::time;
 
 use super::disks::Disks;
-use super::leaderships::PastLeaderships;
+use super::idle::IdleTime;
+use super::leaderships::{PastLeaderships, PutArrival};
 use super::ledger::Closed;
+use super::minimum::{Minimum, Noticed, detection};
 use super::phases::Phase;
-use super::premise::{self, Hearing};
 use super::report::{
     BudgetReport, CauseShare, FateRow, Figure, LingerPoint, PhaseRow, Reference, TableRow, TradeOff,
 };
-use super::run_data::{OwnFloor, RunData};
+use super::run_data::RunData;
 
 /// The lingers on the curve, in microseconds.
 pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];
@@ -24,8 +23,7 @@ pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000
 /// The three message figures, and two storage figures if the replicas have disks.
 pub fn figures(run: &RunData) -> Vec<Figure> {
     let mut figures = vec![a_commit(run), a_read(run), idle(run)];
-    let (floor, copies) = (&run.floor, run.info.others_needed() + 1);
-    figures.extend(stored(&run.disks, run.puts, floor.batches, floor.wait, copies));
+    figures.extend(stored(&run.disks, run.puts, &run.minimum, run.info.others_needed() + 1));
     figures
 }
 
@@ -60,20 +58,18 @@ impl Figure {
 }
 
 fn a_commit(run: &RunData) -> Figure {
-    let OwnFloor { wait, batches, messages: floor, watched_messages } = run.floor;
+    let Minimum { batches, ref batch_limit, noticed, messages: floor, watched_messages } =
+        run.minimum;
+    let per_batch = run.info.others_needed() + 1;
     let means = format!(
-        "the fewest batches that delay no put by more than {} in total, at {} messages each, \
-         assuming that {}",
-        time(wait.0 as f64),
-        run.min_per_batch(),
-        noticed(&run.info)
+        "the fewest batches if {batch_limit}, at {per_batch} messages each, assuming that {noticed}"
     );
     let figure = figure("messages_per_commit", "Messages per commit", means);
     if run.puts == 0 {
         return figure;
     }
     let puts = run.puts as f64;
-    let replicate = (batches * run.min_per_batch()).min(floor);
+    let replicate = (batches * per_batch).min(floor);
     let by_cause = Cause::ALL.map(|cause| {
         let least = match cause {
             Cause::Replicate => replicate,
@@ -103,35 +99,50 @@ fn a_read(run: &RunData) -> Figure {
 
 fn idle(run: &RunData) -> Figure {
     let title = "Idle messages per second";
-    let figure = figure("idle_messages_per_second", title, noticed(&run.info));
+    let figure = figure("idle_messages_per_second", title, run.minimum.noticed.to_string());
     let seconds: f64 = run.idle.iter().map(|time| time.length().as_seconds()).sum();
     if seconds == 0.0 {
         return figure;
     }
-    let least = |hearing: Hearing| run.idle_floor(hearing) / seconds;
-    let (floor, watched) = (least(Hearing::of(&run.info.tuning)), least(Hearing::Watchers));
-    let sent =
-        |cause: Cause| run.idle.iter().map(|time| time.by_cause[cause as usize]).sum::<u64>();
-    let shares = Cause::ALL.map(|cause| {
-        let least = if cause == Cause::Heartbeat { floor } else { 0.0 };
-        (sent(cause) as f64 / seconds, least)
+    let per_second = Cause::ALL.map(|cause| {
+        run.idle.iter().map(|time| time.by_cause[cause as usize]).sum::<u64>() as f64 / seconds
     });
-    let value = shares.iter().map(|(sent, _)| sent).sum();
+    let value = per_second.iter().sum();
+    let watched = run.idle.iter().map(|time| idle_floor(run, time)).sum::<f64>() / seconds;
+    let floor = match run.minimum.noticed {
+        Noticed::Within(_) => watched,
+        Noticed::AtNextRequest => 0.0,
+        Noticed::Unknown => {
+            let floor_means = "unknown, because no follower timed out".to_owned();
+            return Figure { value: Some(value), floor_means, ..figure };
+        }
+    };
+    let shares = Cause::ALL.map(|cause| {
+        (per_second[cause as usize], if cause == Cause::Heartbeat { floor } else { 0.0 })
+    });
     figure.with(value, floor, watched, shares)
+}
+
+/// The fewest messages with which a dead leader is noticed in the idle `time`. A part of a
+/// detection time counts in proportion.
+fn idle_floor(run: &RunData, time: &IdleTime) -> f64 {
+    let of_span = |span: &LedSpan| {
+        let shared = span.to.min(time.to).since(span.from.max(time.from));
+        let windows = shared.0 as f64 / detection(&run.info.tuning).0 as f64;
+        windows * span.idle_messages(run.info.others_needed()) as f64
+    };
+    run.led.spans.iter().map(of_span).sum()
 }
 
 /// The disk cost of a commit, if the replicas have disks. A put survives the loss of any f machines
 /// only if `copies` = f + 1 replicas have synced it. One sync serves a whole batch, so the floor is
-/// f + 1 syncs for each of the fewest `batches` that delay no put by more than `wait`. The proof is
-/// the same as for messages ([`bounds`]).
-fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> Vec<Figure> {
+/// f + 1 syncs for each of the fewest batches. The proof is the same as for messages ([`bounds`]).
+fn stored(disks: &Disks, puts: u64, minimum: &Minimum, copies: u64) -> Vec<Figure> {
     if disks.syncs == 0 || puts == 0 {
         return Vec::new();
     }
-    let min_syncs = format!(
-        "each put on {copies} disks, with the fewest syncs that delay no put by more than {}",
-        time(wait.0 as f64)
-    );
+    let Minimum { batches, batch_limit, .. } = minimum;
+    let min_syncs = format!("each put on {copies} disks, with the fewest syncs if {batch_limit}");
     let min_bytes = format!("key and value of each put on {copies} disks, and nothing else");
     let a_commit = |figure: Figure, value: u64, floor: u64| {
         let floor = floor as f64 / puts as f64;
@@ -143,11 +154,6 @@ fn stored(disks: &Disks, puts: u64, batches: u64, wait: Micros, copies: u64) -> 
         a_commit(syncs, disks.syncs, copies * batches),
         a_commit(bytes, disks.bytes, copies * disks.put_bytes),
     ]
-}
-
-/// The run's assumption about failure detection, in words.
-fn noticed(info: &RunInfo) -> String {
-    Hearing::of(&info.tuning).noticed(premise::detection(&info.tuning))
 }
 
 /// What the same arrivals would have cost, from the provable least upwards.
@@ -171,20 +177,16 @@ type Labelled = (&'static str, String, f64, String);
 fn floors(run: &RunData) -> Vec<Labelled> {
     let info = &run.info;
     let others_needed = info.others_needed();
-    let OwnFloor { wait, messages: floor, watched_messages, .. } = run.floor;
+    let Minimum { ref batch_limit, noticed, messages: floor, .. } = run.minimum;
     let at_own_delay = run.led.batches.iter().map(|batch| {
         bounds::messages_per_batch(others_needed, batch.delays.unwrap_or(others_needed + 1))
     });
-    let wait = time(wait.0 as f64);
     let mut floors = vec![
         (
             "floor_wait",
-            format!("minimum, if no put waits over {wait}"),
+            "minimum for this run".to_owned(),
             floor as f64,
-            format!(
-                "No put is delayed by more than {wait} in total, transit takes no time, and {}.",
-                noticed(info)
-            ),
+            format!("It assumes that {batch_limit}, and that {noticed}."),
         ),
         (
             "floor_delay",
@@ -195,19 +197,6 @@ fn floors(run: &RunData) -> Vec<Labelled> {
                 .to_owned(),
         ),
     ];
-    if watched_messages != floor {
-        let noticed = Hearing::Watchers.noticed(premise::detection(&info.tuning));
-        let watched = (
-            "floor_watchers",
-            "minimum, heartbeats to a majority".to_owned(),
-            watched_messages as f64,
-            format!(
-                "Like the minimum, but {noticed}. While a majority lives, one of them is alive, so \
-                 an election still begins."
-            ),
-        );
-        floors.insert(usize::from(watched_messages > floor), watched);
-    }
     if info.drops > 0.0 {
         let percent = info.drops * 100.0;
         floors.push((
@@ -227,7 +216,7 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
     let (replicas, others_needed) = (info.replicas as u64, info.others_needed());
     let led: u64 = run.led.spans.iter().map(|span| (span.to - span.from).0).sum();
     let commands = run.led.arrivals.len() as u64;
-    let star = bounds::thrifty_star(run.floor.batches, others_needed);
+    let star = run.minimum.batches * bounds::messages_per_batch(others_needed, 2);
     let textbook = bounds::textbook(commands, Micros(led), replicas);
     [
         (
@@ -345,11 +334,11 @@ pub fn messages_per_batch(ledger: &Closed, led: &PastLeaderships) -> f64 {
 
 /// How many batches a longer linger would have merged, if each batch costs `each` messages.
 pub fn linger(tuning: &Tuning, led: &PastLeaderships, each: f64) -> Vec<LingerPoint> {
-    let arrivals: Vec<Micros> = led.arrivals.iter().map(|arrival| arrival.at).collect();
-    let most = Some(tuning.batch_most_entries);
     let sent = led.batches.len() as f64;
     let point = |linger_us| {
-        let lingered = bounds::batches_by_linger(&arrivals, Micros(linger_us), most);
+        let wait = |put: &PutArrival| Wait { from: put.at, until: put.at + Micros(linger_us) };
+        let waits = Vec::from_iter(led.arrivals.iter().map(wait));
+        let lingered = bounds::batches_by_linger(&waits, tuning.batch_most_entries);
         LingerPoint {
             linger_us,
             batches: lingered.batches,
@@ -370,12 +359,20 @@ mod tests {
     fn disk_costs_are_shown_beside_their_minimum() {
         let mut disks = Disks::default();
         disks.put_bytes = 40;
-        assert!(stored(&disks, 4, 1, Micros(0), 2).is_empty(), "nothing was stored");
+        let batch_limit = String::new();
+        let minimum = Minimum {
+            batches: 2,
+            batch_limit,
+            noticed: Noticed::Unknown,
+            watched_messages: 4,
+            messages: 4,
+        };
+        assert!(stored(&disks, 4, &minimum, 2).is_empty(), "nothing was stored");
         for _ in 0..6 {
             let fact = Fact::Stored { entries: 1, bytes: 100, took: Micros(9) };
             disks.record(&Record { at: Micros(9), source: Member(0), fact }, false);
         }
-        let figures = stored(&disks, 4, 2, Micros(500), 2);
+        let figures = stored(&disks, 4, &minimum, 2);
         let told = figures.iter().map(|one| (one.name, one.value, one.floor, one.ratio));
         let expected = [
             ("syncs_per_commit", Some(1.5), Some(1.0), Some(1.5)),

@@ -14,7 +14,9 @@ use super::report::{Finding, FindingVerdict, LimitRow, Number};
 use super::run_data::RunData;
 use batching::{
     ADDED_DELAY, ADDED_WAIT, catch_up, chain_instead, short_linger, small_batches, wide_fan_out,
+    with_batches,
 };
+pub use check::MIN_MESSAGES;
 use check::{Check, make};
 use disks::{shared_syncs, slow_disk, waits_for_disks};
 use elections::{disrupted_leaders, split_votes};
@@ -22,8 +24,6 @@ use losses::{dead_letters, early_resends, needed_resends, rejections};
 use rounds::{
     commit_messages, confirm_rounds, frequent_heartbeats, needless_heartbeats, surplus_answers,
 };
-
-const RARER_HEARTBEATS: &str = "Lost heartbeats then cause an election more often.";
 
 /// The checks of every run.
 const CHECKS: [Check; 16] = [
@@ -38,7 +38,7 @@ const CHECKS: [Check; 16] = [
         name: "frequent_heartbeats",
         subject: "The heartbeat interval",
         title: "Heartbeats are more frequent than the timeouts require",
-        price: RARER_HEARTBEATS,
+        price: "Lost heartbeats then cause an election more often.",
         find: frequent_heartbeats,
     },
     Check {
@@ -67,28 +67,28 @@ const CHECKS: [Check; 16] = [
         subject: "The receivers of a batch",
         title: "Batches go to more followers than a quorum needs",
         price: "A lost message then delays its batch.",
-        find: wide_fan_out,
+        find: |run| with_batches(run, wide_fan_out),
     },
     Check {
         name: "chain_instead",
         subject: "The route of a batch",
         title: "A chain would save messages but add latency",
         price: "Puts then take longer.",
-        find: chain_instead,
+        find: |run| with_batches(run, chain_instead),
     },
     Check {
         name: "small_batches",
         subject: "The size of batches",
         title: "The batch size limit splits batches",
         price: "A lost message then delays more puts.",
-        find: small_batches,
+        find: |run| with_batches(run, small_batches),
     },
     Check {
         name: "short_linger",
         subject: "The wait before a batch",
         title: "Waiting longer would merge batches",
         price: "Puts then take longer.",
-        find: short_linger,
+        find: |run| with_batches(run, short_linger),
     },
     Check {
         name: "catch_up",
@@ -115,7 +115,7 @@ const CHECKS: [Check; 16] = [
         name: "dead_letters",
         subject: "Messages to unreachable replicas",
         title: "Messages go to dead or unreachable replicas",
-        price: RARER_HEARTBEATS,
+        price: "A replica that returns is then noticed later.",
         find: dead_letters,
     },
     Check {
@@ -224,28 +224,21 @@ fn excess(limit: &LimitRow) -> Number {
 /// The finding that limits were exceeded.
 pub fn exceeded(limits: &[LimitRow]) -> Finding {
     let over: Vec<&LimitRow> = limits.iter().filter(|limit| limit.exceeded).collect();
-    let without_load = limits.iter().find_map(LimitRow::complaint).filter(|_| over.is_empty());
-    let (verdict, summary) = if limits.is_empty() {
-        (FindingVerdict::Nothing, "No limits are stated.".to_owned())
-    } else if let Some(complaint) = without_load {
-        (FindingVerdict::TooLittle, format!("The run {complaint}."))
-    } else if over.is_empty() {
-        (FindingVerdict::Nothing, "No limit is exceeded.".to_owned())
-    } else {
-        let sentences: Vec<String> = over.iter().copied().map(spent_and_allowed).collect();
-        (FindingVerdict::Found, sentences.join(" "))
-    };
-
-    Finding {
-        name: "budget_exceeded",
-        title: if over.is_empty() { "Stated limits" } else { "Budget exceeded" },
-        verdict,
-        summary,
-        numbers: over.into_iter().map(excess).collect(),
-        changes: Vec::new(),
-        advice: None,
-        expected_saving: 0.0,
-        too_quiet: false,
-        measured: None,
+    let name = "budget_exceeded";
+    if over.is_empty() {
+        let finding = if limits.is_empty() {
+            Finding::nothing("No limits are stated.")
+        } else if let Some(complaint) = limits.iter().find_map(LimitRow::complaint) {
+            Finding::too_little(format!("The run {complaint}."))
+        } else if limits.iter().any(|limit| limit.spent.is_none()) {
+            Finding::nothing("Not every limit could be checked.")
+        } else {
+            Finding::nothing("No limit is exceeded.")
+        };
+        return Finding { name, title: "Stated limits", ..finding };
     }
+
+    let sentences = Vec::from_iter(over.iter().copied().map(spent_and_allowed));
+    let numbers = over.into_iter().map(excess).collect();
+    Finding { name, title: "Budget exceeded", numbers, ..Finding::noted(sentences.join(" ")) }
 }

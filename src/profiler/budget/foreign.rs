@@ -7,7 +7,7 @@ use laconic_util::words::{count, counted, number, percent, spaced, time};
 use serde_json::Value;
 
 use super::figures::drop_impossible_floors;
-use super::report::{BudgetReport, EventRow, Finding, FindingVerdict, Model, ModelRow, TableRow};
+use super::report::{BudgetReport, EventRow, Finding, Model, ModelRow, TableRow};
 
 /// The report of a run whose replicas are `program`.
 pub(super) fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
@@ -106,14 +106,8 @@ fn finding(symptom: &Symptom) -> Finding {
     Finding {
         name: disease.name(),
         title: disease.title(),
-        verdict: FindingVerdict::Found,
-        summary: summary.collect::<Vec<_>>().join(" "),
-        numbers: Vec::new(),
-        changes: Vec::new(),
-        advice: None,
         expected_saving: *saving as f64,
-        too_quiet: false,
-        measured: None,
+        ..Finding::noted(summary.collect::<Vec<_>>().join(" "))
     }
 }
 
@@ -150,12 +144,16 @@ pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
     if told.is_empty() { Vec::new() } else { vec![Block::Paragraph(told.join(" "))] }
 }
 
+/// With fewer puts, most checks of a program cannot find anything.
+const MIN_PUTS: u64 = 10;
+
 /// What a reader is to do next, as the end of a sentence.
 pub(super) fn advice(report: &BudgetReport, program: &Program) -> String {
     match report.findings.first().filter(|_| !program.symptoms.is_empty()) {
         _ if !is_complete(report) => "advice needs all records".to_owned(),
         None if !program.missing.is_empty() => "too much is missing for advice".to_owned(),
-        None => "no problems were found".to_owned(),
+        None if report.run.puts < MIN_PUTS => "there are too few puts for advice".to_owned(),
+        None => "none of the mistakes that Laconic looks for was seen".to_owned(),
         Some(worst) => format!("look at this first: {}", worst.title),
     }
 }

@@ -2,6 +2,7 @@
 //! for its receiver, so a leader that sends fewer appends sends more heartbeats.
 
 use laconic_raft::{Cause, MAX_RANKS, Member, Micros, Term};
+use smallvec::SmallVec;
 
 /// What the model changes in the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -92,20 +93,11 @@ impl HeartbeatModel {
     /// Counts a batch, or a round, as sent to the f that have gone longest without hearing.
     fn turn(&mut self, at: Micros, leader: Member) {
         // Followers that were never addressed come first. Ties go to the lower rank.
-        let mut others = [(None, 0_u8); MAX_RANKS];
-        let mut count = 0;
-        for (rank, addressed) in (0..).zip(&self.addressed) {
-            if Member(rank) != leader {
-                others[count] = (*addressed, rank);
-                count += 1;
-            }
-        }
-        // With two members f is all others.
-        if count > self.others_needed {
-            others[..count].select_nth_unstable(self.others_needed);
-        }
-        for (_, rank) in &others[..count.min(self.others_needed)] {
-            self.address(Member(*rank), at);
+        let ranks = self.addressed.iter().copied().zip((0..).map(Member));
+        let mut others: SmallVec<[_; MAX_RANKS]> = ranks.filter(|it| it.1 != leader).collect();
+        others.sort_unstable();
+        for (_, member) in others.into_iter().take(self.others_needed) {
+            self.address(member, at);
         }
     }
 

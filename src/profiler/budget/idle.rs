@@ -3,10 +3,8 @@
 use laconic_raft::{Cause, Micros, Why};
 use laconic_records::{Fact, Record};
 
+use super::ledger::ByCause;
 use super::phases::Phase;
-
-/// Messages by the cause that they are charged to, in the order of [`Cause::ALL`].
-type ByCause = [u64; Cause::ALL.len()];
 
 /// A period without requests, and the messages sent in it.
 ///

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use laconic_model::bounds::LedSpan;
+use laconic_model::bounds::{LedSpan, Wait};
 use laconic_raft::{Cause, Event, Index, Member, MemberSet, Micros, Term, Why};
 use laconic_records::{Fact, Record};
 
@@ -36,16 +36,11 @@ pub struct EntryTrack {
 #[derive(Clone, Debug)]
 struct BatchTrack {
     last: Index,
-    sent_at: Micros,
-    /// Messages sent for it: its appends, relays, resends, and their answers.
-    messages: u64,
-    /// Number of hops to its first acknowledgement.
-    delays: Option<u64>,
+    batch: Batch,
     /// The paths of the acknowledgements from the first f followers, and the members on them.
     ways: Vec<Rc<Hop>>,
     acknowledged_by: MemberSet,
-    committed_at: Option<Micros>,
-    proof: Option<Proof>,
+    is_committed: bool,
 }
 
 /// The acknowledgement paths that committed a batch.
@@ -58,12 +53,12 @@ pub struct Proof {
     pub others: u64,
 }
 
-/// A batch that is complete.
+/// What a batch has cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch {
     /// When it was sent.
     pub sent_at: Micros,
-    /// Messages sent for it.
+    /// Messages sent for it: its appends, relays, resends, and their answers.
     pub messages: u64,
     /// Number of hops of its first acknowledgement's way, there and back; `None` without one.
     pub delays: Option<u64>,
@@ -108,10 +103,10 @@ pub struct Leaderships {
 pub struct PutArrival {
     /// When it came into the log.
     pub at: Micros,
-    /// How long it waited for its batch; `None` if that was never sent.
-    pub wait: Option<Micros>,
-    /// Whether this leader committed it.
-    pub committed: bool,
+    /// When its batch was sent, if it was.
+    pub sent_at: Option<Micros>,
+    /// When this leader committed it, if it did.
+    pub committed_at: Option<Micros>,
 }
 
 impl Leaderships {
@@ -184,22 +179,15 @@ impl Leaderships {
             entry.first_answer = Some(hop.clone());
         }
         leadership.answered_through = leadership.answered_through.max(through);
-        let delays = hop.back().count() as u64;
-        for batch in leadership.batches.iter_mut().rev() {
-            if batch.committed_at.is_some() {
-                break;
-            }
-            if batch.last <= through {
-                batch.acknowledge(hop, self.others_needed);
-            }
+
+        let covered = leadership.batches.partition_point(|track| track.last <= through);
+        let newest_first = leadership.batches.range_mut(..covered).rev();
+        for track in newest_first.take_while(|track| !track.is_committed) {
+            track.acknowledge(hop, self.others_needed);
         }
-        for batch in leadership.batches.iter_mut().rev() {
-            if batch.last <= through {
-                if batch.delays.is_some() {
-                    break;
-                }
-                batch.delays = Some(delays);
-            }
+        let newest_first = leadership.batches.range_mut(..covered).rev();
+        for track in newest_first.take_while(|track| track.batch.delays.is_none()) {
+            track.batch.delays = Some(hop.back().count() as u64);
         }
     }
 
@@ -221,7 +209,7 @@ impl Leaderships {
             self.leading.remove(&leader).and_then(|term| self.leaderships.get_mut(&term));
         if let Some(leadership) = leadership {
             leadership.until = Some(at);
-            self.batches.extend(leadership.batches.drain(..).map(BatchTrack::close));
+            self.batches.extend(leadership.batches.drain(..).map(|track| track.batch));
         }
     }
 
@@ -241,7 +229,7 @@ impl Leaderships {
             leadership.entries.clear();
             leadership.base = index;
         }
-        self.arrivals.push(PutArrival { at, wait: None, committed: false });
+        self.arrivals.push(PutArrival { at, sent_at: None, committed_at: None });
         leadership.entries.push_back(EntryTrack {
             arrival: self.arrivals.len() - 1,
             appended_at: at,
@@ -257,28 +245,23 @@ impl Leaderships {
     }
 
     fn on_batch(&mut self, at: Micros, leader: Member, first: Index, last: Index) {
-        let Some(leadership) =
-            self.leading.get(&leader).and_then(|term| self.leaderships.get_mut(term))
+        let Some(leadership) = self.led_by(leader).and_then(|it| self.leaderships.get_mut(&it))
         else {
             return;
         };
         for entry in leadership.tracked(first, last) {
             entry.batched_at = Some(at);
-            let wait = at.since(entry.appended_at);
-            if let Some(arrival) = self.arrivals.get_mut(entry.arrival) {
-                arrival.wait = Some(wait);
-            }
+            self.arrivals[entry.arrival].sent_at = Some(at);
         }
         leadership.batched_through = last;
         leadership.batches.push_back(BatchTrack::new(last, at));
         if leadership.batches.len() > REMEMBERED {
-            self.batches.extend(leadership.batches.pop_front().map(BatchTrack::close));
+            self.batches.extend(leadership.batches.pop_front().map(|track| track.batch));
         }
     }
 
     fn on_committed(&mut self, at: Micros, leader: Member, through: Index) {
-        let Some(leadership) =
-            self.leading.get(&leader).and_then(|term| self.leaderships.get_mut(term))
+        let Some(leadership) = self.led_by(leader).and_then(|it| self.leaderships.get_mut(&it))
         else {
             return;
         };
@@ -287,17 +270,14 @@ impl Leaderships {
         for entry in leadership.tracked(leadership.committed_through + 1, through) {
             entry.committed_at = Some(at);
             entry.committing.clone_from(&committing);
-            if let Some(arrival) = self.arrivals.get_mut(entry.arrival) {
-                arrival.committed = true;
-            }
+            self.arrivals[entry.arrival].committed_at = Some(at);
         }
         leadership.committed_through = through;
-        for batch in leadership.batches.iter_mut().rev().skip_while(|batch| batch.last > through) {
-            if batch.committed_at.is_some() {
-                break;
-            }
-            batch.committed_at = Some(at);
-            batch.proof = batch.prove(self.others_needed);
+        let covered = leadership.batches.partition_point(|track| track.last <= through);
+        let newest_first = leadership.batches.range_mut(..covered).rev();
+        for track in newest_first.take_while(|track| !track.is_committed) {
+            track.is_committed = true;
+            track.batch.proof = track.prove(self.others_needed);
         }
     }
 
@@ -309,10 +289,8 @@ impl Leaderships {
         }
         if let Some(leadership) = self.leaderships.get_mut(&term) {
             let place = leadership.batches.partition_point(|batch| batch.last < through);
-            if let Some(batch) = leadership.batches.get_mut(place)
-                && batch.last == through
-            {
-                batch.messages += receivers;
+            if let Some(track) = leadership.batches.get_mut(place).filter(|it| it.last == through) {
+                track.batch.messages += receivers;
             }
         }
     }
@@ -320,7 +298,7 @@ impl Leaderships {
     /// The run is over at `end`.
     pub fn finish(mut self, end: Micros) -> PastLeaderships {
         for leadership in self.leaderships.values_mut() {
-            self.batches.extend(leadership.batches.drain(..).map(BatchTrack::close));
+            self.batches.extend(leadership.batches.drain(..).map(|track| track.batch));
         }
         self.batches.sort_by_key(|batch| batch.sent_at);
         PastLeaderships { spans: self.spans(end), arrivals: self.arrivals, batches: self.batches }
@@ -372,6 +350,18 @@ pub struct PastLeaderships {
     pub batches: Vec<Batch>,
 }
 
+impl PastLeaderships {
+    /// How long each put could wait for its batch with this `linger`. A put that found the pipeline
+    /// full has waited longer, and could share a batch with the others that waited.
+    pub fn waits(&self, linger: Micros) -> Vec<Wait> {
+        let wait = |put: &PutArrival| {
+            let until = put.sent_at.unwrap_or(put.at).max(put.at + linger);
+            Wait { from: put.at, until }
+        };
+        self.arrivals.iter().map(wait).collect()
+    }
+}
+
 impl Leadership {
     fn new(leader: Member, since: Micros, opened: Index) -> Leadership {
         Leadership {
@@ -400,16 +390,9 @@ impl Leadership {
 
 impl BatchTrack {
     fn new(last: Index, sent_at: Micros) -> BatchTrack {
-        BatchTrack {
-            last,
-            sent_at,
-            messages: 0,
-            delays: None,
-            ways: Vec::new(),
-            acknowledged_by: MemberSet::EMPTY,
-            committed_at: None,
-            proof: None,
-        }
+        let batch = Batch { sent_at, messages: 0, delays: None, proof: None };
+        let (ways, acknowledged_by) = (Vec::new(), MemberSet::EMPTY);
+        BatchTrack { last, batch, ways, acknowledged_by, is_committed: false }
     }
 
     /// Notes an acknowledgement that covers the batch. All members on its way hold the batch.
@@ -445,15 +428,6 @@ impl BatchTrack {
     /// Whether a message of its leadership is counted as sent for the batch.
     fn is_sent_for(&self, sending: &Sending) -> bool {
         is_for_batches(sending.why) && sending.through() == self.last
-    }
-
-    fn close(self) -> Batch {
-        Batch {
-            sent_at: self.sent_at,
-            messages: self.messages,
-            delays: self.delays,
-            proof: self.proof,
-        }
     }
 }
 

@@ -16,7 +16,7 @@ use super::excerpt::Excerpt;
 use super::message::{Hop, Sending};
 use super::phases::Phase;
 
-pub use seconds::Seconds;
+pub use seconds::{ByCause, Seconds};
 
 /// An event that concerns a received message.
 #[derive(Clone, Debug)]

@@ -16,7 +16,7 @@
 //! - `idle`: what the cluster sends while nothing is asked; `disks`: what it stores;
 //! - `evidence`: what the findings need besides; `heartbeat_model`: heartbeats with other knobs;
 //! - `run_data`: the results of all these folds;
-//! - `premise`: who is to notice a dead leader, which the floors in [`laconic_model`] assume;
+//! - `minimum`: what the bounds in [`laconic_model`] give for this run;
 //! - `knobs`: what the knobs allow each other; `timers`: how dependent timers follow a change;
 //! - `foreign`: what differs in a report if the replicas are another program; [`external`]: what
 //!   differs if another simulator has started them;
@@ -61,12 +61,12 @@ mod ledger;
 mod markdown;
 mod markup;
 mod message;
+mod minimum;
 mod observation;
 pub mod outages;
 pub mod overview;
 mod page;
 mod phases;
-mod premise;
 pub mod report;
 mod run_data;
 mod space_time;

@@ -1,7 +1,8 @@
-//! The cause of each election, and the time without service.
+//! The elections and faults of a run, the cause of each election, and the time without service.
 
 use laconic_model::faults::AppliedFault;
-use laconic_records::{AnswerKind, ClientRequest};
+use laconic_raft::{Deposed, Event, MemberSet};
+use laconic_records::{AnswerKind, ClientRequest, Fact, Record};
 use laconic_util::blocks::{Block, heading};
 use laconic_util::words::{counted, moment, time};
 
@@ -18,6 +19,38 @@ const MIN_OUTAGE_MEDIANS: u64 = 4;
 pub fn event_of(fault: &AppliedFault) -> EventRow {
     let kind = if fault.is_pause() { PAUSED } else { FAULT };
     EventRow { at_us: fault.at_us, kind, member: fault.replica, text: fault.words() }
+}
+
+/// The election or fault that `record` shows, if it shows one.
+pub(super) fn event_in(record: &Record) -> Option<EventRow> {
+    let source = record.source;
+    let (kind, member, text) = match record.fact {
+        Fact::State(Event::BecameLeader { term, .. }) => {
+            ("leader", Some(source), format!("{source} leads term {term}"))
+        }
+        Fact::State(Event::SteppedDown { term, reason: Deposed::Silent }) => {
+            ("silent", Some(source), format!("{source} fell silent; it led term {term}"))
+        }
+        Fact::State(Event::SteppedDown { term, reason }) => {
+            let text = format!("{source} stepped down in term {term} ({})", reason.name());
+            ("stepped_down", Some(source), text)
+        }
+        Fact::Retuned { .. } => ("retuned", None, "the replicas were retuned".to_owned()),
+        Fact::Began { life: 2.., .. } => ("began", Some(source), format!("{source} restarted")),
+        Fact::Killed { member, by_itself: false } => {
+            ("killed", Some(member), format!("{member} was killed"))
+        }
+        Fact::Killed { member, .. } => ("ended", Some(member), format!("{member} exited")),
+        Fact::Partitioned { majority: MemberSet::EMPTY } => {
+            ("healed", None, "the partition ended".to_owned())
+        }
+        Fact::Partitioned { majority } => {
+            let side: Vec<String> = majority.iter().map(|member| member.to_string()).collect();
+            ("partitioned", None, format!("{} cut off from the others", side.join(" ")))
+        }
+        _ => return None,
+    };
+    Some(EventRow { at_us: record.at.0, kind, member: member.map(|member| member.0), text })
 }
 
 /// Each election but the first, with the latest fault that hit the old leader or the network.
@@ -91,6 +124,10 @@ pub(super) fn note_pauses(report: &mut BudgetReport, requests: &[ClientRequest])
             unit: "µs",
             text: time(value),
         });
+        if finding.changes.is_empty() {
+            let advice = "Shorten the pauses, or make the election timeout longer than they are.";
+            finding.advice = Some(advice.to_owned());
+        }
         if finding.verdict == FindingVerdict::Found {
             finding.summary += &format!(" {summary}");
         } else {

@@ -41,15 +41,14 @@ pub struct Phases {
     committed: Vec<Index>,
     partitioned: bool,
     /// Whether the first leader has committed the entry that opens its term.
-    elected: bool,
     opened: bool,
     /// The index that every living replica must have committed for the recovery to end.
     target: Option<Index>,
     now: Phase,
-    since: Micros,
+    /// The time up to which `durations` and `leaderless` count.
+    counted_until: Micros,
     durations: [Micros; 5],
     leaderless: Micros,
-    leaderless_since: Option<Micros>,
 }
 
 impl Phases {
@@ -60,14 +59,12 @@ impl Phases {
             leaders: MemberSet::EMPTY,
             committed: vec![0; replicas],
             partitioned: false,
-            elected: false,
             opened: false,
             target: None,
             now: Phase::Start,
-            since: Micros(0),
+            counted_until: Micros(0),
             durations: [Micros(0); 5],
             leaderless: Micros(0),
-            leaderless_since: Some(Micros(0)),
         }
     }
 
@@ -83,6 +80,7 @@ impl Phases {
 
     /// Processes a record, which may change the phase.
     pub fn record(&mut self, record: &Record) {
+        self.pass_until(record.at);
         match record.fact {
             Fact::State(event) if record.source != SIMULATOR => {
                 if !self.on_state(record.source, event) {
@@ -104,23 +102,28 @@ impl Phases {
             }
             _ => return,
         }
-        self.turn(record.at);
+        self.turn();
     }
 
     /// Ends the run at `end`: how long each phase lasted, in the order of `Phase::ALL`, and the
     /// time without a leader, the start included.
     pub fn finish(mut self, end: Micros) -> ([Micros; 5], Micros) {
-        self.durations[self.now as usize] += end.since(self.since);
-        if let Some(since) = self.leaderless_since {
-            self.leaderless += end.since(since);
-        }
+        self.pass_until(end);
         (Phase::ALL.map(|phase| self.durations[phase as usize]), self.leaderless)
+    }
+
+    fn pass_until(&mut self, at: Micros) {
+        let passed = at.since(self.counted_until);
+        self.counted_until += passed;
+        self.durations[self.now as usize] += passed;
+        if self.leaders.is_empty() {
+            self.leaderless += passed;
+        }
     }
 
     fn on_state(&mut self, source: Member, event: Event) -> bool {
         match event {
             Event::BecameLeader { opened, .. } => {
-                self.elected = true;
                 self.leaders.insert(source);
                 self.target = Some(opened);
             }
@@ -140,24 +143,15 @@ impl Phases {
         self.target = self.target.max(most);
     }
 
-    fn turn(&mut self, at: Micros) {
+    fn turn(&mut self) {
         let behind =
             |target: Index| self.living.iter().any(|member| self.committed[member.rank()] < target);
         if !self.target.is_some_and(behind) {
             self.target = None;
         }
-        let leaderless = self.leaders.is_empty();
-        match (leaderless, self.leaderless_since) {
-            (true, None) => self.leaderless_since = Some(at),
-            (false, Some(since)) => {
-                self.leaderless += at.since(since);
-                self.leaderless_since = None;
-            }
-            _ => {}
-        }
-        let now = if !self.opened {
+        self.now = if !self.opened {
             Phase::Start
-        } else if leaderless {
+        } else if self.leaders.is_empty() {
             Phase::Election
         } else if self.partitioned {
             Phase::Partitioned
@@ -166,9 +160,5 @@ impl Phases {
         } else {
             Phase::Steady
         };
-        if now != self.now {
-            self.durations[self.now as usize] += at.since(self.since);
-            (self.now, self.since) = (now, at);
-        }
     }
 }

@@ -172,8 +172,8 @@ pub struct CauseShare {
 /// What the same arrivals would have cost with another plan or protocol.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Reference {
-    /// `floor_watchers`, `floor_wait`, `floor_delay`, `floor_loss`, `floor_simulator`,
-    /// `thrifty_star` or `textbook`.
+    /// `floor_wait`, `floor_delay`, `floor_loss`, `floor_simulator`, `thrifty_star` or
+    /// `textbook`.
     pub name: &'static str,
     /// The reference's name for people.
     pub title: String,
@@ -474,7 +474,7 @@ pub fn spent(figures: &[Figure], latency: &[LatencyRow], leaderless_us: u64) -> 
 }
 
 impl BudgetReport {
-    /// The proven minimum of messages, at the run's batch wait and timers.
+    /// The proven minimum of messages, at the run's latency and election timeout.
     pub fn minimum(&self) -> Option<f64> {
         self.references.iter().find(|it| it.name == "floor_wait").map(|it| it.messages)
     }

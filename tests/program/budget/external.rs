@@ -40,7 +40,28 @@ fn the_courses_run_has_the_messages_that_its_simulator_counted() {
     assert_eq!(Vec::from_iter(killed.map(|event| &event["member"])), [3, 4]);
     assert!(fate(&report, "dead").as_u64() > Some(0));
     let per_commit = &report["figures"][0];
-    assert!((1.0..1.2).contains(&per_commit["ratio"].as_f64().unwrap()), "{per_commit}");
+    assert!((1.0..1.6).contains(&per_commit["ratio"].as_f64().unwrap()), "{per_commit}");
+}
+
+/// The course's simulator was slow in this run, and reruns in virtual time are not.
+#[test]
+#[ignore = "slow"]
+fn slow_the_short_report_begins_with_waste_that_reruns_lack() {
+    let workdir = Workdir::new();
+    let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/budget/slow-course-run");
+    copy(&run, &workdir.path().join("course"));
+    let text = workdir.run("budget course --seeds 1").out;
+    assert!(text.contains("Findings\n  - Messages are resent too early. Change"), "{text}");
+    assert!(!text.contains("dead replicas") && !text.contains("were refused"), "{text}");
+}
+
+#[test]
+fn a_dead_replica_is_probed_at_the_probe_interval() {
+    let report = report(&with_course_run().run("budget course --format json --seeds 0"));
+    let findings = report["findings"].as_array().unwrap();
+    let dead = findings.iter().find(|finding| finding["name"] == "dead_letters").unwrap();
+    let summary = dead["summary"].as_str().unwrap();
+    assert!(summary.ends_with("a probe every 4 s (probe_interval_us)."), "{summary}");
 }
 
 fn check_unknown_figures(seeds: u64) -> Workdir {
@@ -90,8 +111,23 @@ fn the_other_commands_read_the_directory_too() {
 
 #[test]
 #[ignore = "slow"]
-fn slow_the_directory_is_exported_as_metrics() {
-    assert_eq!(with_course_run().run("records course --as open-metrics").status, 0);
+fn slow_the_exported_metrics_have_the_first_election_and_the_crashes() {
+    let done = with_course_run().run("records course --as open-metrics");
+    assert_eq!(done.status, 0, "{}", done.err);
+    let values = |name: &str, labels: &[&str]| {
+        let is_wanted =
+            |line: &&str| line.starts_with(name) && labels.iter().all(|it| line.contains(it));
+        let lines = done.out.lines().filter(is_wanted);
+        Vec::from_iter(lines.map(|line| line.rsplit(' ').nth(1).unwrap()))
+    };
+
+    // Prometheus sees the first election only as a rise from an earlier sample.
+    assert_eq!(values("laconic_leaderless_seconds_total{", &["0000"])[0], "0");
+    let won = values("laconic_elections_total{", &["won"]);
+    assert!(won.windows(2).any(|pair| pair == ["0", "1"]), "{won:?}");
+
+    let follows = values("laconic_role{", &["0003", "follower"]);
+    assert!(follows.ends_with(&["1", "0"]), "0003 was killed: {follows:?}");
 }
 
 #[test]

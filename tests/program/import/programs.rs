@@ -80,6 +80,43 @@ fn datagrams_that_were_cut_are_told_and_the_history_stays() {
     assert!(told.contains(&format!("of {counted} messages were kept")), "{told}");
 }
 
+/// `early` in partition-4: each of the two partitions cuts the leader off, which goes on
+/// acknowledging puts.
+#[test]
+fn lost_puts_are_counted_as_answered_and_named_as_lost() {
+    let directory = tempfile::tempdir().unwrap();
+    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
+    let datagrams = unpacked("kept/early-partition-4.jsonl.gz");
+    keep_run(&run, &datagrams, json!({ "ends": [] }));
+    assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
+
+    let (said, _, _) = laconic(&[&"budget", &out, &"--format", &"json"]);
+    let report = &serde_json::from_str::<Value>(&said).unwrap()[0];
+    let counts = ["puts", "reads", "elections"].map(|key| &report["run"][key]);
+    assert_eq!(counts, [251, 49, 4]);
+    // The program's shortest election timeout is half a second.
+    let means = report["figures"][0]["floor_means"].as_str().unwrap();
+    assert!(means.contains("noticed within 5"), "{means}");
+
+    // So many MIDs are missing from the log that a follower builds from these appends.
+    let lost = "66 acknowledged puts are missing";
+    assert!(report["findings"][0]["summary"].as_str().unwrap().starts_with(lost), "{said}");
+    let (said, _, status) = laconic(&[&"postmortem", &out]);
+    assert!(status == Some(0) && said.contains(lost), "{said}");
+}
+
+#[test]
+fn without_a_timeout_in_the_run_the_idle_minimum_is_unknown() {
+    let directory = tempfile::tempdir().unwrap();
+    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
+    keep_run(&run, &unpacked("kept/healthy-simple-2.jsonl.gz"), json!({}));
+    assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
+
+    let (said, _, _) = laconic(&[&"budget", &out, &"--format", &"json"]);
+    let idle = &serde_json::from_str::<Value>(&said).unwrap()[0]["figures"][2];
+    assert!(idle["value"].is_f64() && idle["floor"].is_null(), "{idle}");
+}
+
 #[test]
 fn verify_refuses_the_run_of_another_program() {
     let directory = tempfile::tempdir().unwrap();

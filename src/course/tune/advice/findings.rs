@@ -7,7 +7,6 @@ use laconic_budget::report::{
 };
 use laconic_budget::{apply, subject};
 use laconic_raft::Tuning;
-use laconic_raft::tuning::Control;
 use laconic_util::words::{bytes, measured, time};
 
 use super::candidates::{changed, changes, scale_timers};
@@ -15,6 +14,8 @@ use crate::judge::{Harm, Judge, Sample};
 
 /// A finding must save this share of the messages.
 const MIN_SAVING: f64 = 0.01;
+/// Beyond this share, an estimate is not just a little too high if reruns show no saving.
+const LARGE_SAVING: f64 = 0.05;
 /// An election timeout should last this many round trips.
 const MIN_ROUND_TRIPS: u64 = 3;
 /// These findings report what has happened, which stays true if no setting helps.
@@ -32,17 +33,6 @@ pub fn propose_findings(report: &mut BudgetReport, base: &Tuning) {
         let summary = format!("An append carries at most {}.", bytes(base.batch_most_bytes));
         let finding = found("small_appends", "The limit on bytes splits batches", summary);
         report.findings.push(Finding { changes: changes(base, &larger), ..finding });
-    }
-
-    let probes_often = base.probe_interval() < ample.probe_interval();
-    let mut found = report.findings.iter_mut().filter(|it| it.verdict == FindingVerdict::Found);
-    if probes_often
-        && base.control == Control::Static
-        && let Some(finding) = found.find(|finding| finding.name == "dead_letters")
-    {
-        let rarer = Tuning { probe_interval_us: ample.probe_interval_us, ..base.clone() };
-        finding.changes = changes(base, &rarer);
-        finding.expected_saving = 0.0;
     }
 }
 
@@ -62,18 +52,7 @@ fn short_timeout(base: &Tuning, round_trip_us: u64) -> Option<Finding> {
 }
 
 fn found(name: &'static str, title: &'static str, summary: String) -> Finding {
-    Finding {
-        name,
-        title,
-        verdict: FindingVerdict::Found,
-        summary,
-        numbers: Vec::new(),
-        changes: Vec::new(),
-        advice: None,
-        expected_saving: 0.0,
-        too_quiet: false,
-        measured: None,
-    }
+    Finding { name, title, ..Finding::noted(summary) }
 }
 
 /// `base` with the changes of `finding`, if it has any.
@@ -93,6 +72,11 @@ pub fn measure_findings(report: &mut BudgetReport, judge: &Judge) {
             withdraw(finding, &harm.to_string());
             finding.too_quiet = harm == Harm::TooQuiet;
         } else if saving < MIN_SAVING && !repairs {
+            // A real machine has delays that reruns lack, and the waste that they caused was real.
+            let is_large = finding.expected_saving > LARGE_SAVING * report.run.messages as f64;
+            if is_large && report.run.engine != "virtual" {
+                continue;
+            }
             withdraw(finding, "less than 1 % of the messages are saved");
         } else {
             let messages = saving.max(0.0) * report.run.messages as f64;

@@ -17,7 +17,7 @@ const SIGNIFICANT_SHARE: f64 = 0.01;
 const FEWEST: f64 = 5.0;
 
 /// A check needs at least this many messages.
-const MIN_MESSAGES: u64 = 50;
+pub const MIN_MESSAGES: u64 = 50;
 
 /// Looks for one kind of waste.
 pub(super) struct Check {
@@ -30,24 +30,16 @@ pub(super) struct Check {
     pub title: &'static str,
     /// What its change costs, as a sentence; empty if it never suggests a change.
     pub price: &'static str,
-    pub find: fn(&RunData) -> Found,
+    pub find: fn(&RunData) -> Finding,
 }
 
-/// The result of a check.
-pub(super) struct Found {
-    pub verdict: FindingVerdict,
-    pub summary: String,
-    pub numbers: Vec<Number>,
-    pub changes: Vec<Change>,
-    pub advice: Option<String>,
-    pub expected_saving: f64,
-    pub too_quiet: bool,
-}
-
-impl Found {
+/// The results of a check. They have no name and no title yet.
+impl Finding {
     /// There is nothing to save.
-    pub fn nothing(summary: impl Into<String>) -> Found {
-        Found {
+    pub(crate) fn nothing(summary: impl Into<String>) -> Finding {
+        Finding {
+            name: "",
+            title: "",
             verdict: FindingVerdict::Nothing,
             summary: summary.into(),
             numbers: Vec::new(),
@@ -55,38 +47,39 @@ impl Found {
             advice: None,
             expected_saving: 0.0,
             too_quiet: false,
+            measured: None,
         }
     }
 
     /// The run is too short or too quiet to tell.
-    pub fn too_little(summary: impl Into<String>) -> Found {
-        Found { verdict: FindingVerdict::TooLittle, ..Found::nothing(summary) }
+    pub(super) fn too_little(summary: impl Into<String>) -> Finding {
+        Finding { verdict: FindingVerdict::TooLittle, ..Finding::nothing(summary) }
     }
 
     /// Something happened that no knob would have prevented.
-    pub fn noted(summary: impl Into<String>) -> Found {
-        Found { verdict: FindingVerdict::Found, ..Found::nothing(summary) }
+    pub fn noted(summary: impl Into<String>) -> Finding {
+        Finding { verdict: FindingVerdict::Found, ..Finding::nothing(summary) }
     }
 
     /// Something happened that costs time or syncs, not messages, and this is what to do.
-    pub fn advised(summary: impl Into<String>, advice: impl Into<String>) -> Found {
-        Found { advice: Some(advice.into()), ..Found::noted(summary) }
+    pub(super) fn advised(summary: impl Into<String>, advice: impl Into<String>) -> Finding {
+        Finding { advice: Some(advice.into()), ..Finding::noted(summary) }
     }
 
     /// `changes` would save `saving` messages. The first change is the main one, and the others are
     /// required by it. A small saving or an impossible change is reported as nothing.
-    pub fn saving(
+    pub(super) fn saving(
         run: &RunData,
         saving: f64,
         changes: impl IntoIterator<Item = Change>,
         summary: String,
-    ) -> Found {
+    ) -> Finding {
         let changes: Vec<Change> = changes.into_iter().collect();
         if changes.is_empty() || !is_significant(run, saving) {
-            return Found::nothing(summary);
+            return Finding::nothing(summary);
         }
         if let Some(obstacle) = obstacle(&run.info.tuning, &changes) {
-            return Found::nothing(format!("{summary} {obstacle}"));
+            return Finding::nothing(format!("{summary} {obstacle}"));
         }
         let floor = run.info.simulator_floor();
         let all = all_messages(run) as f64;
@@ -97,13 +90,12 @@ impl Found {
                 "Do not change that here: the run would send fewer messages than the simulator \
                  demands, {floor}, and fail."
             );
-            return Found { too_quiet: true, ..Found::nothing(format!("{summary} {why}")) };
+            return Finding { too_quiet: true, ..Finding::nothing(format!("{summary} {why}")) };
         }
-        let expected_saving = saving;
-        Found { changes, expected_saving, ..Found::noted(summary) }
+        Finding { changes, expected_saving: saving, ..Finding::noted(summary) }
     }
 
-    pub fn number(mut self, name: &'static str, value: f64, unit: &'static str) -> Found {
+    pub(super) fn number(mut self, name: &'static str, value: f64, unit: &'static str) -> Finding {
         self.numbers.push(Number { name, value, unit, text: measured(value, unit) });
         self
     }
@@ -120,25 +112,12 @@ pub(super) fn all_messages(run: &RunData) -> u64 {
 /// The finding of a check.
 pub(super) fn make(run: &RunData, check: &Check) -> Finding {
     let found = if all_messages(run) < MIN_MESSAGES {
-        Found::too_little(format!("The run has fewer than {MIN_MESSAGES} messages."))
+        Finding::too_little(format!("The run has fewer than {MIN_MESSAGES} messages."))
     } else {
         (check.find)(run)
     };
-    let Found { verdict, summary, numbers, changes, advice, expected_saving, too_quiet } = found;
-    let name = check.name;
-    let title = if verdict == FindingVerdict::Found { check.title } else { check.subject };
-    Finding {
-        name,
-        title,
-        verdict,
-        summary,
-        numbers,
-        changes,
-        advice,
-        expected_saving,
-        too_quiet,
-        measured: None,
-    }
+    let title = if found.verdict == FindingVerdict::Found { check.title } else { check.subject };
+    Finding { name: check.name, title, ..found }
 }
 
 /// Why `changes` cannot be made, as a sentence; `None` if they can.

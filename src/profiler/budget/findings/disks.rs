@@ -4,10 +4,10 @@ use laconic_raft::Micros;
 use laconic_raft::tuning::FanOut;
 use laconic_util::words::{count, counted, time};
 
-use super::super::report::LingerPoint;
-use super::super::run_data::RunData;
-use super::batching::longer_lingers;
-use super::check::{Found, controlled};
+use super::batching::better_linger;
+use super::check::controlled;
+use crate::report::{Finding, LingerPoint};
+use crate::run_data::RunData;
 
 /// With fewer syncs than this nothing is said of a replica's disk.
 const MIN_SYNCS: usize = 20;
@@ -21,13 +21,13 @@ const SIGNIFICANT_SHARE: f64 = 0.2;
 const WORTH_A_WAIT: f64 = 1.0 / 3.0;
 
 /// Finds a replica whose syncs take much longer than those of the others.
-pub fn slow_disk(run: &RunData) -> Found {
+pub fn slow_disk(run: &RunData) -> Finding {
     let mut typical = run.disks.typical();
     typical.retain(|(_, syncs, _)| *syncs >= MIN_SYNCS);
     typical.sort_by_key(|(_, _, took)| *took);
     let Some((slowest, _, took)) = typical.pop().filter(|_| typical.len() > 1) else {
         let least = format!("Fewer than three replicas have synced {MIN_SYNCS} times.");
-        return Found::too_little(least);
+        return Finding::too_little(least);
     };
     let others = typical[typical.len() / 2].2;
     let summary = format!(
@@ -36,24 +36,21 @@ pub fn slow_disk(run: &RunData) -> Found {
         time(others.0 as f64)
     );
     if took < Micros(SLOW * others.0).max(SLOW_FROM) {
-        return Found::nothing(summary);
+        return Finding::nothing(summary);
     }
-    Found::advised(
+    Finding::advised(
         summary,
         "Give it a disk as fast as the others, or one that nothing else writes to.",
     )
 }
 
 /// Finds followers that synced batch after batch, where a linger would have made fewer batches.
-pub fn shared_syncs(run: &RunData) -> Found {
+pub fn shared_syncs(run: &RunData) -> Finding {
     let batches = run.led.batches.len() as u64;
     let spared = |point: &LingerPoint| batches.saturating_sub(point.batches) as f64;
-    let most = longer_lingers(run).map(spared).fold(0.0, f64::max);
-    // Takes the shortest linger that spares nearly as much as the longest.
-    let point = longer_lingers(run).find(|point| spared(point) >= 0.8 * most);
-    let worth = most >= WORTH_A_WAIT * batches as f64 && batches >= MIN_SYNCS as u64;
-    let Some(point) = point.filter(|_| worth) else {
-        return Found::nothing("A longer linger would save few syncs.");
+    let point = better_linger(run).filter(|point| spared(point) >= WORTH_A_WAIT * batches as f64);
+    let Some(point) = point.filter(|_| batches >= MIN_SYNCS as u64) else {
+        return Finding::nothing("A longer linger would save few syncs.");
     };
     let summary = format!(
         "Followers synced entries {} times, for {}. Waiting {} would reduce the batches to {}, \
@@ -65,15 +62,15 @@ pub fn shared_syncs(run: &RunData) -> Found {
         time(point.added_wait_us)
     );
     let advice = format!("With linger_us = {} followers sync less often.", point.linger_us);
-    Found::advised(summary, controlled(&run.info.tuning, "linger_us").unwrap_or(advice))
+    Finding::advised(summary, controlled(&run.info.tuning, "linger_us").unwrap_or(advice))
 }
 
 /// Finds puts that wait for syncs for much of their time.
-pub fn waits_for_disks(run: &RunData) -> Found {
+pub fn waits_for_disks(run: &RunData) -> Finding {
     let puts = run.latency.iter().find(|row| row.kind == "put");
     let synced = puts.and_then(|row| row.stages.iter().find(|stage| stage.stage == "synced"));
     let (Some(puts), Some(synced)) = (puts, synced) else {
-        return Found::too_little("No put was answered.");
+        return Finding::too_little("No put was answered.");
     };
     let (took_us, synced_us) = (puts.total.p50_us as f64, synced.time.p50_us as f64);
     let summary = format!(
@@ -82,7 +79,7 @@ pub fn waits_for_disks(run: &RunData) -> Found {
         time(synced_us)
     );
     if synced_us < SIGNIFICANT_SHARE * took_us {
-        return Found::nothing(summary);
+        return Finding::nothing(summary);
     }
     let (tuning, more) = (&run.info.tuning, run.info.others_needed() - 1);
     let advice = match tuning.fan_out {
@@ -95,5 +92,5 @@ pub fn waits_for_disks(run: &RunData) -> Found {
         }),
         _ => "Only faster disks would help.".to_owned(),
     };
-    Found::advised(summary, advice)
+    Finding::advised(summary, advice)
 }

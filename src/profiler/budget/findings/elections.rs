@@ -3,8 +3,9 @@
 use laconic_raft::Cause;
 use laconic_util::words::{counted, time};
 
-use super::super::run_data::RunData;
-use super::check::{Found, turn};
+use super::check::turn;
+use crate::report::Finding;
+use crate::run_data::RunData;
 
 /// Messages of one election: everyone is asked and answers, twice with pre-votes.
 fn messages_an_election(run: &RunData) -> u64 {
@@ -17,7 +18,7 @@ fn campaign_messages(run: &RunData) -> u64 {
 }
 
 /// Finds elections that failed because several candidates ran at once.
-pub fn split_votes(run: &RunData) -> Found {
+pub fn split_votes(run: &RunData) -> Finding {
     let (tuning, evidence) = (&run.info.tuning, &run.evidence);
     let stood = if tuning.pre_vote { evidence.pre_candidacies } else { evidence.candidacies };
     let in_vain = stood.saturating_sub(evidence.elections);
@@ -35,18 +36,18 @@ pub fn split_votes(run: &RunData) -> Found {
     let to = tuning.election_timeout_min_us * 3 / 2;
     let narrow = in_vain > 0 && spread_us < enough_us;
     let changes = turn(tuning, "election_timeout_max_us", to).filter(|_| narrow);
-    Found::saving(run, saving, changes, summary)
+    Finding::saving(run, saving, changes, summary)
         .number("campaigns in vain", in_vain as f64, "campaigns")
         .number("messages for elections", spent as f64, "messages")
 }
 
 /// Finds leaders that were deposed although there was no other leader.
-pub fn disrupted_leaders(run: &RunData) -> Found {
+pub fn disrupted_leaders(run: &RunData) -> Finding {
     let (tuning, disrupted) = (&run.info.tuning, run.evidence.disrupted);
     let leaders = counted(disrupted, "leader was", "leaders were");
     let summary = format!("{leaders} deposed by a higher term that had no leader.");
     if disrupted == 0 {
-        return Found::nothing(summary);
+        return Finding::nothing(summary);
     }
     let saving = campaign_messages(run).saturating_sub(messages_an_election(run)) as f64;
     let promise_us = tuning.promise_us.max(tuning.heartbeat_interval_us);
@@ -61,7 +62,7 @@ pub fn disrupted_leaders(run: &RunData) -> Found {
         ];
         changes.into_iter().flatten().collect()
     };
-    let found = Found::saving(run, saving, changes, summary);
-    let found = if found.changes.is_empty() { Found::noted(found.summary) } else { found };
+    let found = Finding::saving(run, saving, changes, summary);
+    let found = if found.changes.is_empty() { Finding::noted(found.summary) } else { found };
     found.number("disrupted", disrupted as f64, "leaders")
 }

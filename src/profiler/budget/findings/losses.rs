@@ -1,16 +1,16 @@
 //! Findings about resent, undeliverable and rejected messages.
 
-use laconic_raft::{Cause, Why};
+use laconic_raft::{Cause, Tuning, Why};
 use laconic_records::Fate;
 use laconic_util::words::{count, counted, number, time};
 
-use super::super::knobs::{heartbeat_with_resend_us, longest_heartbeat_us, longest_resend_us};
-use super::super::report::Change;
-use super::super::run_data::RunData;
-use super::check::{Found, is_significant, turn};
+use super::check::{is_significant, turn};
+use crate::knobs::{heartbeat_with_resend_us, longest_resend_us};
+use crate::report::{Change, Finding};
+use crate::run_data::RunData;
 
 /// Finds resends whose first copy had arrived: the timeout is below the round trip.
-pub fn early_resends(run: &RunData) -> Found {
+pub fn early_resends(run: &RunData) -> Finding {
     let (tuning, evidence) = (&run.info.tuning, &run.evidence);
     let long = evidence.long_round_trip_us;
     // One and a half times a round trip that nearly all stay below, in whole milliseconds.
@@ -30,31 +30,31 @@ pub fn early_resends(run: &RunData) -> Found {
         changes.extend(turn(tuning, "heartbeat_interval_us", heartbeat_us));
     }
     let saving = evidence.early_resend_messages as f64;
-    Found::saving(run, saving, changes, summary)
+    Finding::saving(run, saving, changes, summary)
         .number("too early", evidence.early_resends as f64, "resends")
         .number("with their answers", saving, "messages")
         .number("needed", evidence.needed_resends as f64, "resends")
 }
 
 /// Finds resends of lost messages, which cannot be avoided.
-pub fn needed_resends(run: &RunData) -> Found {
+pub fn needed_resends(run: &RunData) -> Finding {
     let needed = run.evidence.needed_resends;
     if !is_significant(run, needed as f64) {
         let resends = counted(needed, "resend", "resends");
-        return Found::nothing(format!("{resends} replaced lost messages."));
+        return Finding::nothing(format!("{resends} replaced lost messages."));
     }
     let resends = counted(needed, "resend", "resends");
     let mut summary = format!("{resends} followed a message or reply that did not arrive.");
     if run.loss > 0.0 {
         summary += &format!(" {} % of all messages were lost.", number(run.loss * 100.0, 1));
     }
-    Found::noted(summary + " No setting avoids these resends.")
+    Finding::noted(summary + " No setting avoids these resends.")
         .number("needed", needed as f64, "resends")
         .number("lost", run.loss * 100.0, "% of messages")
 }
 
 /// Finds messages to dead replicas and to those behind a partition.
-pub fn dead_letters(run: &RunData) -> Found {
+pub fn dead_letters(run: &RunData) -> Finding {
     let tuning = &run.info.tuning;
     let dead = run.ledger.count(|cell| cell.fate == Fate::Dead);
     let cut_off = run.ledger.count(|cell| cell.fate == Fate::CutOff);
@@ -63,30 +63,31 @@ pub fn dead_letters(run: &RunData) -> Found {
     if cut_off > 0 {
         summary += &format!(", and {} across a partition", count(cut_off));
     }
-    summary += ". After the leader notices the failure, it sends one per heartbeat interval.";
+    let interval_us = tuning.probe_interval().0;
+    summary += &format!(
+        ". After the leader notices the failure, it sends a probe every {} (probe_interval_us).",
+        time(interval_us as f64)
+    );
     if !is_significant(run, in_vain as f64) {
-        return Found::nothing(summary);
+        return Finding::nothing(summary);
     }
-    let is_in_vain = |fate| matches!(fate, Fate::Dead | Fate::CutOff);
-    let by_interval = run.ledger.count(|cell| {
-        let cause = cell.why.cause();
-        is_in_vain(cell.fate) && matches!(cause, Cause::Probe | Cause::Heartbeat)
+    let probes = run.ledger.count(|cell| {
+        matches!(cell.fate, Fate::Dead | Fate::CutOff) && cell.why.cause() == Cause::Probe
     });
-    let longest_us = longest_heartbeat_us(tuning);
-    let share = 1.0 - tuning.heartbeat_interval_us as f64 / longest_us as f64;
-    let saving = by_interval as f64 * share;
-    let changes = turn(tuning, "heartbeat_interval_us", longest_us);
-    let found = Found::saving(run, saving, changes, summary);
+    let ample_us = Tuning::course().probe_interval_us;
+    let saving = probes as f64 * (1.0 - interval_us as f64 / ample_us as f64);
+    let changes = turn(tuning, "probe_interval_us", ample_us);
+    let found = Finding::saving(run, saving, changes, summary);
     // These are reported even if no knob would prevent them.
-    let found = if found.changes.is_empty() { Found::noted(found.summary) } else { found };
+    let found = if found.changes.is_empty() { Finding::noted(found.summary) } else { found };
     found
         .number("to the dead", dead as f64, "messages")
         .number("cut off", cut_off as f64, "messages")
-        .number("at the heartbeat interval", by_interval as f64, "messages")
+        .number("probes", probes as f64, "messages")
 }
 
 /// Finds refused appends, and what was sent to find where logs agree.
-pub fn rejections(run: &RunData) -> Found {
+pub fn rejections(run: &RunData) -> Finding {
     let refused = run.ledger.count(|cell| {
         let of_election = matches!(cell.why.cause(), Cause::Campaign | Cause::Retry);
         matches!(cell.why, Why::Reject(_)) && !of_election
@@ -94,10 +95,10 @@ pub fn rejections(run: &RunData) -> Found {
     let probed = run.ledger.charged(Cause::Probe);
     let probes = counted(probed, "message was a probe", "messages were probes");
     if refused == 0 {
-        return Found::nothing(format!("No append was refused; {probes}."));
+        return Finding::nothing(format!("No append was refused; {probes}."));
     }
     let appends = counted(refused, "append was", "appends were");
-    Found::noted(format!(
+    Finding::noted(format!(
         "{appends} refused; {probes}. Conflict hints limit refusals to one or two per follower \
          and leader change."
     ))

@@ -6,9 +6,10 @@ use laconic_raft::tuning::{HeartbeatAnswers, Reads};
 use laconic_util::words::{count, counted, time};
 use serde_json::json;
 
-use super::super::knobs::longest_heartbeat_us;
-use super::super::run_data::RunData;
-use super::check::{Found, turn};
+use super::check::turn;
+use crate::knobs::longest_heartbeat_us;
+use crate::report::Finding;
+use crate::run_data::RunData;
 
 /// Messages of one heartbeat, its answers included.
 pub fn heartbeat_with_answers(run: &RunData) -> f64 {
@@ -27,7 +28,7 @@ pub fn added_heartbeats(run: &RunData, needed: u64) -> f64 {
 
 /// Finds heartbeats to receivers that had got entries within the interval. Any append is a
 /// heartbeat.
-pub fn needless_heartbeats(run: &RunData) -> Found {
+pub fn needless_heartbeats(run: &RunData) -> Finding {
     let (sent, needed) = (run.evidence.heartbeats, run.evidence.needed_heartbeats.as_run);
     // Without requests, no append could have replaced a heartbeat.
     let is_idle = run.puts + run.reads == 0;
@@ -40,7 +41,7 @@ pub fn needless_heartbeats(run: &RunData) -> Found {
         counted(sent, "heartbeat", "heartbeats")
     );
     let changes = turn(&run.info.tuning, "heartbeat_always", false);
-    Found::saving(run, saving, changes, summary)
+    Finding::saving(run, saving, changes, summary)
         .number("heartbeats", sent as f64, "messages")
         .number("needed", needed as f64, "messages")
 }
@@ -49,7 +50,7 @@ pub fn needless_heartbeats(run: &RunData) -> Found {
 const WORTH_A_CHANGE: f64 = 1.25;
 
 /// Finds heartbeats sent more often than failure detection within the election timeout needs.
-pub fn frequent_heartbeats(run: &RunData) -> Found {
+pub fn frequent_heartbeats(run: &RunData) -> Finding {
     let (tuning, evidence) = (&run.info.tuning, &run.evidence);
     let longest_us = longest_heartbeat_us(tuning);
     let longer = longest_us as f64 / tuning.heartbeat_interval_us as f64;
@@ -69,14 +70,14 @@ pub fn frequent_heartbeats(run: &RunData) -> Found {
     );
     let changes = turn(tuning, "heartbeat_interval_us", longest_us);
     let changes = changes.filter(|_| longer >= WORTH_A_CHANGE);
-    Found::saving(run, saving, changes, summary)
+    Finding::saving(run, saving, changes, summary)
         .number("heartbeats", sent, "messages")
         .number("answers to them", evidence.heartbeat_answers as f64, "messages")
         .number("heartbeats spared", spared, "messages")
 }
 
 /// Finds answers to heartbeats after a quorum had answered: neither commit nor lease moved.
-pub fn surplus_answers(run: &RunData) -> Found {
+pub fn surplus_answers(run: &RunData) -> Finding {
     let surplus = run.evidence.surplus_answers;
     let summary = format!(
         "{} to heartbeats came after a quorum had answered a heartbeat at most half an interval \
@@ -85,13 +86,13 @@ pub fn surplus_answers(run: &RunData) -> Found {
     );
     let quorum = json!(HeartbeatAnswers::Quorum);
     let changes = turn(&run.info.tuning, "heartbeat_answers", quorum);
-    Found::saving(run, surplus as f64, changes, summary)
+    Finding::saving(run, surplus as f64, changes, summary)
         .number("answers to heartbeats", run.evidence.heartbeat_answers as f64, "messages")
         .number("beyond the quorum", surplus as f64, "messages")
 }
 
 /// Finds rounds that ask a quorum whether this leader still leads, where a lease would be enough.
-pub fn confirm_rounds(run: &RunData) -> Found {
+pub fn confirm_rounds(run: &RunData) -> Finding {
     let tuning = &run.info.tuning;
     let rounds = run.ledger.charged(Cause::Confirm);
     let summary = format!(
@@ -102,7 +103,7 @@ pub fn confirm_rounds(run: &RunData) -> Found {
     );
     if tuning.reads == Reads::Lease {
         // With leases on, rounds come from a leader that has no lease yet, or lost it.
-        return Found::nothing(summary);
+        return Finding::nothing(summary);
     }
     let max_us = tuning.election_timeout_min_us - tuning.heartbeat_interval_us;
     let promise_us = match tuning.promise_us {
@@ -119,14 +120,14 @@ pub fn confirm_rounds(run: &RunData) -> Found {
     ];
     let added = added_heartbeats(run, run.evidence.needed_heartbeats.without_confirm);
     let saving = rounds as f64 - added;
-    Found::saving(run, saving, changes.into_iter().flatten(), summary)
+    Finding::saving(run, saving, changes.into_iter().flatten(), summary)
         .number("heartbeats instead", added, "messages")
         .number("reads", run.reads as f64, "reads")
         .number("messages for them", rounds as f64, "messages")
 }
 
 /// Finds messages that bring nothing but a new commit index.
-pub fn commit_messages(run: &RunData) -> Found {
+pub fn commit_messages(run: &RunData) -> Finding {
     let commits = run.ledger.charged(Cause::Commit);
     let summary = format!(
         "{} only announced a new commit index or acknowledged one. The next append or heartbeat \
@@ -135,7 +136,7 @@ pub fn commit_messages(run: &RunData) -> Found {
     );
     let changes = turn(&run.info.tuning, "eager_commit", false);
     let added = added_heartbeats(run, run.evidence.needed_heartbeats.without_commit);
-    Found::saving(run, commits as f64 - added, changes, summary)
+    Finding::saving(run, commits as f64 - added, changes, summary)
         .number("heartbeats instead", added, "messages")
         .number("messages", commits as f64, "messages")
 }

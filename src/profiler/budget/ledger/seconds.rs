@@ -3,7 +3,7 @@
 use laconic_raft::{Cause, Micros};
 
 /// Messages by the cause that they are charged to, in the order of [`Cause::ALL`].
-type ByCause = [u64; Cause::ALL.len()];
+pub type ByCause = [u64; Cause::ALL.len()];
 
 /// Most rows: a second each, up to a day.
 const MAX_ROWS: u64 = 86_400;
