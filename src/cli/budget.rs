@@ -22,7 +22,7 @@ use runs::RunBudget;
 use show::{chart_of, show};
 
 pub use arguments::BudgetArguments;
-pub(super) use arguments::DifferenceForm;
+pub(super) use arguments::{DifferenceForm, Format};
 pub(super) use diff::Side;
 pub(super) use experiments::{Plan, Results};
 pub(super) use runs::analyse;

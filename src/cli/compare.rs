@@ -2,13 +2,13 @@
 
 mod engines;
 mod profiles;
+mod sweep;
 
 use clap::{Args, Subcommand};
 
 use super::failure::{ExitStatus, Failure};
 
 pub use engines::machine;
-pub(super) use profiles::load_scenarios;
 
 /// Compare profiles over many simulated runs, or virtual time with real processes
 #[derive(Args)]

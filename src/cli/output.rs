@@ -170,6 +170,18 @@ pub fn open(path: &Path) {
     }
 }
 
+/// A bar for about `expected` reruns, and what advances it. Their number depends on their results,
+/// so the bar grows if it has to.
+pub fn growing_bar(expected: u64) -> (ProgressBar, impl Fn() + Send + Sync + use<>) {
+    let bar = progress_bar(expected, "{bar:30} {pos} reruns");
+    let shown = bar.clone();
+    let advance = move || {
+        shown.inc(1);
+        shown.set_length(expected.max(shown.position() * 11 / 10));
+    };
+    (bar, advance)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -160,7 +160,7 @@ impl Overrides {
 }
 
 /// The key that `name` stands for: `linger_us` for `batch-wait`.
-fn key_of(name: &str) -> &str {
+pub fn key_of(name: &str) -> &str {
     SharedSetting::called(name).map_or(name, |setting| setting.key().unwrap_or(setting.name()))
 }
 

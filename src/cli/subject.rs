@@ -9,7 +9,7 @@ use laconic_model::run_info::RunInfo;
 use laconic_model::tuning_file::{self, Profile};
 use laconic_sim::directory::{self, Tuned};
 use laconic_sim::outcome::{RunMeasurements, Setup, judge};
-use laconic_sim::scenario::Scenario;
+use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_sim::virtual_time::{self, Keep};
 use laconic_tune::Experiment;
 use serde_json::json;
@@ -44,6 +44,36 @@ impl ScenarioFlags {
     pub fn file(&self) -> Option<PathBuf> {
         self.profile.as_ref().map(PathBuf::from)
     }
+}
+
+/// The scenarios of these names, files or saved runs; `all` stands for the course's seventeen.
+pub fn load_scenarios(names: &[String], overrides: &Overrides) -> Result<Vec<Scenario>, Failure> {
+    let names = names.iter().flat_map(|name| match name.as_str() {
+        "all" => COURSE.to_vec(),
+        name => vec![name],
+    });
+    let load = |name: &str| match saved_run(name)? {
+        Some(saved) => overrides.change_scenario(&saved.experiment.scenario),
+        None => overrides.load_scenario(name),
+    };
+    names.map(|name| Ok(load(name)?.0)).collect()
+}
+
+/// The profile of this name, file or saved run, with the settings of `overrides`.
+pub fn load_profile(name: &str, overrides: &Overrides) -> Result<Profile, Failure> {
+    let Profile { tuning, budget } = match saved_run(name)? {
+        Some(saved) => Profile { tuning: saved.experiment.tuning, budget: saved.limits },
+        None => tuning_file::load(name).map_err(Failure::input)?,
+    };
+    Ok(Profile { tuning: overrides.tuning(name, &tuning)?, budget })
+}
+
+/// The run in the directory `name`, if there is one and no built-in scenario or profile hides it.
+pub fn saved_run(name: &str) -> Result<Option<Subject>, Failure> {
+    let is_built_in =
+        Scenario::embedded(name).is_some() || tuning_file::EMBEDDED.iter().any(|it| it.0 == name);
+    let is_run = !is_built_in && Path::new(name).join("run.json").is_file();
+    is_run.then(|| Subject::saved_in(Path::new(name))).transpose()
 }
 
 /// All that decides a run in virtual time.

@@ -1,34 +1,40 @@
-//! `laconic tune`: a search over the knobs.
+//! `laconic tune`: the search of `laconic budget`, with more runs and the user's objective.
 
-use std::path::PathBuf;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use indicatif::ProgressBar;
-use laconic_model::tuning_file;
-use laconic_sim::scenario::Scenario;
+use laconic_budget::{frontier_chart, page};
+use laconic_model::limits::Limits;
+use laconic_raft::Tuning;
 use laconic_tune::{
-    AcceptedPrice, Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver,
-    TuneError, Verdict, Weights, budget_table, conclude, document, files_of_a_search, finalists,
-    gather, leave_finalists, pick, profile_text, write_front,
+    AcceptedPrice, FINALISTS, Judge, LongSearch, MergeError, Reruns, Weights, finalists_text,
+    gather, is_finished,
 };
 use laconic_util::interrupt;
-use laconic_util::journal::Shard;
+use laconic_util::journal::JournalError;
 use laconic_util::terminal::text;
 use laconic_util::text_file::shell_word;
+use serde_json::{Value, json};
 
-use super::compare::load_scenarios;
+use super::budget::check_beside_runs;
 use super::failure::{ExitStatus, Failure};
-use super::output::{check_directory, check_files, print, print_styled, progress_bar, write};
-use super::overrides::Overrides;
+use super::output::{check_directory, growing_bar, print, print_styled, write};
+use super::overrides::{Overrides, parse_override};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
+use super::subject::{load_profile, load_scenarios, saved_run};
 
-/// Search for better settings with thousands of simulated runs
+const JOURNAL: &str = "journal.jsonl";
+/// The files with the frontier.
+const FRONT: [&str; 4] = ["front.csv", "front.json", "front.svg", "front.html"];
+
+/// Search for better settings as `budget` does, but longer, and for your own objective
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
 Examples:
-  laconic tune simple-2                 2,000 runs, and their Pareto front
+  laconic tune simple-2                 the advice and its frontier
   laconic tune simple-2 -o mine.toml    save the best result as a profile
   laconic tune all --runs 20000 --out all --objective \\
     messages_per_commit=2,p50_latency_us=1
@@ -37,14 +43,16 @@ Examples:
                                         an eighth of a search, on a cluster
   laconic tune merge shared/shard-* --out shared -o mine.toml
 
+It begins with the advice of `laconic budget`, and spends --runs on random
+neighbours of that. So it saves messages, and no latency and no failover may get
+more than a quarter worse, unless you give --objective or --accept-price.
+
 Objectives: messages_per_commit, p50_latency_us, p99_latency_us, leaderless_us,
 failed_checks, unanswered, second_answers. Latency is the time from a client's
 first attempt to its ok, including redirects. A weight applies to the value
 relative to the base profile; for the last three objectives it applies to each
-occurrence in a run. A candidate that fails more checks than the base profile is
-never picked. Nor is one that breaks a stated limit. The finalists also run
-idle, with a crash and with 2 % loss. No latency and no failover may get more
-than a quarter worse, unless you give --objective or --accept-price.
+occurrence in a run. Settings that fail more checks than the base profile are
+never picked. Nor are those that break a stated limit.
 
 After Ctrl-C, the same command resumes from the state in --out and gives the
 same result as an uninterrupted search. --out contains journal.jsonl (one line
@@ -61,13 +69,13 @@ written); 2 bad input or usage; 4 the environment failed; 130 interrupted.")]
 pub struct TuneArguments {
     #[command(subcommand)]
     command: Option<TuneCommand>,
-    /// Scenarios to optimise for: names, JSON files, or `all`
+    /// Scenarios to optimise for: names, JSON files, saved runs, or `all`
     #[arg(required = true, value_name = "SCENARIO")]
     scenarios: Vec<String>,
     /// The weight of each objective; omitted ones have weight 0, except failed checks
     #[arg(long, value_name = "NAME=WEIGHT,...", value_parser = Weights::parse)]
     objective: Option<Weights>,
-    /// Number of runs for the search; validation needs some more
+    /// Number of runs beyond those of `laconic budget`; validation needs some more
     #[arg(
         long, value_name = "N", default_value_t = 2_000,
         value_parser = clap::value_parser!(u64).range(1..=100_000_000)
@@ -79,9 +87,12 @@ pub struct TuneArguments {
         value_parser = parse_seed
     )]
     seed: u64,
-    /// The base profile to improve on
-    #[arg(long, value_name = "BASE", default_value = "course")]
-    profile: String,
+    /// The base profile to improve on [default: course, or the settings of a saved run]
+    #[arg(long, value_name = "BASE")]
+    profile: Option<String>,
+    /// Change a setting of the base, or a key of all scenarios; can be given several times
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_override)]
+    set: Vec<(String, Value)>,
     /// Use exact times for requests and faults instead of rounding to 100 ms
     #[arg(long)]
     precise: bool,
@@ -96,9 +107,9 @@ pub struct TuneArguments {
 }
 
 /// Options shared by `tune` and `tune merge`.
-#[derive(Args, Clone)]
+#[derive(Args)]
 struct Ending {
-    /// Pick the best trial even if a latency or the failover gets more than a quarter worse
+    /// Pick the cheapest settings even if a latency or the failover gets more than a quarter worse
     #[arg(long)]
     accept_price: bool,
     /// The directory for the state and the results
@@ -143,175 +154,165 @@ struct MergeArguments {
 
 /// Searches, or merges.
 pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
-    if let Some(TuneCommand::Merge(merge)) = &arguments.command {
-        merge
-            .ending
-            .check(merge.directories.iter().flat_map(|directory| files_of_a_search(directory)))?;
-        let (search, finalists) = gather(&merge.directories).map_err(failure)?;
-        return merge.ending.in_pool(|| merge.ending.conclude(&search, Some(finalists), false));
+    if let Some(TuneCommand::Merge(MergeArguments { directories, ending })) = &arguments.command {
+        ending.check(directories.iter().flat_map(|directory| files_of_a_search(directory)))?;
+        let (search, finalists) = gather(directories).map_err(|error| match error {
+            MergeError::File(error) => Failure::journal(&error),
+            unfit @ MergeError::Unfit(..) => Failure::input(unfit),
+        })?;
+        // A merge may run where the base profile's file is missing. Its limits are then unknown.
+        let base = load_profile(&search.profile, &Overrides::default());
+        let limits = base.map(|base| base.budget).unwrap_or_default();
+        return ending.conclude(&Job { search, limits, force: false }, Some(finalists));
     }
-    let inputs = arguments.scenarios.iter().chain([&arguments.profile]);
-    arguments.ending.check(inputs.map(PathBuf::from))?;
+
+    let TuneArguments { scenarios, ending, .. } = arguments;
+    ending.check(scenarios.iter().chain(&arguments.profile).map(PathBuf::from))?;
+    let saved = saved_run(&scenarios[0])?;
+    let of_run = saved.as_ref().map(|_| scenarios[0].clone());
+    let profile = arguments.profile.clone().or(of_run).unwrap_or("course".to_owned());
+    let overrides = Overrides::new(&arguments.set);
+    let base = load_profile(&profile, &overrides)?;
+
     let variable = |name: &str| std::env::var(name).ok();
-    let shard = shard_of(arguments.shard, variable).map_err(Failure::input)?;
-    let search = Search {
-        scenarios: searchable_scenarios(&arguments.scenarios)?,
-        profile: arguments.profile.clone(),
-        base: tuning_file::load(&arguments.profile).map_err(Failure::input)?.tuning,
-        precise: arguments.precise,
+    let search = LongSearch {
+        scenarios: load_scenarios(scenarios, &overrides)?,
+        profile,
+        base: base.tuning,
+        precise: arguments.precise || saved.is_some_and(|saved| saved.experiment.precise),
         seed: arguments.seed,
         runs: arguments.runs,
-        weights: arguments.objective.unwrap_or_default(),
-        shard,
+        objective: arguments.objective,
+        shard: shard_of(arguments.shard, variable).map_err(Failure::input)?,
     };
-    search.check().map_err(failure)?;
-    let accept_price = arguments.ending.accept_price || arguments.objective.is_some();
-    let ending = &Ending { accept_price, ..arguments.ending.clone() };
-    let force = arguments.force;
-    ending.in_pool(|| match shard {
-        Shard { of: 1, .. } => ending.conclude(&search, None, force),
-        shard => search_shard(&search, shard, ending, force),
-    })
+    let job = Job { search, limits: base.budget, force: arguments.force };
+    if job.search.shard.of == 1 { ending.conclude(&job, None) } else { ending.search_shard(&job) }
 }
 
-/// Loads the scenarios of a search. With closed-loop clients, the race would reward slow settings,
-/// because those get fewer requests.
-fn searchable_scenarios(names: &[String]) -> Result<Vec<Scenario>, Failure> {
-    let scenarios = load_scenarios(names, &Overrides::default())?;
-    if let Some(scenario) = scenarios.iter().find(|scenario| scenario.clients.is_some()) {
-        let words = "tune lacks this key; save a run, and give it to laconic budget";
-        return Err(Failure::input(format!("{}: clients: {words}", scenario.name)));
-    }
-    Ok(scenarios)
+/// The files that a search has in `directory`, or will have.
+fn files_of_a_search(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    [JOURNAL, FINALISTS].into_iter().chain(FRONT).map(|name| directory.join(name))
 }
 
-/// Searches one shard and saves its finalists for the merge.
-fn search_shard(
-    search: &Search,
-    shard: Shard,
-    ending: &Ending,
+struct Job {
+    search: LongSearch,
+    /// The limits of the base profile.
+    limits: Limits,
+    /// Whether it may replace the journal of another search.
     force: bool,
-) -> Result<ExitStatus, Failure> {
-    let directory = ending.out.join(format!("shard-{}-of-{}", shard.number, shard.of));
-    let journal =
-        SearchJournal::open(&directory, &search.head_of_shard(), force).map_err(failure)?;
-    let observer = Bar::new(search);
-    let mut runner = Runner::new(search, &journal, &observer);
-    let found = finalists(search, &mut runner);
-    observer.end();
-    let path = leave_finalists(&directory, search, &found.map_err(failure)?).map_err(failure)?;
-    let directory = shell_word(&ending.out.to_string_lossy());
-    let next = format!("laconic tune merge {directory}/shard-*");
-    print(&format!("Written: {} (when all shards are done: {next})\n", path.display()))?;
-    Ok(ExitStatus::Good)
 }
+
+/// Unwinds a search after Ctrl-C. Its journal has all that it has done.
+struct Interrupted;
 
 impl Ending {
     /// Checks that the outputs are writable and that the profile overwrites none of the `inputs`.
     fn check(&self, inputs: impl Iterator<Item = PathBuf>) -> Result<(), Failure> {
         check_directory(&self.out)?;
-        let others: Vec<PathBuf> = inputs.chain(files_of_a_search(&self.out)).collect();
-        check_files(self.output.as_deref().as_slice(), &others)
+        let others = Vec::from_iter(inputs.chain(files_of_a_search(&self.out)));
+        check_beside_runs(self.output.as_deref().as_slice(), &others)
     }
 
-    /// Does `work` with as many threads as were asked for.
-    fn in_pool(
+    const fn accepted(&self) -> AcceptedPrice {
+        if self.accept_price { AcceptedPrice::Any } else { AcceptedPrice::Low }
+    }
+
+    /// Does `work` with a judge whose runs the journal `head` in `directory` keeps.
+    fn judged<T: Send>(
         &self,
-        work: impl FnOnce() -> Result<ExitStatus, Failure> + Send,
-    ) -> Result<ExitStatus, Failure> {
+        job: &Job,
+        (directory, head): (&Path, Value),
+        work: impl FnOnce(&Judge) -> T + Send,
+    ) -> Result<T, Failure> {
         interrupt::watch().map_err(Failure::environment)?;
-        let threads = self.jobs.map_or(0, usize::from);
-        let pool = rayon::ThreadPoolBuilder::new().num_threads(threads).build();
-        pool.map_err(Failure::environment)?.install(work)
-    }
+        std::fs::create_dir_all(directory).map_err(|error| Failure::io(directory, error))?;
+        let reruns = Reruns::kept_in(&directory.join(JOURNAL), &head, job.force);
+        let reruns = reruns.map_err(|error| match error {
+            JournalError::OtherWork { path, key } => Failure::input_at(
+                &path,
+                format!(
+                    "holds another search, with another {key}: name another directory, or --force"
+                ),
+            ),
+            other => Failure::journal(&other),
+        })?;
 
-    /// Validates the finalists, writes the front and the profile, and prints the result. Without
-    /// `of_shards`, it runs the search first.
-    fn conclude(
-        &self,
-        search: &Search,
-        of_shards: Option<Vec<Finalist>>,
-        force: bool,
-    ) -> Result<ExitStatus, Failure> {
-        let head = if of_shards.is_some() { search.head() } else { search.head_of_shard() };
-        let journal = SearchJournal::open(&self.out, &head, force).map_err(failure)?;
-        let observer = Bar::new(search);
-        let mut runner = Runner::new(search, &journal, &observer);
-        let found = of_shards.map_or_else(|| finalists(search, &mut runner), Ok);
-        let found = found.and_then(|found| conclude(search, &mut runner, found, self.validate));
-        observer.end();
-        let mut found = found.map_err(failure)?;
+        let (bar, advance) = growing_bar(2_000 + job.search.runs / job.search.shard.of);
+        let reruns = reruns.reporting(move || {
+            advance();
+            if interrupt::seen() {
+                resume_unwind(Box::new(Interrupted));
+            }
+        });
+        let judge = job.search.judge(job.limits, reruns);
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(self.jobs.map_or(0, usize::from));
+        let pool = pool.build().map_err(Failure::environment)?;
+        let result = catch_unwind(AssertUnwindSafe(|| pool.install(|| work(&judge))));
+        bar.finish_and_clear();
 
-        // A merge may run where the base profile's file is missing. Its limits are then unknown.
-        let limits = tuning_file::load(&search.profile).map(|base| base.budget).unwrap_or_default();
-        let accepts_price = self.accept_price || search.weights != Weights::default();
-        let accepted = if accepts_price { AcceptedPrice::Any } else { AcceptedPrice::Low };
-        let prices = pick(search, &runner, &mut found, limits, accepted).map_err(failure)?;
-
-        let mut written = write_front(&self.out, search, &found).map_err(failure)?;
-        print_styled(&text(&[document(search, &found), prices].concat()))?;
-        if let (Some(path), Some(picked)) = (&self.output, found.picked()) {
-            write(path, &(profile_text(search, &found, picked) + &budget_table(&limits)))?;
-            written.push(path.clone());
+        match (result, judge.reruns().failure()) {
+            (Err(panic), _) if !panic.is::<Interrupted>() => resume_unwind(panic),
+            (_, Some(error)) => Err(Failure::journal(error)),
+            (Ok(result), None) => Ok(result),
+            (Err(_), None) => Err(Failure::interrupted(format!(
+                "interrupted after {} runs: repeat the command to resume",
+                judge.reruns().count()
+            ))),
         }
-        let written: Vec<String> = written.iter().map(|path| path.display().to_string()).collect();
+    }
+
+    /// Searches one shard, and saves its result for the merge.
+    fn search_shard(&self, job: &Job) -> Result<ExitStatus, Failure> {
+        let search = &job.search;
+        let directory =
+            self.out.join(format!("shard-{}-of-{}", search.shard.number, search.shard.of));
+        let path = directory.join(FINALISTS);
+        if !is_finished(&directory, search) {
+            let journal = (directory.as_path(), search.head_of_shard());
+            let best =
+                self.judged(job, journal, |judge| search.finalist(judge, self.accepted()))?;
+            write(&path, &finalists_text(search, best))?;
+        }
+
+        let next =
+            format!("laconic tune merge {}/shard-*", shell_word(&self.out.to_string_lossy()));
+        print(&format!("Written: {} (when all shards are done: {next})\n", path.display()))?;
+        Ok(ExitStatus::Good)
+    }
+
+    /// Searches, or chooses among the `finalists` of shards. Prints and writes the result.
+    fn conclude(&self, job: &Job, finalists: Option<Vec<Tuning>>) -> Result<ExitStatus, Failure> {
+        let search = &job.search;
+        let head = if finalists.is_some() { search.head() } else { search.head_of_shard() };
+        let found = self.judged(job, (&self.out, head), |judge| {
+            search.conclude(judge, self.accepted(), finalists, self.validate as usize)
+        })?;
+
+        let document = search.document(&found);
+        let chart = frontier_chart("frontier", &found.frontier);
+        let title = format!("Search on {}", search.scenario_names());
+        let contents = [
+            Some(found.frontier.csv()),
+            Some(format!("{:#}\n", json!(found))),
+            chart.as_ref().map(|chart| chart.picture()),
+            Some(page(
+                &title,
+                chart.as_slice(),
+                &[document.clone(), found.frontier.tables()].concat(),
+            )),
+        ];
+        let mut files =
+            Vec::from_iter(FRONT.map(|name| self.out.join(name)).into_iter().zip(contents));
+        files.extend(self.output.clone().map(|it| (it, search.profile_text(&found, &job.limits))));
+
+        print_styled(&text(&document))?;
+        let mut written = Vec::new();
+        for (path, content) in files {
+            let Some(content) = content else { continue };
+            write(&path, &content)?;
+            written.push(path.display().to_string());
+        }
         print(&format!("Written: {}\n", written.join(", ")))?;
-        Ok(match found.verdict {
-            Verdict::Picked => ExitStatus::Good,
-            Verdict::NothingBetter | Verdict::LostElsewhere => ExitStatus::CheckFailed,
-        })
-    }
-}
-
-/// Shows on stderr how far a search is, if stderr is a terminal, and stops it on Ctrl-C.
-struct Bar {
-    bar: ProgressBar,
-    weights: Weights,
-}
-
-impl Bar {
-    fn new(search: &Search) -> Bar {
-        let template = "{bar:24} {pos}/{len} runs, {eta} left  {msg}";
-        let bar = progress_bar(search.runs / search.shard.of.max(1), template);
-        Bar { bar, weights: search.weights }
-    }
-
-    fn end(&self) {
-        self.bar.finish_and_clear();
-    }
-}
-
-impl SearchObserver for Bar {
-    fn on_progress(&self, progress: Progress) {
-        self.bar.set_length(progress.planned);
-        self.bar.set_position(progress.done);
-        let Some((base, best)) = progress.best else {
-            return;
-        };
-        let gain = self.weights.score(&best, &base) / self.weights.score(&base, &base) - 1.0;
-        let told = |objective: Objective| objective.told(best.value(objective));
-        let messages = told(Objective::MessagesPerCommit);
-        let median = told(Objective::P50LatencyUs);
-        let front = progress.front;
-        self.bar.set_message(format!(
-            "front of {front}, best {:+.1} %: {messages} per commit, {median}",
-            gain * 100.0
-        ));
-    }
-
-    fn is_stopped(&self) -> bool {
-        interrupt::seen()
-    }
-}
-
-/// Why a search ended without a result, with the exit status.
-fn failure(error: TuneError) -> Failure {
-    match error {
-        TuneError::Interrupted { .. } => Failure::interrupted(error),
-        TuneError::Experiment(_) => Failure::environment(error),
-        TuneError::File(error) => Failure::journal(&error),
-        TuneError::TooFewRuns { .. }
-        | TuneError::OtherSearch { .. }
-        | TuneError::NotMergeable { .. } => Failure::input(error),
+        Ok(found.advice.settings().map_or(ExitStatus::CheckFailed, |_| ExitStatus::Good))
     }
 }

@@ -65,3 +65,20 @@ pub fn heading(text: &str) -> Block {
 pub fn table(head: &[&'static str], left: usize, rows: Vec<Vec<String>>) -> Block {
     Block::Table(Table { head: head.to_vec(), rows, left, bars: None })
 }
+
+/// A row as CSV. Cells that look like spreadsheet formulas are escaped.
+pub fn csv_line(row: &[String]) -> String {
+    let cell = |cell: &String| {
+        let is_number = cell.parse::<f64>().is_ok();
+        let is_formula = !is_number && cell.starts_with(['=', '+', '-', '@', '\t', '\r']);
+        let mark = if is_formula { "'" } else { "" };
+        format!("\"{mark}{}\"", cell.replace('"', "\"\""))
+    };
+    row.iter().map(cell).collect::<Vec<_>>().join(",") + "\r\n"
+}
+
+#[test]
+fn a_formula_stays_text_in_a_spreadsheet() {
+    let row = ["=1+1", "a \"b\"", "-3.5", "-", "@x"].map(str::to_owned);
+    assert_eq!(csv_line(&row), "\"'=1+1\",\"a \"\"b\"\"\",\"-3.5\",\"'-\",\"'@x\"\r\n");
+}

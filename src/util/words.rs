@@ -95,6 +95,12 @@ pub fn time(us: f64) -> String {
     in_unit(us, &TIME_UNITS, if us.abs() < 1e3 { 0 } else { 2 })
 }
 
+/// A predicted time in microseconds, with three digits at most.
+pub fn rough(time_us: f64) -> String {
+    let unit = 10_f64.powf(time_us.max(1.0).log10().floor() - 2.0);
+    time((time_us / unit).round() * unit)
+}
+
 /// A number with its unit: `1 batch`, `311 batches`. A time gets a fitting unit. Units are named in
 /// the plural, except `µs`.
 pub fn measured(value: f64, unit: &str) -> String {

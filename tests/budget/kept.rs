@@ -19,8 +19,8 @@ use laconic_budget::report::{
     FailedCheck, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
 };
 use laconic_budget::{
-    Analysis, BudgetReport, Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, chart,
-    chart_names, diff, document, markdown, page, spreads, summary,
+    Analysis, BudgetReport, Chart, SpreadPanel, SpreadRow, chart, chart_names, diff, document,
+    markdown, page, spreads, summary,
 };
 use laconic_model::run_info::{RunInfo, read_run};
 use laconic_raft::{Cause, Disposition, Event, Kind, Member, Micros, To, Why};
@@ -424,34 +424,6 @@ fn a_verification_is_told_with_what_it_recommends_and_what_fails() {
     }
     assert_eq!(Spread::of(&[]), Spread::default());
     assert_eq!(Spread::of(&[3.0, 1.0, 8.0]), Spread { least: 1.0, mean: 4.0, most: 8.0 });
-}
-
-/// Profiles in a plane: the base, one on the front, one that is picked, one that is worse, and two
-/// that are too far away to be drawn.
-#[test]
-fn a_plot_of_profiles_shows_those_that_are_near_and_counts_the_others() {
-    let point = |standing, latency_us, messages, floor| FrontPoint {
-        standing,
-        latency_us,
-        messages,
-        floor,
-        told: format!("{latency_us} us, {messages} messages"),
-    };
-    let points = vec![
-        point(Standing::Base, 1_000.0, 4.0, Some(3.0)),
-        point(Standing::Front, 1_500.0, 3.2, Some(2.5)),
-        point(Standing::Picked, 900.0, 3.8, None),
-        point(Standing::Tried, 3_000.0, 12.0, Some(3.0)),
-        point(Standing::Tried, 3_001.0, 5.0, Some(3.0)),
-        point(Standing::Tried, 1_000.0, 12.1, None),
-    ];
-    let floors = vec![(2.0, "the least".to_owned())];
-    let plot = FrontPlot { title: "Profiles".to_owned(), points, floors };
-    let picture = plot.chart().unwrap().picture();
-    assert!(picture.contains("2 "), "two are far away: {picture}");
-    assert_kept(&place("front.svg"), &picture.replace("><", ">\n<"));
-    let none = FrontPlot { points: Vec::new(), ..plot };
-    assert!(none.chart().is_none());
 }
 
 #[test]

@@ -21,6 +21,7 @@ Examples for a run:
   laconic sim simple-2 --seed 1 --out run
   laconic budget run                        a short report, in the terminal
   laconic budget run -o run.html            a page, with a curve per setting
+  laconic budget run -o frontier.svg        the trade-off; also as FILE.csv
   laconic budget run --format svg --chart seconds -o seconds.svg
   laconic budget run --save-profile my.toml the advice, for sim --profile
   laconic budget simple-2 --set members=7   a scenario, without a saved run
@@ -42,10 +43,10 @@ members or from saved pages of /metrics. It also shows etcd's syncs and calls.
 This command only reports. To make a served cluster keep a limit, give
 `laconic serve` a flag such as --budget-syncs-per-second.
 
-Charts: figures references limits seconds knobs causes fates phases matrix
-trade_off latency story linger_saved linger_wait.
-A served cluster has the charts waterfall, batch_wait, timers, prefixes, clients
-and purposes, and etcd has timers.
+Charts: frontier figures references limits seconds knobs causes fates phases
+matrix trade_off latency story linger_saved linger_wait.
+A served cluster has the charts frontier, waterfall, batch_wait, timers,
+prefixes, clients and purposes, and etcd has frontier, also called timers.
 
 A damaged run directory is analysed as far as it can be read; the report says
 so, and the exit status is 2.
@@ -78,7 +79,7 @@ pub struct BudgetArguments {
     /// Print the whole report, and not only a summary of at most 50 lines
     #[arg(long)]
     pub full: bool,
-    /// Output format; all but text have the whole report [default: text, or html for -o FILE.html]
+    /// Output format [default: text, or that of -o FILE.html, FILE.svg or FILE.csv]
     #[arg(long, value_enum)]
     format: Option<Format>,
     /// The chart to draw with --format svg; the names are listed below
@@ -209,7 +210,7 @@ fn parse_percent(text: &str) -> Result<f64, &'static str> {
 impl DifferenceForm {
     /// The format that was asked for, by the flag or by the file's name.
     pub fn format(&self) -> DiffFormat {
-        let is_page = self.output.as_deref().is_some_and(is_page);
+        let is_page = self.output.as_deref().and_then(Format::of_file) == Some(Format::Html);
         self.format.unwrap_or(if is_page { DiffFormat::Html } else { DiffFormat::Text })
     }
 }
@@ -217,14 +218,20 @@ impl DifferenceForm {
 impl BudgetArguments {
     /// The format that was asked for, by the flag or by the file's name.
     pub fn format(&self) -> Format {
-        let is_page = self.output.as_deref().is_some_and(is_page);
-        self.format.unwrap_or(if is_page { Format::Html } else { Format::Text })
+        self.format.or(self.output.as_deref().and_then(Format::of_file)).unwrap_or(Format::Text)
     }
 }
 
-/// Whether the file's name asks for HTML.
-fn is_page(path: &Path) -> bool {
-    path.extension().is_some_and(|ending| ending == "html" || ending == "htm")
+impl Format {
+    /// The format that a file's name asks for.
+    pub fn of_file(path: &Path) -> Option<Format> {
+        match path.extension()?.to_ascii_lowercase().to_str()? {
+            "html" | "htm" => Some(Format::Html),
+            "svg" => Some(Format::Svg),
+            "csv" => Some(Format::Csv),
+            _ => None,
+        }
+    }
 }
 
 /// The form in which a report is shown.
@@ -238,6 +245,8 @@ pub enum Format {
     Markdown,
     /// One self-contained page with charts
     Html,
-    /// One chart of one run as a picture: --chart NAME
+    /// The frontier as a picture, or the chart that --chart names
     Svg,
+    /// The frontier's points, with their spread over the seeds
+    Csv,
 }

@@ -1,20 +1,26 @@
-//! The reruns behind the advice, the first screen and the curves of a report.
+//! The reruns behind the advice, the frontier and the page of a report.
 
-use laconic_budget::BudgetReport;
+use std::path::Path;
+
+use laconic_advice::Frontier;
 use laconic_budget::first_screen::FirstScreen;
 use laconic_budget::html::Additions;
+use laconic_budget::{BudgetReport, Chart};
 use laconic_model::limits::Limits;
 use laconic_tune::{
-    AcceptedPrice, Advice, Curve, Detail, Experiment, Judge, advise, curves, first_screen,
-    measure_findings, propose_findings, verification,
+    AcceptedPrice, Advice, Detail, Experiment, Judge, Reruns, advise, first_screen, frontier,
+    measure_findings, propose_findings, setting_charts, verification,
 };
 use laconic_util::blocks::{Block, heading};
+use serde_json::json;
 
 use super::throughput::Throughput;
-use crate::cli::output::progress_bar;
+use crate::cli::output::growing_bar;
 
 /// About as many reruns as a search takes.
 const USUAL_RERUNS: u64 = 2_000;
+/// The file in a run's directory that keeps its reruns for the next report.
+const RERUNS: &str = "reruns.jsonl";
 
 /// Which experiments a report needs. None of these choices but `accepted` changes the advice.
 #[derive(Clone, Copy)]
@@ -23,8 +29,16 @@ pub struct Plan {
     pub searches: bool,
     pub accepted: AcceptedPrice,
     pub verified: Verified,
-    /// Whether the report is a page, which has a first screen and curves.
-    pub is_page: bool,
+    pub extent: Extent,
+}
+
+/// How much a report shows. Each has all of the previous one.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub enum Extent {
+    Advice,
+    Frontier,
+    /// A first screen, and a curve for each setting.
+    Page,
 }
 
 /// On which seeds each finding's estimate is compared with its measured saving.
@@ -39,8 +53,11 @@ pub enum Verified {
 #[derive(Default)]
 pub struct Results {
     pub advice: Option<Advice>,
+    pub frontier: Option<Frontier>,
     first_screen: Option<FirstScreen>,
-    curves: Vec<Curve>,
+    curves: Vec<Chart>,
+    /// The settings that make no difference.
+    flat: Vec<&'static str>,
 }
 
 impl Plan {
@@ -49,34 +66,22 @@ impl Plan {
         searches: true,
         accepted: AcceptedPrice::Low,
         verified: Verified::Not,
-        is_page: true,
+        extent: Extent::Page,
     };
 
     /// Repeats `subject`, and puts the measured savings into its `report`. `limits` are those of
-    /// the run's profile.
+    /// the run's profile. The run's `directory` keeps the reruns.
     pub fn run(
         self,
         report: &mut BudgetReport,
-        mut subject: Experiment,
+        subject: Experiment,
         limits: Limits,
+        directory: Option<&Path>,
     ) -> Results {
-        // For closed-loop clients, `requests` is only a limit. Messages can be compared only if all
-        // settings get the same work, which is the work of the user's run.
-        if subject.scenario.clients.is_some()
-            && let Some(verdict) = report.run.verdict.as_ref().filter(|verdict| verdict.passed)
-        {
-            let sent = report.run.puts + report.run.reads + verdict.unanswered;
-            let scenario = &mut subject.scenario;
-            scenario.requests = scenario.requests.min(sent);
-        }
-
-        // The number of runs depends on their results, so the bar grows if it has to.
-        let bar = progress_bar(USUAL_RERUNS, "{bar:30} {pos} reruns");
-        let shown = bar.clone();
-        let judge = Judge::new(subject, limits).reporting(move || {
-            shown.inc(1);
-            shown.set_length(USUAL_RERUNS.max(shown.position() * 11 / 10));
-        });
+        let subject = subject.with_equal_work();
+        let reruns = directory.and_then(|it| kept_reruns(it, &subject)).unwrap_or_default();
+        let (bar, advance) = growing_bar(USUAL_RERUNS);
+        let judge = Judge::of_all(vec![subject], limits, reruns.reporting(advance));
 
         let results = self.run_with(report, &judge);
         bar.finish_and_clear();
@@ -86,7 +91,7 @@ impl Plan {
     fn run_with(self, report: &mut BudgetReport, judge: &Judge) -> Results {
         propose_findings(report, judge.base());
         let advice = if self.searches {
-            advise(report, judge, self.accepted)
+            advise(&report.findings, judge, self.accepted)
         } else {
             Advice::without_search(&judge.quick())
         };
@@ -103,13 +108,29 @@ impl Plan {
         measure_findings(report, &for_findings);
 
         let mut results = Results::default();
-        if self.is_page && self.searches {
-            let recommended = advice.settings().unwrap_or(judge.base());
-            results.first_screen = Some(first_screen(report, judge, &advice));
-            results.curves = curves(judge, recommended, 2 * report.trade_off.one_way_us);
+        if self.searches && self.extent >= Extent::Frontier {
+            let round_trip_us = 2 * report.trade_off.one_way_us;
+            let frontier = results.frontier.insert(frontier(judge, &advice, round_trip_us));
+            if self.extent == Extent::Page {
+                let recommended = advice.settings().unwrap_or(judge.base());
+                results.first_screen = Some(first_screen(report, judge, &advice, frontier));
+                (results.curves, results.flat) = setting_charts(judge, recommended, round_trip_us);
+            }
         }
         Results { advice: Some(advice), ..results }
     }
+}
+
+/// The reruns of `subject` that earlier reports of this build have left in `directory`. They only
+/// save time, so a directory that cannot keep them is no error.
+fn kept_reruns(directory: &Path, subject: &Experiment) -> Option<Reruns> {
+    let program = std::env::current_exe().and_then(std::fs::metadata).ok()?;
+    let head = json!({
+        "reruns_of": subject.scenario.to_json(),
+        "precise": subject.precise,
+        "program": [json!(program.len()), json!(program.modified().ok()?)],
+    });
+    Reruns::kept_in(&directory.join(RERUNS), &head, true).ok()
 }
 
 impl Results {
@@ -134,25 +155,26 @@ impl Results {
             first.figures.push(throughput.big_figure());
         }
 
-        let (flat, drawn): (Vec<&Curve>, Vec<&Curve>) =
-            self.curves.iter().partition(|curve| curve.is_flat());
         Additions {
             first: Some(first),
-            above_curves: if drawn.is_empty() { Vec::new() } else { above_curves(&flat) },
-            curves: drawn.into_iter().map(Curve::chart).collect(),
+            above_curves: if self.curves.is_empty() {
+                Vec::new()
+            } else {
+                above_curves(&self.flat)
+            },
+            curves: self.curves.clone(),
             advice: self.advice.iter().flat_map(Advice::section).collect(),
             last,
         }
     }
 }
 
-fn above_curves(flat: &[&Curve]) -> Vec<Block> {
+fn above_curves(flat: &[&str]) -> Vec<Block> {
     let mut words = "Each curve changes one setting, and keeps the others at their recommended \
                      values. Timers that depend on the changed one move with it."
         .to_owned();
     if !flat.is_empty() {
-        let titles = Vec::from_iter(flat.iter().map(|curve| curve.axis.title));
-        words += &format!(" Flat curves are left out: {}.", titles.join(", "));
+        words += &format!(" Flat curves are left out: {}.", flat.join(", "));
     }
     vec![heading("What each setting does"), Block::Paragraph(words)]
 }

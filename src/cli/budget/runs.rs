@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use laconic_advice::Frontier;
 use laconic_budget::brief::brief;
 use laconic_budget::external::{has_gaps, is_external, mark_unknown};
 use laconic_budget::html::html_with;
@@ -28,8 +29,8 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::arguments::{BudgetArguments, Format};
-use super::experiments::{Plan, Results, Verified};
-use super::show::Budget;
+use super::experiments::{Extent, Plan, Results, Verified};
+use super::show::{Budget, FRONTIER};
 use super::throughput::Throughput;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
@@ -100,7 +101,9 @@ impl RunBudget {
         let demanded = flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag));
         let subject = match (demanded, self.experiment(demanded.unwrap_or_default(), arguments)) {
             (None, Err(_)) => return Ok(()),
-            (None, _) if arguments.format() == Format::Svg => return Ok(()),
+            (None, _) if arguments.chart.as_ref().is_some_and(|name| name != FRONTIER) => {
+                return Ok(());
+            }
             (_, subject) => subject?,
         };
         if demanded.is_some() {
@@ -116,9 +119,14 @@ impl RunBudget {
             searches: arguments.runs.len() == 1 || demanded.is_some() || arguments.accept_price,
             accepted: if arguments.accept_price { AcceptedPrice::Any } else { AcceptedPrice::Low },
             verified,
-            is_page: arguments.format() == Format::Html,
+            extent: match arguments.format() {
+                Format::Html => Extent::Page,
+                Format::Text if !arguments.full => Extent::Advice,
+                _ => Extent::Frontier,
+            },
         };
-        self.results = plan.run(&mut self.report, subject, self.info.profile_limits());
+        let kept = self.scratch.is_none().then_some(self.directory.as_path());
+        self.results = plan.run(&mut self.report, subject, self.info.profile_limits(), kept);
 
         let Some(advice) = &mut self.results.advice else { return Ok(()) };
         if is_external(&self.report.run) {
@@ -209,6 +217,8 @@ impl Budget for RunBudget {
             message_times: &'a [MessageTime],
             #[serde(skip_serializing_if = "Option::is_none")]
             advice: Option<&'a Advice>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            frontier: Option<&'a Frontier>,
             #[serde(flatten)]
             throughput: Option<Throughput>,
         }
@@ -217,6 +227,7 @@ impl Budget for RunBudget {
             report: &self.report,
             message_times: &self.message_times,
             advice: self.results.advice.as_ref(),
+            frontier: self.results.frontier.as_ref(),
             throughput: self.throughput,
         };
         if !is_external(&self.report.run) && self.report.program.is_none() {
@@ -244,7 +255,12 @@ impl Budget for RunBudget {
         }
         blocks.extend(self.appendix());
         blocks.extend(self.results.advice.iter().flat_map(|advice| advice.document(Detail::Full)));
+        blocks.extend(self.results.frontier.iter().flat_map(Frontier::tables));
         blocks
+    }
+
+    fn frontier(&self) -> Option<Frontier> {
+        self.results.frontier.clone()
     }
 
     fn chart(&self, name: &str) -> Option<Chart> {

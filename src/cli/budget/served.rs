@@ -1,5 +1,6 @@
 //! The budget of a served cluster.
 
+use laconic_advice::Frontier;
 use laconic_budget::Chart;
 use laconic_budget::report::LimitRow;
 use laconic_doctor::timer_advice;
@@ -11,6 +12,7 @@ use laconic_store_budget::{
     CHARTS, ReplayError, ReplayOptions, advised_profile, brief, chart, document,
 };
 use laconic_util::blocks::Block;
+use serde::Serialize;
 
 use super::arguments::BudgetArguments;
 use super::show::{Budget, chart_of, show};
@@ -21,10 +23,23 @@ use crate::cli::output::complain;
 
 impl Budget for live::Budget {
     fn json(&self) -> serde_json::Result<String> {
-        match &self.report.etcd {
-            Some(costs) => serde_json::to_string(costs),
-            None => serde_json::to_string(&self.report),
+        #[derive(Serialize)]
+        struct Whole<'a, R> {
+            #[serde(flatten)]
+            report: &'a R,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            frontier: Option<Frontier>,
         }
+
+        let frontier = self.frontier();
+        match &self.report.etcd {
+            Some(report) => serde_json::to_string(&Whole { report, frontier }),
+            None => serde_json::to_string(&Whole { report: &self.report, frontier }),
+        }
+    }
+
+    fn frontier(&self) -> Option<Frontier> {
+        self.report.frontier()
     }
 
     fn brief(&self, ending: &[Block]) -> Vec<Block> {

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use laconic_advice::Frontier;
 use laconic_budget::report::LimitRow;
-use laconic_budget::{Chart, markdown};
+use laconic_budget::{Chart, frontier_chart, markdown};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use laconic_util::text_file::{self, shell_word};
@@ -12,12 +13,16 @@ use super::arguments::{BudgetArguments, Format};
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{complain, open, print, print_styled, write};
 
+/// The name of the chart that is drawn unless another is asked for.
+pub const FRONTIER: &str = "frontier";
+
 /// A budget of either kind: of a run, or of a served cluster.
 pub trait Budget: Sized {
     fn json(&self) -> serde_json::Result<String>;
     /// The short report, with this `ending`.
     fn brief(&self, ending: &[Block]) -> Vec<Block>;
     fn document(&self) -> Vec<Block>;
+    fn frontier(&self) -> Option<Frontier>;
     fn chart(&self, name: &str) -> Option<Chart>;
     fn page(all: &[Self]) -> Result<String, Failure>;
     /// Whether it is incomplete, and whether its counts do not add up.
@@ -35,26 +40,23 @@ pub trait Budget: Sized {
     fn use_of_profile(&self, name: &str) -> String;
 }
 
-/// The chart to draw, if the format is svg. There are that many `reports`.
+/// The chart to draw in place of the frontier. There are that many `reports`.
 pub fn chart_of<'a>(
     arguments: &'a BudgetArguments,
     names: &[&str],
     reports: usize,
 ) -> Result<Option<&'a str>, Failure> {
-    let is_picture = arguments.format() == Format::Svg;
-    let known = || names.join(", ");
-    match (&arguments.chart, is_picture) {
-        (None, false) => Ok(None),
-        (Some(_), false) => Err(Failure::input("--chart is for --format svg")),
-        (None, true) => {
-            Err(Failure::input(format!("--format svg needs --chart NAME, one of {}", known())))
-        }
-        (Some(_), true) if reports > 1 => {
-            Err(Failure::input("--format svg draws one run at a time"))
-        }
-        (Some(name), true) if names.contains(&name.as_str()) => Ok(Some(name)),
-        (Some(name), true) => {
-            Err(Failure::input(format!("unknown chart {name}; the charts are {}", known())))
+    let format = arguments.format();
+    if matches!(format, Format::Svg | Format::Csv) && reports > 1 {
+        return Err(Failure::input("--format svg and csv take one run at a time"));
+    }
+    match arguments.chart.as_deref() {
+        Some(_) if format != Format::Svg => Err(Failure::input("--chart is for --format svg")),
+        None | Some(FRONTIER) => Ok(None),
+        Some(name) if names.contains(&name) => Ok(Some(name)),
+        Some(name) => {
+            let known = names.join(", ");
+            Err(Failure::input(format!("unknown chart {name}; the charts are {FRONTIER}, {known}")))
         }
     }
 }
@@ -74,6 +76,10 @@ pub fn show<B: Budget>(
     let last_line = saved.take_if(|_| is_for_terminal);
     let each =
         |render: &dyn Fn(&B) -> String| Vec::from_iter(reports.iter().map(render)).join("\n");
+    let frontier = || {
+        let words = "the frontier is unknown, because this report could not try other settings";
+        reports[0].frontier().ok_or_else(|| Failure::input(words))
+    };
     let rendered = match arguments.format() {
         Format::Text => each(&|report| text(&in_text(arguments, report, last_line.clone()))),
         Format::Markdown => each(&|report| markdown(&report.document())),
@@ -82,10 +88,14 @@ pub fn show<B: Budget>(
             format!("[{}]\n", all.map_err(Failure::environment)?.join(","))
         }
         Format::Html => B::page(reports)?,
+        Format::Csv => frontier()?.csv(),
         Format::Svg => {
-            let name = chart.unwrap_or_default();
+            let drawn = match chart {
+                Some(name) => reports[0].chart(name),
+                None => frontier_chart(FRONTIER, &frontier()?),
+            };
+            let name = chart.unwrap_or(FRONTIER);
             let nothing = format!("the run has nothing to draw in the chart {name}");
-            let drawn = reports.first().and_then(|report| report.chart(name));
             drawn.ok_or_else(|| Failure::input(nothing))?.picture()
         }
     };

@@ -1,9 +1,9 @@
 //! The throughput of a run whose clients wait for their answers.
 
+use laconic_advice::Measure;
 use laconic_budget::answers_per_second;
 use laconic_budget::first_screen::BigFigure;
 use laconic_records::ClientRequest;
-use laconic_tune::Measure;
 use laconic_util::blocks::Block;
 use laconic_util::words::counted;
 use serde::Serialize;

@@ -3,22 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_budget::page;
+use laconic_advice::{SCHEMA, Scorecard, scorecard_table};
+use laconic_budget::{Chart, frontier_chart, page};
 use laconic_model::limits::Limits;
-use laconic_model::tuning_file;
-use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_tune::{
-    ComparedProfile, Comparison, Experiment, Judge, Scorecard, compare, scorecard_table,
-};
+use laconic_raft::Tuning;
+use laconic_sim::scenario::Scenario;
+use laconic_tune::{ComparedProfile, Comparison, Experiment, Judge, compare};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::json;
 
+use super::sweep::{Sweep, Values, parse_values};
+use crate::cli::budget::{Format, check_beside_runs};
 use crate::cli::failure::{ExitStatus, Failure};
-use crate::cli::output::{check_files, file_name, print, print_styled, write};
-use crate::cli::overrides::{Overrides, parse_override};
+use crate::cli::output::{file_name, print, print_styled, write};
 use crate::cli::sim::parse_seed;
+use crate::cli::subject::{load_profile, load_scenarios};
 
 /// Compare profiles on the same seeds, in virtual time
 #[derive(Args)]
@@ -29,24 +30,29 @@ Examples:
   laconic compare profiles course quiet --scenario all --repeat 5
   laconic compare profiles course fast --set heartbeat_interval_us=100ms
   laconic compare profiles course quiet -o profiles.html
+  laconic compare profiles textbook --set heartbeat_interval_us=50ms,150ms \\
+    --set linger_us=0,2ms -o grid.csv
 
 Shows the median and the 10th and 90th percentiles over the seeds. Each profile
 is compared with the first one, seed by seed. A second table adds the idle
 messages, the latency with 2 % loss, and both kinds of failover.
 
-JSON (--json): seed, repeat, profiles, rows (scenario, objective, profile, p10,
-median, p90, change_percent, less_on, more_on), variants (scenario, profile,
-seeds, figures, notes).")]
+A key with several values makes a sweep, with a row for each combination.
+
+JSON (--json): schema, seed, repeat, profiles, rows (scenario, objective,
+profile, p10, median, p90, change_percent, less_on, more_on), variants
+(scenario, profile, seeds, figures, notes). A sweep has schema, seed, repeat and
+frontier.")]
 pub struct ProfilesArguments {
-    /// Built-in profiles or TOML files; the first is the baseline
-    #[arg(required = true, num_args = 2.., value_name = "PROFILE")]
-    profiles: Vec<String>,
-    /// Name of a scenario, a JSON file, or `all`; can be given several times
+    /// Built-in profiles, TOML files or saved runs; the first is the baseline
+    #[arg(required = true, value_name = "PROFILE")]
+    pub(super) profiles: Vec<String>,
+    /// Name of a scenario, a JSON file, a saved run, or `all`; can be given several times
     #[arg(long, value_name = "SCENARIO", default_value = "simple-2")]
-    scenario: Vec<String>,
-    /// Change a setting of all profiles, or a key of all scenarios; can be given several times
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_override)]
-    set: Vec<(String, Value)>,
+    pub(super) scenario: Vec<String>,
+    /// Change a setting of all profiles, or a key of all scenarios; KEY=A,B,C tries each value
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_values)]
+    set: Vec<Values>,
     /// Runs of each profile in each scenario
     #[arg(
         long, value_name = "N", default_value_t = 20,
@@ -65,7 +71,7 @@ pub struct ProfilesArguments {
     /// Print one JSON object
     #[arg(long)]
     json: bool,
-    /// Write a chart to this file: an image if it ends in .svg, otherwise a page with the tables
+    /// Write the result to this file: FILE.svg is a picture, FILE.csv a table, and any other a page
     #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
 }
@@ -88,6 +94,7 @@ struct Judged {
 /// A comparison with the judge's figures, by scenario and then by profile.
 #[derive(Serialize)]
 struct Compared {
+    schema: u32,
     #[serde(flatten)]
     comparison: Comparison,
     variants: Vec<Judged>,
@@ -105,11 +112,11 @@ impl Compared {
                 scenario: scenario.clone(),
                 profile: profile.name.clone(),
                 seeds: judge.seeds().len(),
-                figures: judge.scorecard(&profile.tuning),
+                figures: judge.all_figures(&profile.tuning),
                 notes: judge.gaps(&profile.tuning),
             }));
         }
-        Ok(Compared { comparison, variants })
+        Ok(Compared { schema: SCHEMA, comparison, variants })
     }
 
     fn document(&self) -> Vec<Block> {
@@ -130,60 +137,71 @@ impl Compared {
     }
 }
 
+impl ProfilesArguments {
+    /// The experiment for `scenario` with the settings `tuning`.
+    pub(super) fn experiment(&self, scenario: Scenario, tuning: &Tuning) -> Experiment {
+        let seeds = (0..self.repeat).map(|place| self.seed.wrapping_add(place)).collect();
+        Experiment { scenario, tuning: tuning.clone(), precise: self.precise, seeds }
+    }
+
+    /// Prints a result, and writes the file that was asked for.
+    fn show(
+        &self,
+        json: &impl Serialize,
+        document: &[Block],
+        chart: Option<Chart>,
+        csv: impl FnOnce() -> Result<String, Failure>,
+    ) -> Result<ExitStatus, Failure> {
+        if self.json {
+            print(&(serde_json::to_string(json).map_err(Failure::environment)? + "\n"))?;
+        } else {
+            print_styled(&text(document))?;
+        }
+        let Some(path) = &self.output else { return Ok(ExitStatus::Good) };
+
+        let title =
+            format!("Profiles: {}", Vec::from_iter(self.profiles.iter().map(name_of)).join(", "));
+        let content = match Format::of_file(path) {
+            Some(Format::Csv) => csv()?,
+            Some(Format::Svg) => chart.ok_or(Failure::input("there is nothing to draw"))?.picture(),
+            _ => page(&title, chart.as_slice(), document),
+        };
+        write(path, &content)?;
+        if !self.json {
+            print(&format!("Written: {}\n", path.display()))?;
+        }
+        Ok(ExitStatus::Good)
+    }
+}
+
+/// What tables call the profile in `path`.
+pub(super) fn name_of(path: impl AsRef<Path>) -> String {
+    file_name(path.as_ref())
+}
+
 /// Compares.
 pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let inputs = arguments.profiles.iter().chain(&arguments.scenario).map(PathBuf::from);
-    check_files(arguments.output.as_deref().as_slice(), &inputs.collect::<Vec<_>>())?;
-    let overrides = Overrides::new(&arguments.set);
-    let profiles = arguments.profiles.iter().map(|name| {
-        let tuning = tuning_file::load(name).map_err(Failure::input)?.tuning;
-        let tuning = overrides.tuning(name, &tuning)?;
-        Ok(ComparedProfile { name: file_name(Path::new(name)), tuning })
-    });
-    let profiles: Vec<ComparedProfile> = profiles.collect::<Result<_, Failure>>()?;
-    let scenarios = load_scenarios(&arguments.scenario, &overrides)?;
-    let seeds: Vec<u64> =
-        (0..arguments.repeat).map(|place| arguments.seed.wrapping_add(place)).collect();
-    let experiments = scenarios.into_iter().map(|scenario| {
-        let (tuning, precise) = (profiles[0].tuning.clone(), arguments.precise);
-        Experiment { scenario, tuning, precise, seeds: seeds.clone() }
-    });
-    let comparison = Compared::of(experiments.collect(), &profiles)?;
-    if arguments.json {
-        print(&(serde_json::to_string(&comparison).map_err(Failure::environment)? + "\n"))?;
-    } else {
-        print_styled(&text(&comparison.document()))?;
-    }
-    let Some(path) = &arguments.output else {
-        return Ok(ExitStatus::Good);
+    check_beside_runs(arguments.output.as_deref().as_slice(), &Vec::from_iter(inputs))?;
+    let sweep = Sweep::new(&arguments.set)?;
+    let Some(overrides) = sweep.only_overrides() else {
+        let (frontier, document) = sweep.run(arguments)?;
+        let ProfilesArguments { seed, repeat, .. } = arguments;
+        let json = json!({"schema": SCHEMA, "seed": seed, "repeat": repeat, "frontier": frontier});
+        let chart = frontier_chart("frontier", &frontier);
+        return arguments.show(&json, &document, chart, || Ok(frontier.csv()));
     };
-    write(path, &drawn(&comparison, path)?)?;
-    if !arguments.json {
-        print(&format!("Written: {}\n", path.display()))?;
+    if arguments.profiles.len() < 2 {
+        return Err(Failure::input("give two profiles, or several values: --set linger_us=0,2ms"));
     }
-    Ok(ExitStatus::Good)
-}
 
-/// The scenarios of these names; `all` stands for the course's seventeen.
-pub(in crate::cli) fn load_scenarios(
-    names: &[String],
-    overrides: &Overrides,
-) -> Result<Vec<Scenario>, Failure> {
-    let names = names.iter().flat_map(|name| match name.as_str() {
-        "all" => COURSE.to_vec(),
-        name => vec![name],
-    });
-    names.map(|name| overrides.load_scenario(name).map(|(scenario, _)| scenario)).collect()
-}
-
-/// The comparison as a picture or as a page, by the file's name.
-fn drawn(compared: &Compared, path: &Path) -> Result<String, Failure> {
-    let comparison = &compared.comparison;
-    let chart = comparison.chart();
-    if path.extension().is_some_and(|ending| ending == "svg") {
-        let nothing = || Failure::input("there is nothing to draw");
-        return Ok(chart.ok_or_else(nothing)?.picture());
-    }
-    let title = format!("Profiles: {}", comparison.profiles.join(", "));
-    Ok(page(&title, chart.as_slice(), &compared.document()))
+    let profile = |name: &String| {
+        Ok(ComparedProfile { name: name_of(name), tuning: load_profile(name, &overrides)?.tuning })
+    };
+    let profiles = arguments.profiles.iter().map(profile).collect::<Result<Vec<_>, Failure>>()?;
+    let scenarios = load_scenarios(&arguments.scenario, &overrides)?.into_iter();
+    let experiments = scenarios.map(|scenario| arguments.experiment(scenario, &profiles[0].tuning));
+    let compared = Compared::of(experiments.collect(), &profiles)?;
+    let csv = || Ok(sweep.run(arguments)?.0.csv());
+    arguments.show(&compared, &compared.document(), compared.comparison.chart(), csv)
 }

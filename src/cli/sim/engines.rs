@@ -263,7 +263,7 @@ impl Engine {
                 precise: self.setup.timing == "precise",
                 seeds: places.map(|place| job.seed.wrapping_add(place)).collect(),
             };
-            results = Plan::PAGE.run(report, experiment, self.profile.budget);
+            results = Plan::PAGE.run(report, experiment, self.profile.budget, job.out.as_deref());
             last = outages::document(report, &requests);
         }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use laconic_budget::{self as budget, html, markdown, page};
 use laconic_import::symptoms::SymptomKind;
-use laconic_util::blocks::{Block, Table};
+use laconic_util::blocks::{Block, Table, csv_line};
 use laconic_util::interrupt;
 use laconic_util::terminal::text;
 use laconic_util::text_file::printable;
@@ -167,17 +167,6 @@ fn keep(out: &Path, table: &Table, pages: &[Option<String>]) -> Result<(), Failu
     write(&out.join("table.csv"), &lines.collect::<String>())
 }
 
-/// A row as CSV. Cells that look like spreadsheet formulas are escaped.
-fn csv_line(row: &[String]) -> String {
-    let cell = |cell: &String| {
-        let is_number = cell.parse::<f64>().is_ok();
-        let is_formula = !is_number && cell.starts_with(['=', '+', '-', '@', '\t', '\r']);
-        let mark = if is_formula { "'" } else { "" };
-        format!("\"{mark}{}\"", cell.replace('"', "\"\""))
-    };
-    row.iter().map(cell).collect::<Vec<_>>().join(",") + "\r\n"
-}
-
 /// A portable file name.
 fn plain(name: &str) -> String {
     let plain = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
@@ -249,12 +238,6 @@ fn program(path: &Path) -> Program {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_formula_stays_text_in_a_spreadsheet() {
-        let row = ["=1+1", "a \"b\"", "-3.5", "-", "@x"].map(str::to_owned);
-        assert_eq!(csv_line(&row), "\"'=1+1\",\"a \"\"b\"\"\",\"-3.5\",\"'-\",\"'@x\"\r\n");
-    }
 
     #[test]
     fn programs_of_one_name_are_called_as_their_directories() {

@@ -1,5 +1,6 @@
 //! Profiles side by side: each scenario with each profile on the same seeds.
 
+use laconic_advice::Quantiles;
 use laconic_budget::{Chart, SpreadPanel, SpreadRow, spreads};
 use laconic_raft::Tuning;
 use laconic_util::blocks::{Block, Table};
@@ -7,7 +8,7 @@ use rayon::prelude::*;
 use serde::Serialize;
 
 use super::experiment::{Experiment, ExperimentError};
-use super::figures::{Objective, Quantiles, RunFigures};
+use super::objective::{Objective, RunFigures};
 
 /// A profile that is compared.
 #[derive(Clone, Debug)]
@@ -94,9 +95,9 @@ fn compared(
     profiles: &[(String, Vec<f64>)],
 ) -> Vec<ComparedRow> {
     let first = profiles.first().map_or(&[][..], |(_, values)| values);
-    let base = Quantiles::of(first.iter().copied()).median;
+    let base = Quantiles::of(first.iter().copied()).unwrap_or_default().median;
     let row = |(place, (profile, own)): (usize, &(String, Vec<f64>))| {
-        let values = Quantiles::of(own.iter().copied());
+        let values = Quantiles::of(own.iter().copied()).unwrap_or_default();
         let on = |is: fn(&f64, &f64) -> bool| {
             own.iter().zip(first).filter(|(own, first)| is(own, first)).count() as u64
         };

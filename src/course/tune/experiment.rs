@@ -15,7 +15,7 @@ use laconic_sim::virtual_time::{
     Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_observed,
 };
 
-use super::figures::RunFigures;
+use super::objective::RunFigures;
 
 /// What is repeated, and how.
 #[derive(Clone, Debug)]
@@ -98,6 +98,22 @@ impl Experiment {
         Ok(figures(&outcome, leaderless))
     }
 
+    /// For closed-loop clients, `requests` is only a limit. Messages can be compared only if all
+    /// settings get the same work, so this lowers the limit to the requests of the first run.
+    pub fn with_equal_work(mut self) -> Experiment {
+        if self.scenario.clients.is_none() {
+            return self;
+        }
+        let options = self.options(&self.tuning, self.seeds[0], Keep::Nothing);
+        if let Ok(run) = virtual_time::run(&self.scenario, &options)
+            && run.conclusion.checks.iter().all(|check| check.passed)
+        {
+            let sent = run.conclusion.waits.len() + run.conclusion.unanswered.len();
+            self.scenario.requests = self.scenario.requests.min(sent as u64);
+        }
+        self
+    }
+
     /// How a run of this experiment is done.
     pub fn options(&self, tuning: &Tuning, seed: u64, records: Keep) -> VirtualOptions {
         VirtualOptions {
@@ -122,7 +138,7 @@ impl Experiment {
 }
 
 /// The figures of a run that had no leader for the time `leaderless`.
-fn figures(outcome: &RunOutcome, leaderless: Micros) -> RunFigures {
+pub(super) fn figures(outcome: &RunOutcome, leaderless: Micros) -> RunFigures {
     let run = &outcome.conclusion;
     let mut waits = run.waits.clone();
     waits.sort_unstable();

@@ -1,55 +1,35 @@
-//! Tuning by experiment in virtual time: measure findings, compare profiles, and search for better
-//! ones.
+//! The evaluator of simulated runs, and the advice that it gives.
 //!
 //! # How to read it
 //!
-//! - `experiment`: reruns a scenario; `figures`: the objectives and their weights;
+//! - `experiment`: reruns a scenario; `objective`: the figures of a run that a user can weigh;
 //! - `judge`: measures settings and their price, for every command that advises or compares;
-//! - `advice`: the advice and the curves of a report; `pick`: the judge's say on a search;
+//! - `advice`: the search of a report, and its frontier; `long_search`: the same with more runs;
+//!   `shards`: that search in parts;
 //! - `compare`: profiles side by side;
-//! - `fork`: a kept run once more, with other knobs from a moment on;
-//! - `knobs`: the search space; `design`: chooses points in it; `select`: ranks trials; `search`:
-//!   the race; `journal`: saves its runs;
-//! - `found`: the Pareto front and its validation; `files`: the result as files; `profile`: the
-//!   picked trial as a profile; `profile_lines`: what both kinds of profile share.
+//! - `fork`: a kept run once more, with other settings from a moment on;
+//! - `model`: an imported run on replicas that imitate etcd.
 
 mod advice;
 mod compare;
-mod design;
-mod error;
 mod experiment;
-mod figures;
-mod files;
 mod fork;
-mod found;
-mod journal;
 mod judge;
-mod knobs;
+mod long_search;
 mod model;
-mod pick;
-mod profile;
-mod profile_lines;
-mod search;
-mod select;
+mod objective;
+mod shards;
 
 pub use advice::{
-    AcceptedPrice, Advice, Choice, Curve, Detail, advise, advised_profile, curves, first_screen,
-    measure_findings, propose_findings, rebuilt_scenario, verification,
+    AcceptedPrice, Advice, Choice, Detail, advise, advised_profile, budget_table, first_screen,
+    frontier, measure_findings, propose_findings, rebuilt_scenario, setting_charts, shown_figures,
+    verification,
 };
 pub use compare::{ComparedProfile, ComparedRow, Comparison, compare, side_by_side};
-pub use error::TuneError;
 pub use experiment::{Examined, Experiment, ExperimentError, Rerun};
-pub use figures::{Figures, OBJECTIVES, Objective, Quantiles, RunFigures, Weights};
-pub use files::{document, files_of_a_search, gather, leave_finalists, write_front};
 pub use fork::{ForkError, Forked, fork};
-pub use found::{Finalist, Floors, Found, FrontMember, Verdict, conclude, finalists};
-pub use journal::{JOURNAL, SearchJournal};
-pub use judge::{
-    Harm, Judge, Measure, Price, Scorecard, USUAL_SEEDS, scorecard_table, thorough_seeds,
-};
-pub use knobs::knob;
+pub use judge::{Harm, Judge, Reruns, thorough_seeds};
+pub use long_search::{Found, LongSearch};
 pub use model::model;
-pub use pick::pick;
-pub use profile::profile_text;
-pub use profile_lines::budget_table;
-pub use search::{Progress, Runner, SEEDS, Search, SearchObserver, Trial};
+pub use objective::{Objective, RunFigures, Weights};
+pub use shards::{FINALISTS, MergeError, finalists_text, gather, is_finished};

@@ -161,7 +161,7 @@ fn measured_effect(verification: &Verification, row: &VerifiedRow) -> String {
 /// The checks that the reruns with a change have failed.
 fn failures(row: &VerifiedRow) -> String {
     let checks = row.failed_checks.iter().map(|check| {
-        format!("{} in {}", failed_check(check.name), counted(check.runs, "run", "runs"))
+        format!("{} in {}", failed_check(&check.name), counted(check.runs, "run", "runs"))
     });
     Vec::from_iter(checks).join(", ")
 }

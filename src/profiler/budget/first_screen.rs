@@ -1,5 +1,5 @@
-//! The top of a page, for a reader who has ten seconds: the verdict, three big figures, one picture
-//! of the messages, and the price.
+//! The top of a page, for a reader who has ten seconds: the verdict, three big figures, the
+//! pictures of the trade-off and of the messages, and the price.
 
 use super::charts::Chart;
 use super::markup::{escaped, text, with_code};
@@ -26,8 +26,8 @@ pub struct FirstScreen {
     pub tone: Tone,
     /// The big figures.
     pub figures: Vec<BigFigure>,
-    /// Where the messages go, and what would remove them.
-    pub picture: Option<Chart>,
+    /// The trade-off, and where the messages go.
+    pub pictures: Vec<Chart>,
     /// The heading of the price.
     pub price_title: String,
     /// What clients pay.
@@ -96,7 +96,7 @@ impl FirstScreen {
         let cards = String::from_iter(self.figures.iter().map(BigFigure::html));
         html += &format!("<div class=\"grid\">\n{cards}</div>\n");
 
-        if let Some(chart) = &self.picture {
+        for chart in &self.pictures {
             html += &text("h3", &chart.title);
             html += &chart.html();
         }

@@ -77,7 +77,7 @@ mod timers;
 
 pub use analysis::Analysis;
 pub use charts::{
-    Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, bar_chart, chart, drawing,
+    Chart, SettingChart, SpreadPanel, SpreadRow, bar_chart, chart, drawing, frontier_chart,
     names as chart_names, scale, spreads, waterfall,
 };
 pub use diff::{Difference, DifferenceRow, Gate, ValueChange, diff};

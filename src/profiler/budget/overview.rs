@@ -26,7 +26,7 @@ pub fn of_run(report: &BudgetReport) -> FirstScreen {
         verdict: format!("{state}{next}."),
         tone,
         figures: report.figures.iter().take(BIG_FIGURES).map(big_figure).collect(),
-        picture: Some(above_the_minimum(report).chart()),
+        pictures: vec![above_the_minimum(report).chart()],
         price_title: "What clients get".to_owned(),
         prices: report.observation().waits().into_iter().filter_map(tile).collect(),
         notes: Vec::new(),

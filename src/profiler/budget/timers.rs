@@ -165,6 +165,8 @@ impl Timers<'_> {
         let is_wrong = !(under_load..=timeout).contains(&self.new.election_timeout_under_load().0);
         let usual = self.with_timeout(base.election_timeout_under_load_us);
         mend!(self, election_timeout_under_load_us, is_wrong, usual.min(timeout).max(under_load));
+        let checks_leader = asks && self.new.pre_vote && self.new.check_quorum;
+        mend!(self, election_timeout_under_load_us, !checks_leader, 0);
     }
 }
 

@@ -24,6 +24,7 @@ use keys::{BASE, BUDGET_TABLE};
 
 pub use explain::{ExplainedKnob, ExplainedProfile};
 
+const TIMEOUT_UNDER_LOAD: &str = "election_timeout_under_load_us";
 /// The embedded profiles, the default first.
 pub const EMBEDDED: [(&str, &str); 9] = [
     ("course", include_str!("../../../profiles/course.toml")),
@@ -247,12 +248,22 @@ impl Layers {
 
         // What is missing in all layers is reported as missing in the profile itself.
         let knobs = Deserializer::from(Spanned::new(0..self.0[0].1.text.len(), knobs));
-        let tuning = Tuning::deserialize(knobs).map_err(|error| self.malformed_by(&error))?;
+        let mut tuning = Tuning::deserialize(knobs).map_err(|error| self.malformed_by(&error))?;
+        // This timer only hastens a failover, so that of a base gives way to the profile's own timers.
+        let is_in_the_way = tuning.check().is_err_and(|it| it.key == TIMEOUT_UNDER_LOAD);
+        if is_in_the_way && self.is_inherited(&places, TIMEOUT_UNDER_LOAD) {
+            tuning.election_timeout_under_load_us = 0;
+        }
         tuning
             .check()
             .map_err(|violation| self.violation(&places, &tuning, violation.key, violation.rule))?;
         let budget = limits.map(|limits| self.budget(limits)).transpose()?;
         Ok(Profile { tuning, budget: budget.unwrap_or_default() })
+    }
+
+    /// Whether a base sets `key`, and not the profile itself.
+    fn is_inherited(&self, places: &Places, key: &str) -> bool {
+        places.get(key).zip(self.0.get(1)).is_some_and(|(place, (start, _))| place >= start)
     }
 
     /// The error for a `key` that breaks `rule`. If a valid base sets that key, the error points to
@@ -264,8 +275,7 @@ impl Layers {
         key: &'static str,
         rule: String,
     ) -> TuningFileError {
-        let is_of_base = |place: &Place| self.0.get(1).is_some_and(|(start, _)| place >= start);
-        if !places.get(key).is_some_and(is_of_base) {
+        if !self.is_inherited(places, key) {
             return self.limit(places, key, rule);
         }
         let base = match Layers::of(self.0[1].1.clone()).and_then(|base| base.profile()) {
@@ -278,7 +288,7 @@ impl Layers {
             let other = Tuning::deserialize(other).map(|other| other.check());
             other.is_ok_and(|checked| checked.err().is_none_or(|other| other.key != key))
         };
-        let own = places.iter().filter(|(_, place)| !is_of_base(place));
+        let own = places.iter().filter(|(key, _)| !self.is_inherited(places, key));
         match own.filter(|(own, _)| keeps_rule_without(own)).min_by_key(|(_, place)| **place) {
             Some((own, place)) => self.malformed(*place, &format!("with this {own}, {key} {rule}")),
             None => self.limit(places, key, rule),

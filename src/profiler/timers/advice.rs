@@ -1,8 +1,10 @@
 //! Chooses the timers. A longer timeout delays every failover, so it must prevent enough elections
 //! to pay for that.
 
+use laconic_advice::{Curve, Evaluator, Frontier, Measure, Search};
 use laconic_raft::Micros;
 use serde::Serialize;
+use serde_json::{Map, Value};
 
 use crate::model::{Conditions, Prediction, Timers};
 
@@ -17,6 +19,10 @@ const CURVE_MS: [u64; 15] = [
     500, 600, 800, 1_000, 1_200, 1_500, 2_000, 2_500, 3_000, 3_500, 4_000, 5_000, 6_000, 8_000,
     10_000,
 ];
+
+const TIMEOUT: &str = "election_timeout_us";
+const FIGURES: [Measure; 3] =
+    [Measure::NeedlessElectionsPerDay, Measure::FailoverUs, Measure::IdleMessagesPerSecond];
 
 /// What to do about the timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -72,8 +78,28 @@ fn best(measured: &Conditions) -> Option<Prediction> {
         return None;
     }
 
-    let predictions = candidates(measured).map(|timers| measured.predict(timers));
-    predictions.min_by(|one, other| cost(one).total_cmp(&cost(other)))
+    let mut predictions = candidates(measured).map(|timers| measured.predict(timers));
+    let first = predictions.next()?;
+    Some(Search::best_of(first, predictions, |best, next| cost(next) < cost(best)))
+}
+
+impl Evaluator for Conditions {
+    type Settings = Timers;
+
+    fn named(&self, timers: &Timers) -> Map<String, Value> {
+        let named = [("heartbeat_interval_us", timers.heartbeat), (TIMEOUT, timers.timeout)];
+        named.into_iter().map(|(name, time)| (name.to_owned(), time.0.into())).collect()
+    }
+
+    fn value(&self, timers: &Timers, figure: Measure) -> Option<f64> {
+        let prediction = self.predict(*timers);
+        match figure {
+            Measure::NeedlessElectionsPerDay => Some(prediction.elections_per_day),
+            Measure::FailoverUs => Some(prediction.failover.0 as f64),
+            Measure::IdleMessagesPerSecond => Some(prediction.idle_messages_per_second),
+            _ => None,
+        }
+    }
 }
 
 impl TimerAdvice {
@@ -97,5 +123,26 @@ impl TimerAdvice {
         curve.sort_by_key(|point| point.timers.timeout);
         curve.dedup_by_key(|point| point.timers.timeout);
         Some(TimerAdvice { verdict, present, advised, curve, measured })
+    }
+
+    /// The needless elections against the failover, for each timeout.
+    pub fn frontier(&self) -> Frontier {
+        let point = |prediction: &Prediction| self.measured.point(&prediction.timers, &FIGURES);
+        let advised = (self.verdict == Verdict::Lengthen).then_some(&self.advised);
+        let curve = Curve {
+            setting: TIMEOUT.to_owned(),
+            title: "election timeout".to_owned(),
+            prices: vec![Measure::FailoverUs],
+            points: self.curve.iter().map(point).collect(),
+        };
+        Frontier {
+            cost: Measure::NeedlessElectionsPerDay,
+            prices: curve.prices.clone(),
+            present: Some(point(&self.present)),
+            recommended: advised.map(point),
+            changes: Vec::from_iter(advised.map(|it| it.timers.flags())),
+            minimum: None,
+            curves: vec![curve],
+        }
     }
 }

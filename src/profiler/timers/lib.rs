@@ -12,4 +12,3 @@ mod words;
 
 pub use advice::{TimerAdvice, Verdict};
 pub use model::{Conditions, Origin, Prediction, Stalls, Timers};
-pub use words::rough;

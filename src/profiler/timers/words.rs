@@ -1,7 +1,8 @@
 //! The advice in sentences.
 
+use laconic_advice::Measure;
 use laconic_raft::Micros;
-use laconic_util::words::{counted, in_unit, number, time};
+use laconic_util::words::{counted, in_unit, rough};
 
 use crate::advice::{LONGEST_USEFUL, TOLERATED_PER_DAY, TimerAdvice, Verdict};
 use crate::model::{Origin, Stalls, Timers};
@@ -12,12 +13,6 @@ const PERIOD_UNITS: [(&str, f64); 4] =
 const MIN_TELLING_STALLS: u64 = 10;
 /// Backups, defragmentations and other causes of stalls recur within this time.
 const TELLING_PERIOD: Micros = Micros::from_seconds(7 * 86_400);
-
-/// A predicted time in microseconds, with three digits at most.
-pub fn rough(time_us: f64) -> String {
-    let unit = 10_f64.powf(time_us.max(1.0).log10().floor() - 2.0);
-    time((time_us / unit).round() * unit)
-}
 
 fn shown(length: Micros) -> String {
     rough(length.0 as f64)
@@ -32,18 +27,6 @@ impl Timers {
 }
 
 impl TimerAdvice {
-    /// A number of elections in a day, with no more digits than the model can support.
-    pub fn rate_words(per_day: f64) -> String {
-        let unit = 10_f64.powf(per_day.max(1.0).log10().floor() - 1.0);
-        if per_day < 0.005 {
-            "0".to_owned()
-        } else if per_day < 1.0 {
-            number(per_day, 2)
-        } else {
-            number((per_day / unit).round() * unit, 1)
-        }
-    }
-
     /// The stalls that can cause an election with the present timers, the longest last.
     fn harmful_stalls(&self) -> Vec<Stalls> {
         let measured = &self.measured;
@@ -214,7 +197,7 @@ impl TimerAdvice {
         }
         if self.is_provisional() {
             // An event that was not seen in a period has, with 95 % confidence, a rate below this.
-            let unseen = TimerAdvice::rate_words(Stalls::daily(3, period));
+            let unseen = Measure::NeedlessElectionsPerDay.format(Stalls::daily(3, period));
             words += &format!(
                 " Longer stalls that come up to {unseen} times a day could have been missed, so \
                  the advice is provisional until the measurements cover a week."

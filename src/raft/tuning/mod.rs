@@ -364,10 +364,15 @@ pub struct Violation {
 }
 
 impl Tuning {
-    /// The profile `course`: the default, but with reads from a lease. That is safe in the course's
-    /// simulator, where all replicas have one clock.
+    /// The profile `course`: the default, but with reads from a lease, and a quick failover under
+    /// load. That suits the course's simulator, where all replicas have one clock and one machine.
     pub fn course() -> Tuning {
-        Tuning { reads: Reads::Lease, ..Tuning::default() }
+        Tuning {
+            reads: Reads::Lease,
+            promise_under_load_us: 300_000,
+            election_timeout_under_load_us: 450_000,
+            ..Tuning::default()
+        }
     }
 
     /// `heartbeat_interval_us` as [`Micros`].

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
-use laconic_budget::{Chart, bar_chart, limit_table};
+use laconic_budget::{Chart, bar_chart, frontier_chart, limit_table};
 use laconic_doctor::{Diagnosis, Status, answer};
 use laconic_history::budget_words;
 use laconic_history::counts::part;
@@ -18,7 +18,7 @@ use super::etcd_timers;
 use super::findings::Finding;
 use super::first_screen::{client_impact_sentence, headline, waterfall};
 use super::minimum::SURPLUSES;
-use super::replays::{batch_wait_chart, curves, failover_chart, links, price};
+use super::replays::{links, price, setting_chart};
 use super::report::{Cost, Report, TradeOff};
 use super::shares::{HotKey, Share};
 
@@ -148,7 +148,7 @@ fn opening_blocks(report: &Report) -> Vec<Block> {
 /// The part of the report that follows its verdict: the limits, and who causes the load.
 pub fn details(report: &Report) -> Vec<Block> {
     let mut blocks = limits(report);
-    blocks.extend(report.replays.iter().flat_map(|it| [links(it), curves(it)].concat()));
+    blocks.extend(report.replays.iter().flat_map(|it| [links(it), it.frontier.tables()].concat()));
     blocks.extend(list("Slow requests", report.slow_requests.clone()));
     blocks.extend(list("Decisions of the controller", report.decisions.clone()));
     blocks.extend(report.budget.document());
@@ -360,15 +360,11 @@ pub fn chart(report: &Report, name: &str) -> Option<Chart> {
         };
         Vec::from_iter(rows.iter().map(row).filter(|(_, _, sent)| *sent >= 0.005))
     };
-    if let Some(costs) = &report.etcd {
-        return etcd_timers::chart(costs.timers.as_ref().filter(|_| name == "timers")?);
-    }
-
-    let goals = [report.settings.goals, report.advised_goals()];
     match name {
+        "timers" if report.etcd.is_some() => frontier_chart("timers", &report.frontier()?),
+        _ if report.etcd.is_some() => None,
         "waterfall" => waterfall(report),
-        "batch_wait" => batch_wait_chart(report.replays.as_ref()?, goals),
-        "timers" => failover_chart(report.replays.as_ref()?, goals),
+        "batch_wait" | "timers" => setting_chart(&report.frontier()?, name),
         "prefixes" => {
             bar_chart("prefixes", "Share of the messages, by prefix", of_shares(&report.prefixes))
         }

@@ -1,12 +1,9 @@
-//! The advice on etcd's timers as sentences, a table and a chart.
+//! The advice on etcd's timers as sentences and a table.
 
-use laconic_budget::Chart;
-use laconic_budget::scale::Spacing;
-use laconic_timers::{Prediction, TimerAdvice, Verdict, rough};
+use laconic_advice::Measure;
+use laconic_timers::{Prediction, TimerAdvice};
 use laconic_util::blocks::{Block, heading, table};
-use laconic_util::words::number;
-
-use crate::curve::{Curve, MarkedValues, Series};
+use laconic_util::words::{number, rough};
 
 const TIMER_FLAGS_HINT: &str =
     "If the timers are others, give this command --heartbeat-interval and --election-timeout.";
@@ -18,7 +15,7 @@ fn row(name: &str, prediction: &Prediction) -> Vec<String> {
         name.to_owned(),
         rough(prediction.timers.heartbeat.0 as f64),
         rough(prediction.timers.timeout.0 as f64),
-        TimerAdvice::rate_words(prediction.elections_per_day),
+        Measure::NeedlessElectionsPerDay.format(prediction.elections_per_day),
         rough(prediction.failover.0 as f64),
         number(prediction.idle_messages_per_second, 1),
     ]
@@ -52,30 +49,4 @@ pub fn document(advice: Option<&TimerAdvice>, has_curve: bool) -> Vec<Block> {
         None => vec![Block::Paragraph(NO_ADVICE.to_owned())],
     });
     blocks
-}
-
-/// The needless elections and the failover against the election timeout.
-pub fn chart(advice: &TimerAdvice) -> Option<Chart> {
-    let points = &advice.curve;
-    let elections = points.iter().map(|point| point.elections_per_day).collect();
-    let failovers = points.iter().map(|point| point.failover.0 as f64).collect();
-
-    let curve = Curve {
-        setting: "--election-timeout",
-        spacing: Spacing::Logarithm,
-        settings: points.iter().map(|point| point.timers.timeout).collect(),
-        series: vec![
-            Series {
-                name: "needless elections a day",
-                values: elections,
-                label: TimerAdvice::rate_words,
-            },
-            Series { name: "time of a failover", values: failovers, label: rough },
-        ],
-        marks: MarkedValues {
-            present: Some(advice.present.timers.timeout),
-            advised: (advice.verdict == Verdict::Lengthen).then_some(advice.advised.timers.timeout),
-        },
-    };
-    curve.chart("timers", "A longer timeout ends needless elections, and delays a failover")
 }

@@ -1,16 +1,17 @@
 //! The top of a report's page: the verdict, three figures, one chart, and the price of the advice.
 
-use laconic_budget::Chart;
+use laconic_advice::Measure;
 use laconic_budget::first_screen::{BigFigure, FirstScreen, PriceTile, Tone};
 use laconic_budget::report::LimitRow;
 use laconic_budget::waterfall::{Step, StepGroup, Total, Waterfall};
+use laconic_budget::{Chart, frontier_chart};
 use laconic_doctor::{Diagnosis, Severity, Status};
 use laconic_history::counts::part;
 use laconic_raft::{Cause, Micros};
-use laconic_timers::{Prediction, TimerAdvice, Timers, Verdict, rough};
-use laconic_util::words::{capital, number, spaced};
+use laconic_timers::{Prediction, TimerAdvice, Timers, Verdict};
+use laconic_util::words::{capital, number, rough, spaced};
 
-use crate::etcd_timers;
+use crate::document::chart;
 use crate::findings::Finding;
 use crate::replays::{Figures, Replays};
 use crate::report::{Cost, Report};
@@ -159,7 +160,10 @@ fn of_laconic(report: &Report, replays: &Replays) -> FirstScreen {
         verdict: headline(report),
         tone: if has_change || !report.findings.is_empty() { Tone::Fair } else { Tone::Neutral },
         figures: figures(report),
-        picture: waterfall(report),
+        pictures: frontier_chart("frontier", &replays.frontier)
+            .into_iter()
+            .chain(waterfall(report))
+            .collect(),
         price_title: if has_change { "The price, before and after" } else { "In a replay" }
             .to_owned(),
         prices: prices(replays),
@@ -193,11 +197,15 @@ fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
         verdict: headline(report),
         tone: if advice.verdict == Verdict::Keep { Tone::Good } else { Tone::Fair },
         figures: vec![
-            pair("Needless elections a day", |it| it.elections_per_day, TimerAdvice::rate_words),
+            pair(
+                "Needless elections a day",
+                |it| it.elections_per_day,
+                |rate| Measure::NeedlessElectionsPerDay.format(rate),
+            ),
             pair("Failover", |it| it.failover.0 as f64, rough),
             pair("Idle messages a second", |it| it.idle_messages_per_second, rate),
         ],
-        picture: etcd_timers::chart(advice),
+        pictures: Vec::from_iter(chart(report, "timers")),
         price_title: if advised.is_some() {
             "The price, before and after"
         } else {

@@ -16,7 +16,6 @@ mod advice;
 mod clocks;
 pub mod compliance;
 pub mod console;
-mod curve;
 mod doctor;
 mod document;
 mod etcd;

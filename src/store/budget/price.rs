@@ -9,7 +9,7 @@ use laconic_history::{Evidence, MemberHistory};
 use laconic_model::limits::Limits;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
-use laconic_timers::rough;
+use laconic_util::words::rough;
 use laconic_util::words::{counted, percent};
 use serde::Serialize;
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use laconic_advice::Frontier;
 use laconic_budget::report::{LimitRow, SCHEMA};
 use laconic_doctor::Diagnosis;
 use laconic_history::counts::{
@@ -13,6 +14,7 @@ use laconic_model::limits::{Spent, StatedBy};
 use laconic_model::message_times::{MessageTime, TimeSamples};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
+use laconic_timers::TimerAdvice;
 use serde::Serialize;
 
 use super::compliance::Compliance;
@@ -316,7 +318,16 @@ impl Report {
             seconds: self.seconds,
             messages: self.costs.messages.spent,
             syncs: self.costs.syncs.spent,
+            min_messages: self.costs.messages.minimum,
             timeout_share: part(timeouts.sum(), self.requests),
+        }
+    }
+
+    /// The trade-off, if replays or the model of etcd's timers have measured it.
+    pub fn frontier(&self) -> Option<Frontier> {
+        match &self.etcd {
+            Some(costs) => costs.timers.as_ref().map(TimerAdvice::frontier),
+            None => self.replays.as_ref().map(|replays| replays.frontier.clone()),
         }
     }
 

@@ -257,6 +257,7 @@ fn apply(tuning: &mut Tuning, plan: Plan, link: Link) {
     // A lease begins when its round does, and is there when that is answered.
     let least = (tuning.lease_margin_us * 2).max(link.round_trip.map_or(0, |trip| trip.0 * 3));
     tuning.promise_under_load_us = (tuning.promise_us / 4).max(least).min(tuning.promise_us);
+    tuning.election_timeout_under_load_us = 0;
     tuning.probe_interval_us = tuning.heartbeat_interval_us * 4;
     tuning.resend_timeout_us = tuning.resend_timeout_us.min(tuning.heartbeat_interval_us);
 }

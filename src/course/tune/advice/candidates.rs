@@ -1,13 +1,13 @@
 //! The settings that are worth a try: built-in profiles, sweeps, and remedies for a price.
 
+use laconic_advice::Measure;
 use laconic_budget::report::Change;
+use laconic_campaign::random_stream::RandomStream;
 use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
 use laconic_records::{KnobChange, changed_knobs};
-
-use crate::judge::Measure;
 
 /// Changes one setting, together with those without which it has no effect.
 pub type Step = fn(&mut Tuning);
@@ -50,6 +50,10 @@ const OWN_SWEEPS: &[&[Step]] = &[
     &[|it| it.chain_length = 0],
     &[|it| it.chain_most_entries = 0],
     &[use_watchers],
+    &[
+        |it| it.heartbeat_interval_us = it.heartbeat_interval_us * 3 / 2,
+        |it| it.heartbeat_interval_us = it.election_timeout_min_us,
+    ],
     &[|it| it.promise_under_load_us = 0],
     &[|it| it.quiet = true],
 ];
@@ -58,18 +62,48 @@ const COMMON_SWEEPS: &[&[Step]] = &[
     &[|it| it.batch_most_entries = it.batch_most_entries.max(256)],
     &[|it| it.batch_most_bytes = it.batch_most_bytes.max(60_000)],
     &[
-        |it| it.heartbeat_interval_us = it.heartbeat_interval_us * 3 / 2,
-        |it| it.heartbeat_interval_us = it.election_timeout_min_us,
+        |it| {
+            it.heartbeat_interval_us = it.heartbeat_interval_us.max(it.election_timeout_min_us / 5)
+        },
+        |it| {
+            it.heartbeat_interval_us = it.heartbeat_interval_us.max(it.election_timeout_min_us / 3)
+        },
     ],
     &[|it| scale_timers(it, 1.5), |it| scale_timers(it, 3.0)],
     &[|it| it.resend_timeout_us *= 2, |it| it.resend_timeout_us *= 8],
     &[|it| it.pipeline_window = 1, |it| it.pipeline_window = 4, |it| it.pipeline_window = 64],
     &[
         |it| it.linger_us = 0,
-        |it| it.linger_us = 500,
-        |it| it.linger_us = 2_000,
-        |it| it.linger_us = 10_000,
+        |it| linger(it, 250),
+        |it| linger(it, 500),
+        |it| linger(it, 1_000),
+        |it| linger(it, 2_000),
+        |it| linger(it, 10_000),
     ],
+];
+
+/// The steps that may make a cluster faster, or its failover shorter, for the same messages.
+pub const FASTER: &[Step] = &[
+    |it| it.linger_us = 0,
+    |it| it.batch_most_entries = it.batch_most_entries.max(256),
+    |it| it.pipeline_window = it.pipeline_window.max(64),
+    hasten_under_load,
+    resend_sooner,
+    widen,
+];
+
+/// The steps that a long search takes by a random factor.
+const NUDGES: &[fn(&mut Tuning, f64)] = &[
+    scale_timers,
+    |it, by| scale(&mut it.heartbeat_interval_us, by),
+    |it, by| scale(&mut it.election_timeout_max_us, by),
+    |it, by| scale(&mut it.resend_timeout_us, by),
+    |it, by| scale(&mut it.probe_interval_us, by),
+    |it, by| scale(&mut it.promise_us, by),
+    |it, by| scale(&mut it.promise_under_load_us, by),
+    |it, by| linger(it, (it.linger_us.max(200) as f64 * by * by / 50.0) as u64 * 50),
+    |it, by| it.pipeline_window = (it.pipeline_window as f64 * by * by).ceil() as u64,
+    |it, by| it.chain_most_entries = (it.chain_most_entries.max(1) as f64 * by * by) as u64,
 ];
 
 impl Scope {
@@ -84,6 +118,14 @@ impl Scope {
         self == Scope::All || changes.iter().all(|it| TIMERS_AND_BATCHING.contains(&it.knob))
     }
 
+    /// Whether it may advise `tuning`. Most Rafts campaign without asking the leader first, so a
+    /// timeout must outlast two lost heartbeats, unless it does not in the `base` either.
+    pub fn allows(self, base: &Tuning, tuning: &Tuning) -> bool {
+        let share =
+            |it: &Tuning| it.heartbeat_interval_us as f64 / it.election_timeout_min_us as f64;
+        self == Scope::All || share(tuning) <= 1.01 * share(base).max(1.0 / 3.0)
+    }
+
     /// The steps that may improve `figure`.
     pub fn remedies(self, figure: Measure) -> &'static [Step] {
         // No timer makes up for the price of another timer.
@@ -93,12 +135,30 @@ impl Scope {
         match figure {
             Measure::FailoverUs => &[shorten_promise, |it| scale_timers(it, 0.5)],
             Measure::SilentFailoverUs => &[|it| scale_timers(it, 0.8), |it| scale_timers(it, 0.5)],
-            Measure::NeedlessElections => &[|it| it.inquiries += 2, |it| scale_timers(it, 2.0)],
+            Measure::NeedlessElections | Measure::NeedlessElectionsPerDay => {
+                &[|it| it.inquiries += 2, |it| scale_timers(it, 2.0)]
+            }
             Measure::P99LatencyUs | Measure::LossP99LatencyUs | Measure::ExactP99LatencyUs => {
                 &[resend_sooner, widen, shorten_promise]
             }
             _ => &[widen],
         }
+    }
+}
+
+/// A wait is of use only if a batch can take what arrives in it.
+pub fn linger(tuning: &mut Tuning, wait_us: u64) {
+    tuning.linger_us = wait_us;
+    tuning.batch_most_entries = tuning.batch_most_entries.max(256);
+}
+
+/// Appends show that the leader is alive, so a busy follower needs less patience than an idle one.
+fn hasten_under_load(tuning: &mut Tuning) {
+    let course = Tuning::course();
+    if tuning.election_timeout_under_load() > course.election_timeout_under_load() {
+        tuning.election_timeout_under_load_us = course.election_timeout_under_load_us;
+        tuning.promise_under_load_us =
+            tuning.promise_under_load().0.min(course.promise_under_load_us);
     }
 }
 
@@ -109,7 +169,8 @@ fn use_lease(tuning: &mut Tuning) {
     tuning.reads = Reads::Lease;
     tuning.check_quorum = true;
     if tuning.promise_us == 0 {
-        tuning.promise_us = tuning.election_timeout_min_us - tuning.heartbeat_interval_us;
+        tuning.promise_us =
+            tuning.election_timeout_min_us.saturating_sub(tuning.heartbeat_interval_us);
     }
     tuning.lease_margin_us = tuning.lease_margin_us.max(tuning.promise_us / 16);
 }
@@ -147,15 +208,18 @@ fn widen(tuning: &mut Tuning) {
     }
 }
 
+/// People read these values, so they are rounded to milliseconds.
+fn scale(time_us: &mut u64, factor: f64) {
+    *time_us = (*time_us as f64 * factor / 1e3).ceil() as u64 * 1_000;
+}
+
 /// Multiplies the heartbeat interval, and all timers that depend on it.
 pub fn scale_timers(tuning: &mut Tuning, factor: f64) {
     if factor == 1.0 {
         return;
     }
 
-    // People read these values, so they are rounded to milliseconds.
-    let scale =
-        |time_us: &mut u64| *time_us = (*time_us as f64 * factor / 1e3).ceil() as u64 * 1_000;
+    let scale = |time_us: &mut u64| scale(time_us, factor);
     scale(&mut tuning.heartbeat_interval_us);
     scale(&mut tuning.election_timeout_min_us);
     scale(&mut tuning.election_timeout_max_us);
@@ -188,11 +252,35 @@ pub fn changed(tuning: &Tuning, step: impl FnOnce(&mut Tuning)) -> Option<Tuning
         new.promise_us = new.promise_us.min(longest_us);
     }
     new.promise_under_load_us = new.promise_under_load_us.min(new.promise_us);
+    if new.election_timeout_under_load_us > 0 {
+        let least_us = new.promise_under_load().0;
+        let under_load_us = new.election_timeout_under_load_us.max(least_us);
+        new.election_timeout_under_load_us = under_load_us.min(new.election_timeout_min_us);
+    }
     if new.probe_interval_us > 0 {
         new.probe_interval_us = new.probe_interval_us.max(new.heartbeat_interval_us);
     }
 
     new.check().is_ok().then_some(new)
+}
+
+/// The other valid settings that each of `steps` makes of `tuning`.
+pub fn after_each(tuning: &Tuning, steps: &[Step]) -> Vec<Tuning> {
+    steps.iter().filter_map(|step| changed(tuning, step)).filter(|new| new != tuning).collect()
+}
+
+/// `tuning` after up to three random steps; `None` if that breaks a rule.
+pub fn nudged(tuning: &Tuning, random: &mut RandomStream) -> Option<Tuning> {
+    let steps = Vec::from_iter(Scope::All.sweeps().flatten().chain(FASTER));
+    changed(tuning, |new| {
+        for _ in 0..=random.below(3) {
+            let factor = 2_f64.powf(random.below(2_001) as f64 / 1e3 - 1.0);
+            match random.below(3) {
+                0 => random.pick(&steps).into_iter().for_each(|step| step(new)),
+                _ => random.pick(NUDGES).into_iter().for_each(|nudge| nudge(new, factor)),
+            }
+        }
+    })
 }
 
 /// The built-in profiles with their names.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use laconic_advice::{Price, Scorecard};
 use laconic_budget::report::Change;
 use laconic_raft::Tuning;
 use serde::Serialize;
 
 use super::candidates::changes;
-use crate::judge::{Judge, Price, Scorecard, warnings};
+use crate::judge::{Judge, warnings};
 
 /// Settings that the judge has compared with the user's present ones.
 #[derive(Clone, Debug, Serialize)]
@@ -30,6 +31,8 @@ pub struct Choice {
     pub after: Scorecard,
     /// The figures that get noticeably worse.
     pub prices: Vec<Price>,
+    /// The main figures that get clearly better.
+    pub gains: Vec<Price>,
     /// The other figures that can be noticeably worse by chance, because they vary much.
     pub risks: Vec<Price>,
     /// What they rely on, one sentence each.
@@ -45,7 +48,7 @@ pub struct Choice {
 pub enum PartName {
     /// What every Raft has. This part holds without the other.
     TimersAndBatching,
-    /// What only Laconic has, and the further changes of timers and batching that this allows.
+    /// What only Laconic has, and the timers and batching that suit only that or the course's clumps.
     OwnMechanisms,
 }
 
@@ -59,7 +62,8 @@ pub struct Part {
     pub tuning: Tuning,
     /// Its changes. There may be none.
     pub changes: Vec<Change>,
-    /// The share of the user's present messages that it saves. The shares of the parts add up.
+    /// The share of the user's present messages that it saves. The shares of the parts add up. The
+    /// first part has the lesser of its savings with the scenario's timing and with exact times.
     pub saving: f64,
     /// The figures at its end.
     pub after: Scorecard,
@@ -79,8 +83,9 @@ impl Choice {
             saving: judge.saving(tuning),
             exact_saving: judge.exact_saving(tuning),
             repairs: judge.repairs(tuning),
-            after: judge.scorecard(tuning),
+            after: judge.all_figures(tuning),
             prices: judge.prices(base, tuning).collect(),
+            gains: judge.gains(base, tuning).collect(),
             risks: judge.risks(base, tuning),
             warnings: warnings(base, tuning),
             parts: Vec::new(),
@@ -90,7 +95,7 @@ impl Choice {
     /// Like [`Choice::of`]. The first part leads to the `common` settings.
     pub(super) fn in_parts(judge: &Judge, common: &Tuning, tuning: &Tuning) -> Choice {
         let base = judge.base();
-        let part = |name, from: &Tuning, to: &Tuning| {
+        let part = |name, from: &Tuning, to: &Tuning, saving| {
             let paid = Vec::from_iter(judge.prices(base, from));
             let is_new = |price: &Price| {
                 let earlier = paid.iter().find(|it| it.figure == price.figure);
@@ -100,14 +105,16 @@ impl Choice {
                 name,
                 tuning: to.clone(),
                 changes: changes(from, to),
-                saving: judge.saving(to) - judge.saving(from),
-                after: judge.scorecard(to),
+                saving,
+                after: judge.all_figures(to),
                 prices: judge.prices(base, to).filter(is_new).collect(),
             }
         };
 
-        let first = part(PartName::TimersAndBatching, base, common);
-        let second = part(PartName::OwnMechanisms, common, tuning);
+        let exact = (common != base).then(|| judge.with_exact_times().exact_saving(common));
+        let saving = judge.saving(common).min(exact.flatten().unwrap_or(f64::MAX));
+        let first = part(PartName::TimersAndBatching, base, common, saving);
+        let second = part(PartName::OwnMechanisms, common, tuning, judge.saving(tuning) - saving);
         Choice { parts: vec![first, second], ..Choice::of(judge, tuning) }
     }
 }
@@ -146,7 +153,7 @@ impl Advice {
             notes,
             unsafe_lease: judge.has_unsafe_lease(judge.base()),
             unsolved: None,
-            before: judge.scorecard(judge.base()),
+            before: judge.all_figures(judge.base()),
             recommended: None,
             second_choice: None,
         }

@@ -1,34 +1,95 @@
-//! What each setting does: the messages and their price, measured over a range of its values.
+//! What a setting does over a range of its values: the frontier, and a curve for each setting.
 
-use laconic_budget::adjust;
+use laconic_advice::{Curve, Evaluator, Frontier, Measure, Point, Price};
+use laconic_budget::{Chart, SettingChart, adjust};
 use laconic_raft::Tuning;
-use laconic_util::words::{bytes, count, failed_check};
+use laconic_util::words::{capital, counted, knob_value};
+use serde_json::Value;
 
 use super::candidates::{changed, set_election_timeout};
-use crate::judge::{Harm, Judge, Measure, Price, Sample, short_time};
+use super::choice::Advice;
+use super::words::change_in_words;
+use crate::judge::Judge;
 
 /// A curve is flat if its messages differ by less than this share, and no point has a price.
 const FLAT_SHARE: f64 = 0.05;
+/// The frontier's points have at most this many seeds. Only its marks have all.
+const FRONTIER_SEEDS: usize = 5;
+const HEARTBEAT: &str = "heartbeat_interval_us";
 const ELECTION_TIMEOUT: &str = "election_timeout_min_us";
-const LATENCIES: &[Measure] = &[Measure::P50LatencyUs, Measure::P99LatencyUs];
-const FAILOVERS: &[Measure] = &Measure::FAILOVERS;
+const LINGER: &str = "linger_us";
+const LATENCIES: &[Measure] =
+    &[Measure::P50LatencyUs, Measure::P99LatencyUs, Measure::AnswersPerSecond];
 
 /// A setting that gets a curve.
-pub struct Axis {
+struct Axis {
     /// Its name in a profile.
-    pub setting: &'static str,
+    setting: &'static str,
     /// Its name for people.
-    pub title: &'static str,
-    /// The figures that are drawn as its price.
+    title: &'static str,
+    /// The figures that are drawn as its price, if the scenario has them.
     prices: &'static [Measure],
-    /// A value with its unit.
-    pub format: fn(u64) -> String,
-    /// The values to try, given the present settings and the round trip in microseconds.
-    values: fn(&Tuning, u64) -> Vec<u64>,
-    get: fn(&Tuning) -> u64,
+    /// The values to try, given the present one and the round trip in microseconds.
+    values: fn(u64, u64) -> Vec<u64>,
+}
+
+const TIMEOUTS: Axis = Axis {
+    setting: ELECTION_TIMEOUT,
+    title: "election timeout",
+    prices: &Measure::FAILOVERS,
+    values: timeouts,
+};
+const WAITS: Axis = Axis {
+    setting: LINGER,
+    title: "batch wait",
+    prices: LATENCIES,
+    values: |_, _| vec![0, 500, 2_000, 10_000, 50_000],
+};
+const AXES: [Axis; 6] = [
+    Axis {
+        setting: HEARTBEAT,
+        title: "heartbeat interval",
+        prices: &Measure::FAILOVERS,
+        values: |present, _| [1, 2, 8, 16].map(|quarters| present * quarters / 4).into(),
+    },
+    TIMEOUTS,
+    WAITS,
+    Axis {
+        setting: "batch_most_entries",
+        title: "batch size in entries",
+        prices: LATENCIES,
+        values: |_, _| vec![1, 4, 16, 256],
+    },
+    Axis {
+        setting: "batch_most_bytes",
+        title: "batch size in bytes",
+        prices: LATENCIES,
+        values: |_, _| vec![4_000, 16_000, 60_000],
+    },
+    Axis {
+        setting: "pipeline_window",
+        title: "pipeline's depth",
+        prices: LATENCIES,
+        values: |_, _| vec![1, 2, 4, 16, 64],
+    },
+];
+
+/// Timeouts around the `present` one. Where the round trip is near, they reach from below it to
+/// well above it. On a fast network, so short a timeout would mean millions of heartbeats.
+fn timeouts(present: u64, round_trip_us: u64) -> Vec<u64> {
+    let is_near = round_trip_us * 16 > present;
+    let least = if is_near { (present / 2).min(round_trip_us / 3) } else { present / 4 };
+    let most = (4 * present).max(8 * round_trip_us);
+
+    let doublings = (0..12).map(|power| (present << power) / 32);
+    doublings.filter(|us| (least..=most).contains(us)).collect()
 }
 
 impl Axis {
+    fn get(&self, tuning: &Tuning) -> u64 {
+        serde_json::json!(tuning)[self.setting].as_u64().unwrap_or_default()
+    }
+
     /// `tuning` with this `value`, and with the timers that depend on it moved as `--set` does.
     fn set(&self, tuning: &Tuning, value: u64) -> Option<Tuning> {
         let mut start = tuning.clone();
@@ -39,163 +100,126 @@ impl Axis {
         }
         Some(adjust(&start, &[(self.setting.into(), value.into())]).ok()?.tuning)
     }
-}
 
-static AXES: [Axis; 6] = [
-    Axis {
-        setting: "heartbeat_interval_us",
-        title: "heartbeat interval",
-        prices: FAILOVERS,
-        format: |us| short_time(us as f64),
-        values: |it, _| {
-            [1, 2, 8, 16].map(|quarters| it.heartbeat_interval_us * quarters / 4).into()
-        },
-        get: |it| it.heartbeat_interval_us,
-    },
-    Axis {
-        setting: ELECTION_TIMEOUT,
-        title: "election timeout",
-        prices: FAILOVERS,
-        format: |us| short_time(us as f64),
-        values: timeouts,
-        get: |it| it.election_timeout_min_us,
-    },
-    Axis {
-        setting: "linger_us",
-        title: "batch wait",
-        prices: LATENCIES,
-        format: |us| short_time(us as f64),
-        values: |_, _| vec![0, 500, 2_000, 10_000, 50_000],
-        get: |it| it.linger_us,
-    },
-    Axis {
-        setting: "batch_most_entries",
-        title: "batch size in entries",
-        prices: LATENCIES,
-        format: count,
-        values: |_, _| vec![1, 4, 16, 256],
-        get: |it| it.batch_most_entries,
-    },
-    Axis {
-        setting: "batch_most_bytes",
-        title: "batch size in bytes",
-        prices: LATENCIES,
-        format: bytes,
-        values: |_, _| vec![4_000, 16_000, 60_000],
-        get: |it| it.batch_most_bytes,
-    },
-    Axis {
-        setting: "pipeline_window",
-        title: "pipeline's depth",
-        prices: LATENCIES,
-        format: count,
-        values: |_, _| vec![1, 2, 4, 16, 64],
-        get: |it| it.pipeline_window,
-    },
-];
-
-/// Timeouts around the present one. Where the round trip is near, they reach from below it to well
-/// above it. On a fast network, so short a timeout would mean millions of heartbeats.
-fn timeouts(base: &Tuning, round_trip_us: u64) -> Vec<u64> {
-    let present = base.election_timeout_min_us;
-    let is_near = round_trip_us * 16 > present;
-    let least = if is_near { (present / 2).min(round_trip_us / 3) } else { present / 4 };
-    let most = (4 * present).max(8 * round_trip_us);
-
-    let doublings = (0..12).map(|power| (present << power) / 32);
-    doublings.filter(|us| (least..=most).contains(us)).collect()
-}
-
-/// One value of a setting, and what it has shown.
-pub struct Point {
-    /// The setting's value.
-    pub value: u64,
-    /// All settings of its runs.
-    pub tuning: Tuning,
-    /// The messages of the scenario.
-    pub messages: f64,
-    /// The value of each of [`Curve::prices`].
-    pub prices: Vec<Option<f64>>,
-    /// What went wrong, if the run failed.
-    pub failure: Option<String>,
-}
-
-/// The measurements for one setting, while all others have their recommended values.
-pub struct Curve {
-    /// The setting.
-    pub axis: &'static Axis,
-    /// The figures that are drawn as its price.
-    pub prices: Vec<Measure>,
-    /// The points, by rising value.
-    pub points: Vec<Point>,
-    /// The value in the user's run.
-    pub present: u64,
-    /// The recommended value.
-    pub advised: u64,
-}
-
-impl Curve {
-    fn measure(
-        axis: &'static Axis,
-        judge: &Judge,
-        recommended: &Tuning,
-        round_trip_us: u64,
-    ) -> Curve {
-        let [present, advised] = [judge.base(), recommended].map(axis.get);
-        let mut values = (axis.values)(recommended, round_trip_us);
-        // A value next to one of these two would only crowd the axis.
-        let is_near = |value: u64, other: u64| value.abs_diff(other) * 5 <= other;
-        values.retain(|value| !is_near(*value, present) && !is_near(*value, advised));
-        values.extend([present, advised]);
+    /// The settings of its curve through `centre`. They include the `marked` values.
+    fn settings(&self, centre: &Tuning, marked: &[u64], round_trip_us: u64) -> Vec<Tuning> {
+        let mut values = (self.values)(self.get(centre), round_trip_us);
+        // A value next to a marked one would only crowd the axis.
+        values.retain(|value| marked.iter().all(|other| value.abs_diff(*other) * 5 > *other));
+        values.extend(marked);
         values.sort_unstable();
         values.dedup();
-
-        let with_value = |value| axis.set(recommended, value);
-        let tunings = Vec::from_iter(values.into_iter().filter_map(with_value));
-        judge.prepare(&tunings);
-
-        let mut prices = axis.prices.to_vec();
-        if axis.prices == LATENCIES && judge.has(Measure::AnswersPerSecond) {
-            prices.push(Measure::AnswersPerSecond);
-        }
-        let point = |tuning: Tuning| Point {
-            value: (axis.get)(&tuning),
-            messages: judge.messages(&tuning),
-            prices: prices.iter().map(|figure| judge.value(&tuning, *figure)).collect(),
-            failure: failure(&judge.runs(&tuning)[0]),
-            tuning,
-        };
-        let points = tunings.into_iter().map(point).collect();
-        Curve { axis, prices, points, present, advised }
+        values.into_iter().filter_map(|value| self.set(centre, value)).collect()
     }
 
-    /// Whether the setting makes no difference.
-    pub fn is_flat(&self) -> bool {
-        let is_worse = |one: &Point, other: &Point| {
-            let mut prices = self.prices.iter().enumerate().filter_map(|(place, figure)| {
-                Price::of(*figure, other.prices[place]?, one.prices[place]?)
-            });
-            one.messages > other.messages * (1.0 + FLAT_SHARE)
-                || one.failure != other.failure
-                || one.prices.contains(&None) != other.prices.contains(&None)
-                || prices.next().is_some()
-        };
-        let differs = |one| self.points.iter().any(|other| is_worse(one, other));
-        !self.points.iter().any(differs)
+    fn curve(&self, judge: &Judge, points: Vec<Point>) -> Curve {
+        let prices = self.prices.iter().copied().filter(|figure| judge.has(*figure)).collect();
+        Curve { setting: self.setting.to_owned(), title: self.title.to_owned(), prices, points }
     }
 }
 
-/// What went wrong in `run`. Without one of its faults, a run would seem better than it is.
-fn failure(run: &Sample) -> Option<String> {
-    let check = run.failed.first().map(|check| failed_check(check).to_owned());
-    check.or_else(|| (run.lost_faults > 0).then(|| Harm::LostFault.to_string()))
+/// The figures that a point of a frontier has. The first is the cost.
+pub fn shown_figures(judge: &Judge) -> Vec<Measure> {
+    let has_commits = judge.value(judge.base(), Measure::MessagesPerCommit).is_some();
+    let cost = if has_commits { Measure::MessagesPerCommit } else { Measure::MessagesPerSecond };
+    let mut figures = [&[cost, Measure::Messages], LATENCIES, &Measure::FAILOVERS].concat();
+    figures.retain(|figure| judge.has(*figure));
+    figures
 }
 
-/// The curve of each setting around the `recommended` settings, on the first seed of `judge`, for a
-/// network with this round trip.
-pub fn curves(judge: &Judge, recommended: &Tuning, round_trip_us: u64) -> Vec<Curve> {
+/// The trade-off around the settings of `advice`, for a network with this round trip.
+pub fn frontier(judge: &Judge, advice: &Advice, round_trip_us: u64) -> Frontier {
+    let centre = advice.settings().unwrap_or(judge.base());
+    let figures = shown_figures(judge);
+    let mark = judge.point(centre, &figures);
+
+    let few = judge.at_most(FRONTIER_SEEDS);
+    let curve = |axis: &Axis| {
+        let settings = axis.settings(centre, &[axis.get(centre)], round_trip_us);
+        few.prepare(&settings);
+        let point = |it: &Tuning| if it == centre { mark.clone() } else { few.point(it, &figures) };
+        axis.curve(judge, settings.iter().map(point).collect())
+    };
+    let title = "heartbeat interval (timeouts in proportion)".to_owned();
+    let heartbeats = Curve { setting: HEARTBEAT.to_owned(), title, ..curve(&TIMEOUTS) };
+    let has_requests = mark.figure(Measure::P50LatencyUs).is_some();
+    let waits = has_requests.then(|| curve(&WAITS));
+
+    let minimum = judge.minimum_share(centre).zip(mark.figure(figures[0]));
+    let premise =
+        if advice.recommended.is_some() { "at the recommended timers" } else { "at these timers" };
+    Frontier {
+        cost: figures[0],
+        prices: vec![Measure::P50LatencyUs, Measure::SilentFailoverUs],
+        present: Some(judge.point(judge.base(), &figures)),
+        recommended: advice.settings().map(|_| mark.clone()),
+        changes: main_changes(advice),
+        minimum: minimum.map(|(share, cost)| (share * cost, premise)),
+        curves: waits.into_iter().chain([heartbeats]).collect(),
+    }
+}
+
+/// The recommended changes that fit into a legend. Those of the frontier's settings come first.
+fn main_changes(advice: &Advice) -> Vec<String> {
+    const MAX_LISTED: usize = 4;
+    let mut changes = Vec::from_iter(advice.recommended.iter().flat_map(|choice| &choice.changes));
+    let main = [HEARTBEAT, LINGER, "fan_out", "reads", ELECTION_TIMEOUT, "batch_most_entries"];
+    changes.sort_by_key(|it| main.iter().position(|name| *name == it.knob).unwrap_or(main.len()));
+
+    let mut words = Vec::from_iter(changes.iter().take(MAX_LISTED).map(|it| change_in_words(it)));
+    let others = (changes.len() - words.len()) as u64;
+    words.extend((others > 0).then(|| counted(others, "more setting", "more settings")));
+    words
+}
+
+/// Whether the setting of `curve` makes no difference.
+fn is_flat(curve: &Curve) -> bool {
+    let is_worse = |one: &Point, other: &Point| {
+        let has_price = |figure: &Measure| match (other.figure(*figure), one.figure(*figure)) {
+            (Some(before), Some(after)) => Price::of(*figure, before, after).is_some(),
+            (before, after) => before != after,
+        };
+        let [more, fewer] = [one, other].map(|it| it.figure(Measure::Messages).unwrap_or(0.0));
+        more > fewer * (1.0 + FLAT_SHARE)
+            || one.failure != other.failure
+            || curve.prices.iter().any(has_price)
+    };
+    !curve.points.iter().any(|one| curve.points.iter().any(|other| is_worse(one, other)))
+}
+
+/// A chart for each setting around the `recommended` ones, on the first seed of `judge`. Also
+/// returns the titles of the settings that make no difference, and get no chart.
+pub fn setting_charts(
+    judge: &Judge,
+    recommended: &Tuning,
+    round_trip_us: u64,
+) -> (Vec<Chart>, Vec<&'static str>) {
     let once = judge.screening();
-    AXES.iter().map(|axis| Curve::measure(axis, &once, recommended, round_trip_us)).collect()
+    let (mut charts, mut flat) = (Vec::new(), Vec::new());
+    for axis in &AXES {
+        let marked = [judge.base(), recommended].map(|tuning| axis.get(tuning));
+        let settings = axis.settings(recommended, &marked, round_trip_us);
+        once.prepare(&settings);
+        let figures = [&[Measure::Messages], axis.prices].concat();
+        let curve = axis.curve(judge, settings.iter().map(|it| once.point(it, &figures)).collect());
+        if is_flat(&curve) {
+            flat.push(axis.title);
+            continue;
+        }
+
+        let [present, advised] = marked.map(Value::from);
+        let [from, to] = [&present, &advised].map(|value| knob_value(axis.setting, value));
+        let works = curve.points.iter().any(|point| point.failure.is_none());
+        let advice = match (works, present == advised) {
+            (false, _) => "every value fails".to_owned(),
+            (true, true) => format!("keep {from}"),
+            (true, false) => format!("{from} → {to}"),
+        };
+        let (present, advised) = (Some(&present), works.then_some(&advised));
+        let chart = SettingChart { curve: &curve, cost: Measure::Messages, present, advised };
+        charts.extend(chart.chart(axis.setting, &format!("{}: {advice}", capital(axis.title))));
+    }
+    (charts, flat)
 }
 
 #[test]
@@ -205,9 +229,9 @@ fn each_curve_can_show_the_value_of_any_profile_among_the_settings_of_any_other(
     profiles.extend(Vec::from_iter(profiles.iter().filter_map(|it| changed(it, patient))));
 
     for axis in &AXES {
-        for value in profiles.iter().map(axis.get) {
+        for value in profiles.iter().map(|it| axis.get(it)) {
             for advised in &profiles {
-                let shown = axis.set(advised, value).as_ref().map(axis.get);
+                let shown = axis.set(advised, value).map(|it| axis.get(&it));
                 assert_eq!(shown, Some(value), "{} in {advised:?}", axis.setting);
             }
         }

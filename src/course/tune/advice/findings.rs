@@ -166,12 +166,12 @@ fn row(judge: &Judge, name: &'static str, tuning: &Tuning, expected: f64) -> Ver
 }
 
 /// How often each check is among the failed `names`, in the order of their first failure.
-fn count_failures<'a>(names: impl Iterator<Item = &'a &'static str>) -> Vec<FailedCheck> {
+fn count_failures<'a>(names: impl Iterator<Item = &'a String>) -> Vec<FailedCheck> {
     let mut failed: Vec<FailedCheck> = Vec::new();
     for name in names {
         match failed.iter_mut().find(|check| check.name == *name) {
             Some(check) => check.runs += 1,
-            None => failed.push(FailedCheck { name, runs: 1 }),
+            None => failed.push(FailedCheck { name: name.clone(), runs: 1 }),
         }
     }
     failed

@@ -1,8 +1,9 @@
 //! The first screen of a page that has advice.
 
+use laconic_advice::{Frontier, Measure, Price, Scorecard};
 use laconic_budget::first_screen::{FirstScreen, PriceTile, Tone};
 use laconic_budget::waterfall::Waterfall;
-use laconic_budget::{BudgetReport, overview};
+use laconic_budget::{BudgetReport, frontier_chart, overview};
 use laconic_raft::Tuning;
 use laconic_util::words::{counted, percent};
 
@@ -10,16 +11,17 @@ use super::choice::{Advice, Choice};
 use super::levers::{OTHERS, way};
 use super::waterfall::{from_textbook, to_advice};
 use super::words::STALE_READS;
-use crate::judge::{Judge, Measure, Price, Scorecard};
+use crate::judge::Judge;
 
 /// The figures that always get a tile, if the scenario has them.
-const TILES: [Measure; 6] = [
+const TILES: [Measure; 7] = [
     Measure::AnswersPerSecond,
     Measure::P50LatencyUs,
     Measure::P99LatencyUs,
     Measure::LossP99LatencyUs,
     Measure::FailoverUs,
     Measure::SilentFailoverUs,
+    Measure::NeedlessElectionsPerDay,
 ];
 /// A run that can save less than this share of its messages is good as it is.
 const SMALL_SAVING: f64 = 0.1;
@@ -27,7 +29,12 @@ const SMALL_SAVING: f64 = 0.1;
 const NOTABLE: f64 = 0.05;
 
 /// The first screen for `report`, whose `advice` comes from a search with `judge`.
-pub fn first_screen(report: &BudgetReport, judge: &Judge, advice: &Advice) -> FirstScreen {
+pub fn first_screen(
+    report: &BudgetReport,
+    judge: &Judge,
+    advice: &Advice,
+    frontier: &Frontier,
+) -> FirstScreen {
     let mut screen = overview::of_run(report);
     let choice = advice.recommended.as_ref();
     // If the course withholds credit, the advice says more than that grade.
@@ -44,8 +51,9 @@ pub fn first_screen(report: &BudgetReport, judge: &Judge, advice: &Advice) -> Fi
         None => verdict(choice, waterfall.as_ref()),
     };
     if let Some(waterfall) = waterfall {
-        screen.picture = Some(waterfall.chart());
+        screen.pictures = vec![waterfall.chart()];
     }
+    screen.pictures.splice(..0, frontier_chart("frontier", frontier));
 
     screen.price_title = price_title(advice);
     screen.prices = figures(choice).filter_map(|it| tile(it, &advice.before, choice)).collect();
@@ -82,6 +90,9 @@ fn remedy(judge: &Judge, advice: &Advice) -> String {
 
 /// What `choice` saves, as a clause.
 fn savings(choice: &Choice) -> String {
+    if choice.is_only_faster() {
+        return format!("{} make it faster ({})", the_changes(choice), choice.gains[0]);
+    }
     if choice.saving <= 0.0 {
         return format!("{} make it safer", the_changes(choice));
     }
@@ -161,7 +172,7 @@ fn tile(figure: Measure, before: &Scorecard, choice: Option<&Choice>) -> Option<
         Measure::SilentFailoverUs => "failover: leader freezes",
         other => other.title(),
     };
-    let show = |value: Option<f64>| value.map_or("no answers".to_owned(), |it| figure.format(it));
+    let show = |value: Option<f64>| figure.cell(value);
     Some(PriceTile { title: title.to_owned(), before: show(before), after: after.map(show), tone })
 }
 

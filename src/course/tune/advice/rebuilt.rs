@@ -4,13 +4,12 @@
 //! purpose: they add resends, and advice that counts on those would fall below the course's minimum
 //! of messages on an idle machine.
 
+use laconic_advice::Quantiles;
 use laconic_budget::BudgetReport;
 use laconic_budget::report::MessageRow;
 use laconic_records::{ClientRequest, Fate};
 use laconic_sim::scenario::{EventKind, Scenario, ScenarioError, USUAL_BATCHED_FRACTION};
 use serde_json::json;
-
-use crate::figures::Quantiles;
 
 /// The loss is measured in groups of this many messages.
 const GROUP: usize = 50;
@@ -66,5 +65,5 @@ pub fn rebuilt_scenario(
 fn usual_loss(messages: &[MessageRow]) -> f64 {
     let is_lost = |row: &&MessageRow| Fate::ALL[usize::from(row.fate)] == Fate::UnreadByReceiver;
     let share = |group: &[MessageRow]| group.iter().filter(is_lost).count() as f64 / GROUP as f64;
-    Quantiles::of(messages.chunks_exact(GROUP).map(share)).median
+    Quantiles::of(messages.chunks_exact(GROUP).map(share)).map_or(0.0, |it| it.median)
 }

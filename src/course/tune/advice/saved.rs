@@ -1,19 +1,42 @@
-//! Advised settings as a profile, for `laconic budget --save-profile`.
+//! Advised settings as a profile.
 
+use laconic_model::limits::Limits;
 use laconic_model::run_info::RunInfo;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_records::{KnobChange, changed_knobs};
+use laconic_util::words::{count, wrap};
+use serde_json::{Value, json};
 
 use super::candidates::built_in;
 use super::choice::Choice;
-use crate::profile_lines::{budget_table, comments, toml_value, with_reasons, wrap};
 
-/// The settings and limits of the run that `info` describes, with the changes of `choice`. The
-/// profile has a built-in base, so it needs no other file.
+/// The columns of a profile.
+const WIDTH: usize = 100;
+
+/// The settings and limits of the run that `info` describes, with the changes of `choice`.
 pub fn advised_profile(info: &RunInfo, choice: Option<&Choice>) -> String {
-    let tuning = choice.map_or(&info.tuning, |choice| &choice.tuning);
-    let (base, base_tuning) = nearest_base(&info.tuning);
+    let settings = format!("The settings of a run of {}", info.scenario);
+    let origin = match choice.map(Choice::effect) {
+        Some(effect) => {
+            format!("{settings}, with the changes that `laconic budget` has advised. {effect}")
+        }
+        None => format!("{settings}. `laconic budget` has advised no change."),
+    };
+    profile_text(&[origin], &info.tuning, &info.profile_limits(), choice)
+}
+
+/// The `present` settings with the changes of `choice`, below the paragraphs of their `origin`. The
+/// profile has a built-in base, so it needs no other file.
+pub fn profile_text(
+    origin: &[String],
+    present: &Tuning,
+    limits: &Limits,
+    choice: Option<&Choice>,
+) -> String {
+    let tuning = choice.map_or(present, |choice| &choice.tuning);
+    let nearest = built_in().min_by_key(|(_, base)| changed_knobs(base, present).len());
+    let (base, base_tuning) = nearest.unwrap_or_else(|| (EMBEDDED[0].0, Tuning::course()));
 
     let mut lines = vec![(format!("base = \"{base}\""), "for all other settings".to_owned())];
     let advised = choice.map_or(&[][..], |choice| &choice.changes);
@@ -25,22 +48,34 @@ pub fn advised_profile(info: &RunInfo, choice: Option<&Choice>) -> String {
     }
     for KnobChange { name, after, .. } in changed_knobs(&base_tuning, tuning) {
         if advised.iter().all(|change| change.knob != name) {
-            lines.push((format!("{name} = {}", toml_value(&after)), "as in the run".to_owned()));
+            lines.push((format!("{name} = {}", toml_value(&after)), "as before".to_owned()));
         }
     }
 
-    let settings = format!("The settings of a run of {}", info.scenario);
-    let origin = match choice.map(Choice::effect) {
-        Some(effect) => {
-            format!("{settings}, with the changes that `laconic budget` has advised. {effect}")
-        }
-        None => format!("{settings}. `laconic budget` has advised no change."),
-    };
-    comments(&wrap(&origin)) + &with_reasons(&lines) + &budget_table(&info.profile_limits())
+    let comment = |words: &String| wrap(words, WIDTH, "# ", "# ").trim_end().to_owned() + "\n";
+    let mut text = String::from_iter(origin.iter().map(comment)) + "\n";
+    let widest = lines.iter().map(|(line, _)| line.len()).max().unwrap_or_default();
+    for (line, reason) in lines {
+        let [first, later] = [line.as_str(), ""].map(|start| format!("{start:<widest$} # "));
+        text += wrap(&reason, WIDTH, &first, &later).trim_end();
+        text += "\n";
+    }
+    text + &budget_table(limits)
 }
 
-/// The built-in profile from which `tuning` differs least.
-fn nearest_base(tuning: &Tuning) -> (&'static str, Tuning) {
-    let nearest = built_in().min_by_key(|(_, base)| changed_knobs(base, tuning).len());
-    nearest.unwrap_or_else(|| (EMBEDDED[0].0, Tuning::course()))
+/// A value as TOML, numbers with groups of three digits.
+fn toml_value(value: &Value) -> String {
+    value.as_u64().map_or_else(|| value.to_string(), |number| count(number).replace(',', "_"))
+}
+
+/// The table at the end of a profile that states `limits`; empty if there are none.
+pub fn budget_table(limits: &Limits) -> String {
+    if limits.is_empty() {
+        return String::new();
+    }
+    let mut text = "\n[budget]\n".to_owned();
+    for (name, value) in json!(limits).as_object().into_iter().flatten() {
+        text += &format!("{name} = {value}\n");
+    }
+    text
 }

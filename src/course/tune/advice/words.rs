@@ -1,22 +1,24 @@
 //! The advice as sentences and tables.
 
+use laconic_advice::{Measure, Price, Scorecard, scorecard_table};
 use laconic_budget::report::Change;
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{counted, knob_value, percent};
 
 use super::choice::{Advice, Choice, Part, PartName};
-use crate::judge::{Measure, Price, Scorecard, scorecard_table};
+use super::rules::MIN_GAIN;
 
 /// A short text lists at most this many changes of a part.
 const MAX_LISTED: usize = 4;
 /// The figures that a short table always has, if the scenario has them.
-const MAIN_FIGURES: [Measure; 6] = [
+const MAIN_FIGURES: [Measure; 7] = [
     Measure::Messages,
     Measure::AnswersPerSecond,
     Measure::P50LatencyUs,
     Measure::P99LatencyUs,
     Measure::FailoverUs,
     Measure::SilentFailoverUs,
+    Measure::NeedlessElectionsPerDay,
 ];
 
 /// What is wrong with a run whose lease is unsafe, as the beginning of a sentence.
@@ -62,7 +64,7 @@ impl Part {
     fn summary(&self) -> String {
         let title = match self.name {
             PartName::TimersAndBatching => "Timers and batching, which every Raft has",
-            PartName::OwnMechanisms => "Then Laconic's own mechanisms, and what they allow",
+            PartName::OwnMechanisms => "Then what suits only Laconic or this scenario",
         };
         if self.changes.is_empty() {
             return format!("{title}: no change.");
@@ -87,11 +89,19 @@ impl Choice {
     pub fn effect(&self) -> String {
         let repair = if self.repairs { "makes the run pass, and " } else { "" };
         let mut sentences = vec![format!("That {repair}{}.", saves(self.saving))];
+        if self.is_only_faster() {
+            sentences.push(format!("Gain: {}.", Price::list(&self.gains)));
+        }
         if !self.prices.is_empty() {
             sentences.push(format!("Price: {}.", Price::list(&self.prices)));
         }
         sentences.extend(self.caveats());
         sentences.join(" ")
+    }
+
+    /// Whether it is advised for a latency or a failover, and not for its messages.
+    pub(super) fn is_only_faster(&self) -> bool {
+        self.saving < MIN_GAIN && !self.repairs && !self.gains.is_empty()
     }
 
     /// What its saving and its prices leave out, as sentences.
@@ -174,7 +184,8 @@ impl Advice {
             items.extend(choice.parts.iter().map(Part::summary));
         } else if self.searched {
             let price = if self.second_choice.is_some() { " at a low price" } else { "" };
-            items.push(format!("Recommended: nothing. No tried change helps{price}."));
+            items.push(format!(
+"Recommended: nothing. No tried change saves messages{price}, or is clearly faster for the same messages."));
         } else {
             items.push("Only the report of a single run searches for better settings.".to_owned());
         }

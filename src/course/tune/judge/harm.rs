@@ -3,10 +3,10 @@
 use std::fmt::{self, Display, Formatter};
 use std::sync::Arc;
 
+use laconic_advice::{Measure, Price};
 use laconic_util::words::{failed_check, limit};
 
 use super::sample::{P99_LIMIT, Sample, mean};
-use super::scorecard::{Measure, Price};
 
 /// Settings must answer this share of the requests that were answered before. Otherwise they could
 /// save messages by doing less work.
@@ -18,14 +18,14 @@ const MAX_SLOW_SHARE: f64 = 0.001;
 const AMPLE_ANSWERS: f64 = 500.0;
 
 /// A harm that rules settings out, whatever they save.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Harm {
     /// More runs fail this check.
-    Check(&'static str),
+    Check(String),
     /// More runs exceed this stated limit.
-    Limit(&'static str),
+    Limit(String),
     /// Another seed could exceed this stated limit.
-    NearLimit(&'static str),
+    NearLimit(String),
     /// Another seed could have fewer messages than the course demands.
     TooQuiet,
     /// Clients get fewer answers.
@@ -55,12 +55,12 @@ impl Display for Harm {
 
 /// The harm that the runs `after` a change show, beside the runs of the same seeds `before` it.
 pub fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
-    let more_often = |names: fn(&Sample) -> &[&'static str]| {
-        let all = |runs: &[Arc<Sample>]| -> Vec<&'static str> {
-            runs.iter().flat_map(|run| names(run)).copied().collect()
+    let more_often = |names: fn(&Sample) -> &[String]| {
+        let count = |runs: &[Arc<Sample>], name: &String| {
+            runs.iter().flat_map(|run| names(run)).filter(|other| *other == name).count()
         };
-        let count = |runs, name| all(runs).into_iter().filter(|other| *other == name).count();
-        all(after).into_iter().find(|name| count(after, *name) > count(before, *name))
+        let mut all = after.iter().flat_map(|run| names(run));
+        all.find(|name| count(after, name) > count(before, name)).cloned()
     };
     if let Some(check) = more_often(|run| &run.failed) {
         return Some(Harm::Check(check));
@@ -82,14 +82,14 @@ pub fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
     // If each of the two settings exceeds a limit on seeds of its own, chance decides the count.
     for (old, new) in before.iter().zip(after) {
         if let Some(limit) = new.exceeded.iter().find(|limit| !old.exceeded.contains(limit)) {
-            return Some(Harm::NearLimit(limit));
+            return Some(Harm::NearLimit(limit.clone()));
         }
     }
 
     let slow = |runs| mean(runs, |run| run.slow_share);
     let allowed_share = MAX_SLOW_SHARE * (answered(after) / AMPLE_ANSWERS).min(1.0);
     if slow(after) > slow(before).max(allowed_share) {
-        return Some(Harm::NearLimit(P99_LIMIT));
+        return Some(Harm::NearLimit(P99_LIMIT.into()));
     }
     more_often(|run| &run.strained).map(Harm::NearLimit)
 }
@@ -127,5 +127,5 @@ fn a_short_run_needs_a_wider_margin_below_a_limit_on_its_p99() {
         })]
     };
     assert_eq!(harm(&run(500, 0.0), &run(500, 0.000_8)), None);
-    assert_eq!(harm(&run(140, 0.0), &run(140, 0.000_8)), Some(Harm::NearLimit(P99_LIMIT)));
+    assert_eq!(harm(&run(140, 0.0), &run(140, 0.000_8)), Some(Harm::NearLimit(P99_LIMIT.into())));
 }

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use laconic_advice::Measure;
+
 use super::sample::Sample;
-use super::scorecard::Measure;
 
 /// On other seeds, the median and the 99th percentile stay between the waits at these ranks, in
 /// thousandths.

@@ -5,6 +5,7 @@ use laconic_raft::tuning::{Control, Reads};
 use laconic_raft::{Micros, Tuning};
 use laconic_replica::control::heartbeats::least_timeout;
 use laconic_sim::scenario::{FaultKind, Scenario};
+use laconic_util::words::percent;
 
 /// A raised margin has this share of the promise to spare, for the longest step of a replica (R10).
 const SPARE_SHARE: f64 = 0.02;
@@ -70,9 +71,25 @@ fn longest_promise_us(tuning: &Tuning, round_trip: Micros) -> u64 {
 }
 
 /// The share by which the clocks' rates may differ on short links; `None` if reads use no lease.
-pub fn tolerated_drift(tuning: &Tuning) -> Option<f64> {
+fn tolerated_drift(tuning: &Tuning) -> Option<f64> {
     let share = tuning.lease_margin_us as f64 / longest_promise_us(tuning, Micros(0)) as f64;
     (tuning.reads == Reads::Lease).then_some(share)
+}
+
+/// What the settings `after` a change rely on, and those `before` it did not. Each is a sentence.
+pub fn warnings(before: &Tuning, after: &Tuning) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(drift) = tolerated_drift(after)
+        && tolerated_drift(before).is_none_or(|present| drift < 0.99 * present)
+    {
+        let drift = percent(drift);
+        warnings
+            .push(format!("Reads use a lease, so the clocks' rates must agree within {drift}."));
+    }
+    if after.quiet && !before.quiet {
+        warnings.push("Only a request to a follower reveals that the leader has failed.".into());
+    }
+    warnings
 }
 
 #[test]

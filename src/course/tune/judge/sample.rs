@@ -9,11 +9,13 @@ use laconic_raft::{Cause, Micros, Tuning};
 use laconic_sim::directory::client_requests;
 use laconic_sim::history::ClientOperation;
 use laconic_sim::outcome::RunMeasurements;
-use laconic_sim::virtual_time::{Keep, VirtualRun, run_observed};
+use laconic_sim::virtual_time::{Keep, run_observed};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::tally::Tally;
 use super::variants::{Variant, election_times, shortening};
-use crate::experiment::{Experiment, failed_checks};
+use crate::experiment::{Examined, Experiment, failed_checks, figures};
+use crate::objective::RunFigures;
 
 /// A figure above this share of its limit is close to that limit.
 const CLOSE: f64 = 0.95;
@@ -21,7 +23,7 @@ const CLOSE: f64 = 0.95;
 pub const P99_LIMIT: &str = "p99_latency_us";
 
 /// What one run has shown.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
     /// Its messages. Those of a shortened run are scaled up to the whole scenario.
     pub messages: f64,
@@ -35,7 +37,10 @@ pub struct Sample {
     /// and never had one.
     pub rate: Option<f64>,
     /// How long clients waited for each `ok`, including redirects. The shortest wait is first.
+    #[serde(serialize_with = "write_steps", deserialize_with = "read_steps")]
     pub waits: Vec<Micros>,
+    /// What an objective weighs. Only a run of the user's scenario has it.
+    pub figures: Option<RunFigures>,
     /// The median time to a request's first answer, as reports have it.
     pub median_latency: Micros,
     /// The failover; `None` unless a leader has failed in a variant for that, and was replaced.
@@ -44,14 +49,31 @@ pub struct Sample {
     pub lost_faults: u64,
     /// The elections that replaced a healthy leader.
     pub needless_elections: u64,
+    /// The time from the first leader's election to the end.
+    pub led_seconds: Option<f64>,
     /// The checks that it failed.
-    pub failed: Vec<&'static str>,
+    pub failed: Vec<String>,
     /// The stated limits that it exceeded.
-    pub exceeded: Vec<&'static str>,
+    pub exceeded: Vec<String>,
     /// The stated limits that it exceeded or came close to.
-    pub strained: Vec<&'static str>,
+    pub strained: Vec<String>,
     /// The share of its requests that came close to a stated limit on the 99th percentile.
     pub slow_share: f64,
+}
+
+/// The steps between sorted waits have fewer digits than the waits.
+fn write_steps<S: Serializer>(waits: &[Micros], serializer: S) -> Result<S::Ok, S::Error> {
+    let previous = [Micros(0)].into_iter().chain(waits.iter().copied());
+    serializer
+        .collect_seq(waits.iter().zip(previous).map(|(wait, previous)| wait.since(previous).0))
+}
+
+fn read_steps<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Vec<Micros>, D::Error> {
+    let add = |sum: &mut u64, step: u64| {
+        *sum = sum.saturating_add(step);
+        Some(Micros(*sum))
+    };
+    Ok(Vec::deserialize(deserializer)?.into_iter().scan(0, add).collect())
 }
 
 impl Sample {
@@ -94,11 +116,14 @@ impl Sample {
             return None;
         }
 
+        let ended_at = run.conclusion.ended_at;
+        let (_, leaderless) = tally.phases.finish(ended_at);
         let mut by_cause = [0; Cause::ALL.len()];
         for (_, why, count) in run.fold.table.rows() {
             by_cause[why.cause() as usize] += count;
         }
-        let mut waits = run.conclusion.waits.clone();
+        let mut waits =
+            if variant.needs_leader() { Vec::new() } else { run.conclusion.waits.clone() };
         waits.sort_unstable();
         let requests = scenario.clients.map(|_| client_requests(&run.conclusion.history));
         let omitted = tally.messages as f64 * (factor - 1.0);
@@ -116,33 +141,29 @@ impl Sample {
             failover: tally.failover,
             lost_faults: tally.missed_leaders,
             needless_elections: tally.needless_elections,
+            led_seconds: tally.first_led_at.map(|at| ended_at.since(at).as_seconds()),
             ..Sample::default()
         };
 
-        Some(if is_analysed {
-            sample.with_analysis(&experiment, limits, tuning, run)
-        } else if variant.is_checked() {
-            let outcome = experiment.judge(RunMeasurements::of_virtual(run).0);
-            Sample { failed: failed_checks(&outcome), ..sample }
+        if !variant.is_checked() {
+            return Some(sample);
+        }
+        let (sample, outcome) = if is_analysed {
+            let examined = experiment.examine(tuning, run).expect("the scenario is valid");
+            (sample.with_analysis(limits, &examined), examined.outcome)
         } else {
-            sample
-        })
+            (sample, experiment.judge(RunMeasurements::of_virtual(run).0))
+        };
+        let failed = failed_checks(&outcome).into_iter().map(str::to_owned).collect();
+        Some(Sample { failed, figures: Some(figures(&outcome, leaderless)), ..sample })
     }
 
-    fn with_analysis(
-        self,
-        experiment: &Experiment,
-        limits: &Limits,
-        tuning: &Tuning,
-        run: VirtualRun,
-    ) -> Sample {
-        let examined = experiment.examine(tuning, run).expect("the scenario is valid");
+    fn with_analysis(self, limits: &Limits, examined: &Examined) -> Sample {
         let report = &examined.rerun.report;
         let rows = limit_rows(report, limits);
         let messages = report.run.messages.max(1) as f64;
         Sample {
             minimum_share: report.minimum().map(|minimum| minimum / messages),
-            failed: examined.rerun.failed.clone(),
             exceeded: above(&rows, 1.0),
             strained: above(&rows, CLOSE),
             slow_share: slow_share(&rows, &examined.outcome.conclusion.history),
@@ -158,8 +179,9 @@ fn limit_rows(report: &BudgetReport, of_profile: &Limits) -> Vec<LimitRow> {
 }
 
 /// The names of the limits of which more than `share` was spent.
-fn above(rows: &[LimitRow], share: f64) -> Vec<&'static str> {
-    rows.iter().filter(|row| row.spent > Some(row.allowed * share)).map(|row| row.name).collect()
+fn above(rows: &[LimitRow], share: f64) -> Vec<String> {
+    let rows = rows.iter().filter(|row| row.spent > Some(row.allowed * share));
+    rows.map(|row| row.name.to_owned()).collect()
 }
 
 fn slow_share(rows: &[LimitRow], history: &[ClientOperation]) -> f64 {

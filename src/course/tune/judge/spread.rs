@@ -4,9 +4,8 @@
 //! 3 ms on some seeds and 50 ms on others, and no fixed margin covers that. So the judge draws many
 //! groups from the runs that it has, and computes the figure for each group (the bootstrap).
 
+use laconic_advice::{Measure, Price, Seeds};
 use laconic_campaign::random_stream::RandomStream;
-
-use super::scorecard::{Measure, Price, Seeds};
 
 /// The number of groups that are drawn.
 const GROUPS: u64 = 200;

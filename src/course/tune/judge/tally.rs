@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 
+use laconic_budget::Phases;
 use laconic_model::faults::AppliedFault;
 use laconic_raft::{Event, Member, Micros};
 use laconic_records::{AnswerKind, Fact, Record, Sink};
 use laconic_sim::scenario::{EventKind, Fault, FaultKind, FaultTarget, Scenario};
 use laconic_sim::virtual_time::Observer;
 
+use super::elections::{ENOUGH_ELECTIONS, ENOUGH_MESSAGES};
 use super::variants::Variant;
 
 /// Waiting for a leader that pauses for at most this long costs less than replacing that leader.
@@ -30,6 +32,10 @@ pub struct Tally {
     target: Option<(Member, Micros)>,
     /// When the target was killed.
     killed_at: Option<Micros>,
+    /// When the first leader was elected.
+    pub first_led_at: Option<Micros>,
+    /// Measures the time without a leader.
+    pub phases: Phases,
     /// The moments that needed a leader and had none. A fault that aims at the leader is then lost.
     pub missed_leaders: u64,
     /// The messages within the lifetime.
@@ -62,6 +68,8 @@ impl Tally {
             healthy_leader: None,
             target: None,
             killed_at: None,
+            first_led_at: None,
+            phases: Phases::new(scenario.replicas),
             missed_leaders: 0,
             messages: 0,
             needless_elections: 0,
@@ -95,6 +103,7 @@ impl Tally {
         self.needless_elections += u64::from(self.healthy_leader.is_some() && !is_justified);
         self.healthy_leader = Some(leader);
         self.leader = Some(leader);
+        self.first_led_at.get_or_insert(at);
 
         if let (Variant::Silence, Some((_, paused_at))) = (self.variant, self.target) {
             self.end_failover(paused_at, at);
@@ -138,6 +147,7 @@ fn justifies_election(fault: &Fault, shortening: f64) -> bool {
 impl Sink for Tally {
     fn record(&mut self, record: &Record) {
         self.advance_to(record.at);
+        self.phases.record(record);
         match record.fact {
             Fact::Sent { to, .. } if self.lifetime.contains(&record.at) => {
                 self.messages += to.receivers(record.source, self.replicas).len() as u64;
@@ -163,6 +173,8 @@ impl Sink for Tally {
 impl Observer for Tally {
     fn goes_on(&self) -> bool {
         let is_spoilt = self.variant.needs_leader() && self.missed_leaders > 0;
-        self.failover.is_none() && !is_spoilt
+        let has_enough = matches!(self.variant, Variant::IdleLoss(_))
+            && (self.needless_elections >= ENOUGH_ELECTIONS || self.messages >= ENOUGH_MESSAGES);
+        self.failover.is_none() && !is_spoilt && !has_enough
     }
 }

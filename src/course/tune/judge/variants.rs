@@ -5,6 +5,7 @@ use std::iter::successors;
 use laconic_campaign::random_stream::scramble;
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::{Event, EventKind, Fault, FaultKind, FaultTarget, Scenario};
+use serde::{Deserialize, Serialize};
 
 use crate::experiment::Experiment;
 
@@ -18,13 +19,16 @@ const MAX_PACKETS: u64 = 5_000_000;
 const ADDED_LOSS: f64 = 0.02;
 /// How long the idle variant is measured.
 const OBSERVED: Micros = Micros::from_seconds(30);
+/// The idle variant with loss lasts at most this many election timeouts.
+const LOSSY_TIMEOUTS: u64 = 2_000;
 /// A failover may take as long as the idle variant, and this many election timeouts more.
 const FAILOVER_TIMEOUTS: u64 = 4;
 /// The leader fails at most this long after the first request.
 const LATEST_FAILURE: Micros = Micros::from_millis(1_500);
 
 /// A condition under which settings are run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Variant {
     /// The user's scenario, shortened if it is long.
     Own,
@@ -36,6 +40,8 @@ pub enum Variant {
     Whole,
     /// No requests and no faults.
     Idle,
+    /// The same for long, with the loss of [`Variant::Loss`] doubled this many times.
+    IdleLoss(u8),
     /// A light load, and a crash of the leader. Clients notice that, and ask the followers.
     Crash,
     /// A light load that ends when the leader freezes. Only the followers' timers can notice that.
@@ -68,9 +74,9 @@ impl Variant {
             Variant::Loss => {
                 shorten(scenario);
                 remove_faults(scenario);
-                scenario.drops = (scenario.drops + ADDED_LOSS).min(1.0);
+                scenario.drops = added_loss(scenario);
             }
-            Variant::Idle => {
+            Variant::Idle | Variant::IdleLoss(_) => {
                 scenario.requests = 0;
                 scenario.lifetime = OBSERVED;
                 scenario.end_wait = Micros(0);
@@ -93,11 +99,31 @@ impl Variant {
             }
         }
 
+        if let Variant::IdleLoss(doublings) = self {
+            scenario.drops = added_loss(scenario) * f64::from(1 << doublings);
+            scenario.lifetime = Micros(LOSSY_TIMEOUTS * tuning.election_timeout_min_us);
+            scenario.clients = None;
+        }
         if self.needs_leader() {
             scenario.start_wait = Micros(tuning.startup_silence_us) + election;
             scenario.clients = None;
         }
         varied
+    }
+
+    /// `tuning` without what makes no difference to this variant, so that more settings share a run.
+    pub fn what_matters_of(self, tuning: &Tuning) -> Tuning {
+        if !matches!(self, Variant::Idle | Variant::IdleLoss(_)) {
+            return tuning.clone();
+        }
+        let Tuning { batch_most_entries, batch_most_bytes, pipeline_window, .. } = Tuning::course();
+        Tuning {
+            linger_us: 0,
+            batch_most_entries,
+            batch_most_bytes,
+            pipeline_window,
+            ..tuning.clone()
+        }
     }
 
     /// Whether its run counts only if it begins with a leader, and if its fault hits that leader.
@@ -109,6 +135,11 @@ impl Variant {
     pub const fn is_checked(self) -> bool {
         matches!(self, Variant::Own | Variant::Analysed | Variant::Exact | Variant::Whole)
     }
+}
+
+/// The share of the messages that the lossy variant of `scenario` loses.
+pub fn added_loss(scenario: &Scenario) -> f64 {
+    (scenario.drops + ADDED_LOSS).min(1.0)
 }
 
 /// How many times longer `scenario` is than its shortened form; 1 if it is not shortened.

@@ -16,16 +16,16 @@ const RADIUS: f64 = 15.0;
 const MAX_EVEN_DELAYS: f64 = 8.0;
 
 /// A panel with both axes.
-pub(super) struct Plane {
+struct Plane {
     /// Where marks are added.
-    pub panel: Panel,
+    panel: Panel,
     x: Scale,
     y: Scale,
 }
 
 impl Plane {
     /// Scales across and upwards, and what they stand for.
-    pub fn new(x: Scale, y: Scale, words: (&str, &str)) -> Plane {
+    fn new(x: Scale, y: Scale, words: (&str, &str)) -> Plane {
         let mut plane = Plane { panel: Panel::new(MARGIN, ABOVE + HEIGHT + BELOW), x, y };
         plane
             .panel
@@ -36,12 +36,12 @@ impl Plane {
     }
 
     /// The height of `value`, in pixels from the top.
-    pub fn height(&self, value: f64) -> f64 {
+    fn height(&self, value: f64) -> f64 {
         ABOVE + HEIGHT * (1.0 - self.y.share(value))
     }
 
     /// Ticks of the scale upwards, each with a line across.
-    pub fn left_ticks(&mut self, ticks: &[f64], label: impl Fn(f64) -> String) {
+    fn left_ticks(&mut self, ticks: &[f64], label: impl Fn(f64) -> String) {
         for tick in ticks {
             let y = self.height(*tick);
             self.panel.label(y, &label(*tick));
@@ -50,13 +50,13 @@ impl Plane {
     }
 
     /// Ticks of the scale across.
-    pub fn ticks_below(&mut self, ticks: &[f64], label: impl Fn(f64) -> String) {
+    fn ticks_below(&mut self, ticks: &[f64], label: impl Fn(f64) -> String) {
         let ticks: Vec<_> = ticks.iter().map(|tick| (self.x.share(*tick), label(*tick))).collect();
         self.panel.ticks_below(ABOVE + HEIGHT, &ticks);
     }
 
     /// A straight line between two points.
-    pub fn segment(&mut self, from: (f64, f64), to: (f64, f64), class: &str) {
+    fn segment(&mut self, from: (f64, f64), to: (f64, f64), class: &str) {
         let [x1, x2] = [from.0, to.0].map(|x| self.x.percent(x));
         let segment = line((&x1, self.height(from.1)), (&x2, self.height(to.1)));
         self.panel.add(segment.set("class", class));

@@ -2,6 +2,7 @@
 //! and beside it an area whose horizontal coordinates are percent. So the same drawing fits every
 //! width, and no text is scaled. All text goes into text nodes, never into attributes.
 
+use laconic_util::words::wrap;
 use svg::Node;
 use svg::node::element::{Circle, Group, Line, Path, Rectangle, SVG, Text, Title};
 
@@ -174,8 +175,13 @@ impl Chart {
             }
             let height = y + line * KEY_LINE;
             drawing.append(entry.drawn(x, height + 12.0));
-            let words = text(&coordinate(x + 22.0), height + 12.0, &entry.text);
-            drawing.append(words.set("class", "fill-quiet"));
+            let lines = wrap(&entry.text, ((width - 22.0) / LETTER) as usize, "", "");
+            for (place, words) in lines.lines().enumerate() {
+                let baseline = height + 12.0 + place as f64 * KEY_LINE;
+                let words = text(&coordinate(x + 22.0), baseline, words);
+                drawing.append(words.set("class", "fill-quiet"));
+            }
+            line += lines.lines().skip(1).count() as f64;
             x += room;
         }
         if self.key.is_empty() { 0.0 } else { (line + 1.0) * KEY_LINE }

@@ -5,20 +5,22 @@
 mod bars;
 mod curves;
 pub mod drawing;
-mod front;
+mod frontier;
 mod knobs;
 mod matrix;
 mod palette;
 pub mod scale;
 mod seconds;
+mod setting;
 mod spreads;
 mod stages;
 pub mod waterfall;
 
 pub use bars::bar_chart;
 pub use drawing::{Chart, STYLE};
-pub use front::{FrontPlot, FrontPoint, Standing};
+pub use frontier::frontier_chart;
 pub use palette::of_page as colours;
+pub use setting::SettingChart;
 pub use spreads::{SpreadPanel, SpreadRow, spreads};
 
 use super::report::BudgetReport;

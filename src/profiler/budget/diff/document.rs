@@ -93,7 +93,7 @@ impl Difference {
             verdict: verdict.join(" "),
             tone: self.tone,
             figures: figures.collect(),
-            picture: Some(self.waterfall().chart()),
+            pictures: vec![self.waterfall().chart()],
             price_title: "The price, before and after".to_owned(),
             prices: prices.collect(),
             notes,

@@ -45,7 +45,7 @@ pub struct Recommendation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FailedCheck {
     /// The check's name.
-    pub name: &'static str,
+    pub name: String,
     /// How many runs failed it.
     pub runs: u64,
 }

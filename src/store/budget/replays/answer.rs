@@ -1,13 +1,16 @@
 //! Runs all replays of one report.
 
+use laconic_advice::Frontier;
 use laconic_history::counts::Observation;
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use super::choice::{BatchWaitPoint, FailoverPoint, ReportBaseline, Search};
+use super::choice::{Chooser, ReportBaseline};
+use super::curves::{BatchWaitPoint, FailoverPoint, failover_curve, frontier};
 use super::figures::Figures;
 use super::measure::{Accuracy, Calibration};
 use super::observed::ObservedCluster;
+use super::replayer::{Replayer, Trial};
 use super::what_if::{self, Change, WhatIf};
 use crate::findings::Finding;
 
@@ -38,6 +41,9 @@ pub struct Replays {
     pub batch_wait_curve: Vec<BatchWaitPoint>,
     /// The idle cluster with each failover goal. It is empty if the cluster survives no failure.
     pub failover_curve: Vec<FailoverPoint>,
+    /// Both curves under the observed load. The JSON has this at the report's top level.
+    #[serde(skip)]
+    pub frontier: Frontier,
     /// The answer to [`ReplayOptions::changes`].
     pub what_if: Option<WhatIf>,
 }
@@ -80,27 +86,32 @@ impl Replays {
 
         let replayed = observed.replay.run().map_err(ReplayError::Failed)?;
         let (measure, accuracy) = Calibration::compare(&observed, &replayed);
-        let unchanged = measure.with_failover(&observed.replay, &replayed);
         let what_if = (!question.changes.is_empty())
             .then(|| WhatIf::of(&changed, &question.changes, &observed, measure))
             .transpose()
             .map_err(ReplayError::Failed)?;
 
-        let search = Search {
-            observed: &observed,
-            basis,
-            may_relax_goals: question.may_relax_goals,
-            measure,
+        let replayer = &Replayer::new(observed.replay.clone(), replayed, measure);
+        let may_relax_goals = question.may_relax_goals;
+        let chooser = Chooser { observed: &observed, basis, may_relax_goals, replayer };
+        let choice = chooser.choose().map_err(ReplayError::Failed)?;
+
+        let of_wait = |trial: &Trial| BatchWaitPoint {
+            batch_wait_us: trial.setup.goals.batch_wait,
+            figures: replayer.figures(trial),
         };
-        let choice = search.choose(replayed).map_err(ReplayError::Failed)?;
+        let failover_curve = failover_curve(replayer, choice.advised.setup);
+        let minimum = basis.min_messages as f64 / basis.seconds;
+        let frontier = frontier(replayer, &choice, &failover_curve, minimum);
         let replays = Replays {
             observed: observed.figures,
-            unchanged,
+            unchanged: replayer.figures(&replayer.present),
             accuracy,
-            advised: choice.figures,
+            advised: (!choice.findings.is_empty()).then(|| replayer.figures(&choice.advised)),
             latency_goal: choice.latency_goal,
-            batch_wait_curve: choice.batch_wait_curve,
-            failover_curve: choice.failover_curve,
+            batch_wait_curve: choice.waits.iter().map(|trial| of_wait(trial)).collect(),
+            failover_curve,
+            frontier: frontier.map_err(ReplayError::Failed)?,
             what_if,
         };
         Ok((replays, choice.findings))
@@ -113,6 +124,7 @@ pub(crate) fn timers_finding(all: &[Observation], basis: &ReportBaseline) -> Opt
     let replayed = observed.replay.run().ok()?;
     let (measure, _) = Calibration::compare(&observed, &replayed);
 
-    let search = Search { observed: &observed, basis, may_relax_goals: false, measure };
-    search.choose_timers(replayed).ok()?
+    let replayer = &Replayer::new(observed.replay.clone(), replayed, measure);
+    let chooser = Chooser { observed: &observed, basis, may_relax_goals: false, replayer };
+    chooser.timers(&replayer.present).ok()?.map(|(finding, _)| finding)
 }

@@ -1,25 +1,25 @@
 //! Chooses the timers, the leader and the batch wait, in that order. Each step starts from the
 //! result of the one before, so their savings add up.
 
+use std::sync::Arc;
+
+use laconic_advice::Search;
 use laconic_history::counts::part;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
-use laconic_store_sim::{Replay, ReplayResult, Request};
-use laconic_timers::rough;
+use laconic_store_sim::{ReplayResult, Request};
 use laconic_util::percentile::of_sorted;
-use laconic_util::words::{count, number, percent};
-use serde::Serialize;
+use laconic_util::words::{count, number, percent, rough};
 
-use super::figures::{Figures, median_range};
-use super::measure::Calibration;
-use super::observed::{ObservedCluster, with_goals};
+use super::figures::median_range;
+use super::observed::ObservedCluster;
+use super::replayer::{Replayer, Setup, Trial};
 use crate::findings::{Finding, MIN_SAVING_SHARE, ReplayedCosts};
 use crate::price::Settings;
 
-/// The batch waits and the failover goals that are tried, in milliseconds.
+/// The batch waits that are tried, in milliseconds.
 const BATCH_WAITS_MS: [u64; 7] = [0, 5, 10, 20, 30, 50, 100];
-const FAILOVER_GOALS_MS: [u64; 6] = [500, 1_000, 2_000, 3_000, 6_000, 10_000];
 /// The fewest fsyncs per second that a batching delay must save to be advised.
 const MIN_SAVED_SYNCS: f64 = 20.0;
 /// A longer batching delay is preferred to a shorter one only if it saves a further such share of
@@ -40,65 +40,19 @@ const MIN_LEADER_GAIN: (f64, Micros) = (0.25, Micros::from_millis(5));
 /// The p99 of two equal replays can differ by this factor.
 const P99_NOISE: f64 = 1.1;
 
-/// The replay with one batch wait.
-#[derive(Clone, Debug, Serialize)]
-pub struct BatchWaitPoint {
-    /// That wait.
-    pub batch_wait_us: Micros,
-    /// What the cluster does with it.
-    #[serde(flatten)]
-    pub figures: Figures,
-}
-
-/// The idle cluster with one failover goal.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub struct FailoverPoint {
-    /// That goal.
-    pub failover_goal_us: Micros,
-    /// The heartbeat interval that the leader chooses for it.
-    pub heartbeat_us: Micros,
-    /// The heartbeats and their answers.
-    pub idle_messages_per_second: f64,
-    /// The longest time until a silent leader is replaced.
-    pub failover_us: Micros,
-}
-
 /// The advised settings.
 pub struct Choice {
     pub findings: Vec<Finding>,
-    /// What the cluster does with all of them; `None` if there are none.
-    pub figures: Option<Figures>,
+    /// The replay with all of them.
+    pub advised: Arc<Trial>,
     pub latency_goal: Micros,
-    pub batch_wait_curve: Vec<BatchWaitPoint>,
-    pub failover_curve: Vec<FailoverPoint>,
-}
-
-/// A replay and its result.
-#[derive(Clone)]
-struct Trial {
-    replay: Replay,
-    result: ReplayResult,
+    /// The same replay with each batch wait.
+    pub waits: Vec<Arc<Trial>>,
 }
 
 impl Trial {
-    fn of(replay: Replay) -> Result<Trial, String> {
-        Ok(Trial { result: replay.run()?, replay })
-    }
-
-    /// Runs `replays` side by side.
-    fn all(replays: impl Iterator<Item = Replay>) -> Result<Vec<Trial>, String> {
-        std::thread::scope(|scope| {
-            let threads = Vec::from_iter(replays.map(|it| scope.spawn(|| Trial::of(it))));
-            threads.into_iter().map(|it| it.join().expect("a replay catches its panics")).collect()
-        })
-    }
-
     const fn goals(&self) -> Goals {
-        self.replay.settings.goals
-    }
-
-    fn with_goals(&self, goals: Goals) -> Replay {
-        with_goals(&self.replay, goals, self.replay.settings.tuning.election_timeout_min())
+        self.setup.goals
     }
 
     fn rate(&self, count: fn(&ReplayResult) -> u64) -> f64 {
@@ -151,60 +105,40 @@ pub struct ReportBaseline {
     pub seconds: f64,
     pub messages: u64,
     pub syncs: u64,
+    pub min_messages: u64,
     /// The share of the requests whose time has run out.
     pub timeout_share: f64,
 }
 
-/// What the choice is based on.
-pub struct Search<'a> {
+/// The policy of a served cluster: the cheapest settings that meet its goals.
+pub struct Chooser<'a> {
     pub observed: &'a ObservedCluster,
     pub basis: &'a ReportBaseline,
     pub may_relax_goals: bool,
-    pub measure: Calibration,
+    pub replayer: &'a Replayer,
 }
 
 /// A change, and the cluster after it.
-type Step = Option<(Finding, Trial)>;
+type Step = (Finding, Arc<Trial>);
 
-impl Search<'_> {
-    /// Chooses the settings. `unchanged` is the result with the present ones.
-    pub fn choose(&self, unchanged: ReplayResult) -> Result<Choice, String> {
-        let mut present = Trial { replay: self.observed.replay.clone(), result: unchanged };
+impl Chooser<'_> {
+    pub fn choose(&self) -> Result<Choice, String> {
+        let mut advised = self.replayer.present.clone();
         let mut findings = Vec::new();
-        let mut take = |step: Step, present: &mut Trial| {
-            if let Some((finding, next)) = step {
+        for step in [Chooser::timers, Chooser::leader] {
+            if let Some((finding, next)) = step(self, &advised)? {
                 findings.push(finding);
-                *present = next;
+                advised = next;
             }
-        };
-
-        take(self.try_adaptive_timers(&present)?, &mut present);
-        take(self.leader(&present)?, &mut present);
-        let waits = self.batch_waits(&present)?;
-        let mut latency_goal = self.basis.settings.latency_goal;
-        if let Some((step, goal)) = self.try_batch_wait(&present, &waits) {
-            latency_goal = goal;
-            take(Some(step), &mut present);
         }
 
-        let point = |trial: &Trial| BatchWaitPoint {
-            batch_wait_us: trial.goals().batch_wait,
-            figures: self.measure.figures(&trial.replay, &trial.result),
-        };
-        Ok(Choice {
-            figures: (!findings.is_empty())
-                .then(|| self.measure.with_failover(&present.replay, &present.result)),
-            findings,
-            latency_goal,
-            batch_wait_curve: waits.iter().map(point).collect(),
-            failover_curve: failover_curve(&present),
-        })
-    }
-
-    /// Only the first step of [`Search::choose`].
-    pub fn choose_timers(&self, unchanged: ReplayResult) -> Result<Option<Finding>, String> {
-        let present = Trial { replay: self.observed.replay.clone(), result: unchanged };
-        Ok(self.try_adaptive_timers(&present)?.map(|(finding, _)| finding))
+        let waits = self.batch_waits(&advised)?;
+        let mut latency_goal = self.basis.settings.latency_goal;
+        if let Some(((finding, next), goal)) = self.try_batch_wait(&advised, &waits) {
+            findings.push(finding);
+            (advised, latency_goal) = (next, goal);
+        }
+        Ok(Choice { findings, advised, latency_goal, waits })
     }
 
     /// The finding for the step from `before` to `after`. Its counts are for the report's period.
@@ -214,8 +148,8 @@ impl Search<'_> {
         let mean_us = |trial: &Trial| {
             let times = &trial.result.latencies;
             let mean = times.iter().map(|it| it.0).sum::<u64>().checked_div(times.len() as u64);
-            let promised = mean.filter(|_| self.measure.predicts_latency);
-            promised.map_or(0, |mean| mean + self.measure.request_overhead.0)
+            let promised = mean.filter(|_| self.replayer.calibration.predicts_latency);
+            promised.map_or(0, |mean| mean + self.replayer.calibration.request_overhead.0)
         };
 
         // Scale the saving down if the replay has higher costs than the real cluster, so that it
@@ -247,20 +181,19 @@ impl Search<'_> {
     }
 
     /// Lets the leader choose the timers, for the operator's goal or else for the default one.
-    fn try_adaptive_timers(&self, present: &Trial) -> Result<Step, String> {
+    pub fn timers(&self, present: &Arc<Trial>) -> Result<Option<Step>, String> {
         let goals = present.goals();
         let stated = self.observed.configured_failover_goal.unwrap_or(Goals::FAILOVER);
-        let with_goal =
-            |goal| present.with_goals(Goals { failover: Some(goal), heartbeat: None, ..goals });
-        let saves =
-            |from: &Trial, to: &Trial| to.messages() < from.messages() * (1.0 - MIN_SAVING_SHARE);
+        let with_goal = |goal| self.replayer.trial(present.setup.with_failover_goal(goal));
+        let saves = |from: &Arc<Trial>, to: &Arc<Trial>| {
+            to.messages() < from.messages() * (1.0 - MIN_SAVING_SHARE)
+        };
 
         let is_pinned = goals.has_pinned_timers();
-        let mut best = if is_pinned { Trial::of(with_goal(stated))? } else { present.clone() };
-        if self.may_relax_goals {
-            let looser = Trial::of(with_goal((stated + stated).min(Goals::MAX_FAILOVER)))?;
-            best = if saves(&best, &looser) { looser } else { best };
-        }
+        let free = if is_pinned { with_goal(stated)? } else { present.clone() };
+        let doubled = (stated + stated).min(Goals::MAX_FAILOVER);
+        let looser = self.may_relax_goals.then(|| with_goal(doubled)).transpose()?;
+        let best = Search::best_of(free, looser, saves);
 
         // Elections are blamed on a pinned timeout only if it is clearly too short: shorter even
         // than the advised heartbeat interval.
@@ -296,7 +229,7 @@ impl Search<'_> {
                 goal.0 / 1_000
             );
         }
-        if let Some(failover) = best.replay.failover() {
+        if let Some(failover) = self.replayer.figures(&best).failover_us {
             words += &format!(
                 " A silent leader would be replaced within {}.",
                 format_duration(failover)
@@ -309,7 +242,7 @@ impl Search<'_> {
 
     /// Moves leadership to the member that serves the clients fastest, unless the slowest ones
     /// lose.
-    fn leader(&self, present: &Trial) -> Result<Step, String> {
+    fn leader(&self, present: &Arc<Trial>) -> Result<Option<Step>, String> {
         let (share, least) = MIN_LEADER_GAIN;
         let links = present.replay.round_trips.values();
         let has_far_link = links.map(|trips| trips.median()).any(|trip| trip >= least);
@@ -320,18 +253,22 @@ impl Search<'_> {
 
         let old = present.replay.leader;
         let others = (0..present.replay.machines.len()).filter(|place| *place != old);
-        let trials = Trial::all(others.map(|leader| Replay { leader, ..present.replay.clone() }))?;
+        let trials =
+            self.replayer.trials(others.map(|leader| Setup { leader, ..present.setup }))?;
         let median = present.latency(0.5);
-        let is_better = |trial: &Trial| {
+        let is_worth_it = |trial: &Arc<Trial>| {
             let gain = present.min_median_gain(trial);
             let is_no_worse =
                 trial.latency(0.99).0 as f64 <= present.latency(0.99).0 as f64 * P99_NOISE;
             gain >= least && part(gain.0, median.0) >= share && is_no_worse
         };
-        let Some(best) = trials.into_iter().filter(is_better).min_by_key(|it| it.latency(0.5))
-        else {
+        let is_faster =
+            |best: &Arc<Trial>, next: &Arc<Trial>| next.latency(0.5) < best.latency(0.5);
+        let best =
+            Search::best_of(present.clone(), trials.into_iter().filter(is_worth_it), is_faster);
+        if best.setup == present.setup {
             return Ok(None);
-        };
+        }
 
         let new = best.replay.leader;
         let [from, to] = [old, new].map(|place| &present.replay.machines[place].name);
@@ -346,7 +283,7 @@ impl Search<'_> {
     }
 
     /// The replays with each batch wait, if the requests say enough about that.
-    fn batch_waits(&self, present: &Trial) -> Result<Vec<Trial>, String> {
+    fn batch_waits(&self, present: &Trial) -> Result<Vec<Arc<Trial>>, String> {
         let goals = present.goals();
         let arrivals = present.replay.arrivals.iter();
         let writes = arrivals.filter(|it| matches!(it.request, Request::Write { .. })).count();
@@ -355,13 +292,11 @@ impl Search<'_> {
             return Ok(Vec::new());
         }
 
-        let waits = BATCH_WAITS_MS.map(Micros::from_millis).into_iter();
-        let others = waits.filter(|wait| *wait != goals.batch_wait);
-        let mut trials =
-            Trial::all(others.map(|batch_wait| present.with_goals(Goals { batch_wait, ..goals })))?;
-        trials.push(present.clone());
-        trials.sort_by_key(|trial| trial.goals().batch_wait);
-        Ok(trials)
+        let mut waits = Vec::from(BATCH_WAITS_MS.map(Micros::from_millis));
+        waits.push(goals.batch_wait);
+        waits.sort_unstable();
+        waits.dedup();
+        self.replayer.trials(waits.into_iter().map(|wait| present.setup.with_batch_wait(wait)))
     }
 
     /// The mean time of an observed write, if its clients do not wait for each other's answers. A
@@ -387,31 +322,29 @@ impl Search<'_> {
     fn cheapest_batch_wait<'a>(
         &self,
         present: &Trial,
-        waits: &'a [Trial],
+        waits: &'a [Arc<Trial>],
         goal: Micros,
-    ) -> Option<&'a Trial> {
+    ) -> Option<&'a Arc<Trial>> {
         // The part of the observed p99 latency that the replay does not reproduce would remain with
         // any batching delay, so add it to each result.
         let observed = self.observed.figures.p99_us.unwrap_or_default();
-        let unexplained = observed.since(present.latency(0.99)).max(self.measure.request_overhead);
+        let unexplained =
+            observed.since(present.latency(0.99)).max(self.replayer.calibration.request_overhead);
         // A wait must also fit into the latency goal by itself, or the server would raise the goal
         // to allow for it.
-        let meets_goal = |trial: &&Trial| {
+        let meets_goal = |trial: &&Arc<Trial>| {
             let least_goal = Goals::min_latency_goal(trial.goals().batch_wait);
             least_goal <= goal && trial.write_p99() + unexplained <= goal
         };
 
         let margin = MIN_FURTHER_SAVING * waits.first()?.syncs();
-        let fitting = waits.iter().filter(meets_goal);
-        fitting.reduce(|best, next| if next.syncs() + margin < best.syncs() { next } else { best })
+        let mut fitting = waits.iter().filter(meets_goal);
+        let shortest = fitting.next()?;
+        Some(Search::best_of(shortest, fitting, |best, next| next.syncs() + margin < best.syncs()))
     }
 
     /// The step to another batch wait, and the latency goal that this wait meets.
-    fn try_batch_wait(
-        &self,
-        present: &Trial,
-        waits: &[Trial],
-    ) -> Option<((Finding, Trial), Micros)> {
+    fn try_batch_wait(&self, present: &Trial, waits: &[Arc<Trial>]) -> Option<(Step, Micros)> {
         let stated = self.basis.settings.latency_goal;
         if present.goals().batch_wait > Micros(0) {
             return self.shorter_wait(present, waits);
@@ -422,7 +355,7 @@ impl Search<'_> {
         let doubled = self
             .cheapest_batch_wait(present, waits, stated + stated)
             .filter(|_| self.may_relax_goals);
-        let wait_of = |trial: Option<&Trial>| trial.map(|it| it.goals().batch_wait);
+        let wait_of = |trial: Option<&Arc<Trial>>| trial.map(|it| it.goals().batch_wait);
         let (best, goal) = if wait_of(doubled) > wait_of(within_goal) {
             (doubled?, stated + stated)
         } else {
@@ -451,7 +384,7 @@ impl Search<'_> {
     }
 
     /// Shortens the operator's own batch wait, but only if that wait hurts the clients.
-    fn shorter_wait(&self, present: &Trial, waits: &[Trial]) -> Option<((Finding, Trial), Micros)> {
+    fn shorter_wait(&self, present: &Trial, waits: &[Arc<Trial>]) -> Option<(Step, Micros)> {
         let (wait, stated) = (present.goals().batch_wait, self.basis.settings.latency_goal);
         // The server raises its latency goal for a long batching delay, but clients keep their own
         // deadlines. So use the default goal if their requests time out.
@@ -474,26 +407,4 @@ impl Search<'_> {
         );
         Some(((self.finding("batching", words, present, best), best.clone()), goal))
     }
-}
-
-/// What each failover goal costs the cluster of `present` while it is idle.
-fn failover_curve(present: &Trial) -> Vec<FailoverPoint> {
-    let mut goals = Vec::from(FAILOVER_GOALS_MS.map(Micros::from_millis));
-    goals.extend(present.goals().failover);
-    goals.sort_unstable();
-    goals.dedup();
-
-    let point = |goal: Micros| {
-        let free = Goals { failover: Some(goal), ..Goals::default() };
-        let idle = Replay { arrivals: Vec::new(), span: goal, ..present.with_goals(free) };
-        let failover_us = idle.failover()?;
-        let trial = Trial::of(idle).ok()?;
-        Some(FailoverPoint {
-            failover_goal_us: goal,
-            heartbeat_us: trial.result.heartbeat,
-            idle_messages_per_second: trial.messages(),
-            failover_us,
-        })
-    };
-    goals.into_iter().filter_map(point).collect()
 }

@@ -1,8 +1,8 @@
 //! The results of the replays as sentences and tables.
 
 use laconic_raft::Micros;
-use laconic_timers::rough;
 use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::rough;
 use laconic_util::words::{number, percent, size};
 
 use super::answer::Replays;
@@ -189,37 +189,4 @@ pub fn links(replays: &Replays) -> Vec<Block> {
     };
     let head = Vec::from_iter(["from", "to"].into_iter().chain(columns.iter().map(|it| it.0)));
     vec![heading("Bytes a day by link"), table(&head, 2, pairs.into_iter().map(row).collect())]
-}
-
-/// The curves as tables.
-pub fn curves(replays: &Replays) -> Vec<Block> {
-    let mut blocks = Vec::new();
-    if !replays.batch_wait_curve.is_empty() {
-        let rows = replays.batch_wait_curve.iter().map(|point| {
-            let Figures { messages_per_second, syncs_per_second, p50_us, p99_us, .. } =
-                point.figures;
-            let rates = [messages_per_second, syncs_per_second].map(|rate| number(rate, 1));
-            [
-                [or_dash(Some(point.batch_wait_us))].as_slice(),
-                &rates,
-                &[p50_us, p99_us].map(or_dash),
-            ]
-            .concat()
-        });
-        let head = ["batch wait", "messages/s", "log syncs/s", "median", "p99"];
-        blocks.extend([heading("Replays with each batch wait"), table(&head, 0, rows.collect())]);
-    }
-
-    if !replays.failover_curve.is_empty() {
-        let rows = replays.failover_curve.iter().map(|point| {
-            let times = [point.failover_goal_us, point.heartbeat_us, point.failover_us];
-            let mut row = Vec::from(times.map(|length| or_dash(Some(length))));
-            row.push(number(point.idle_messages_per_second, 1));
-            row
-        });
-        let head = ["failover goal", "heartbeat interval", "failover", "idle messages/s"];
-        blocks
-            .extend([heading("Replays with each failover goal"), table(&head, 0, rows.collect())]);
-    }
-    blocks
 }

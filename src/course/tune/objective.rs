@@ -1,8 +1,6 @@
 //! The objectives of a search, their values in one run and over many, and the weights that combine
 //! them.
 
-use std::collections::BTreeMap;
-
 use laconic_util::nearest::did_you_mean;
 use laconic_util::words::limited;
 use serde::{Deserialize, Serialize};
@@ -43,7 +41,9 @@ pub enum Objective {
 }
 
 /// How many objectives there are.
-pub const OBJECTIVES: usize = Objective::ALL.len();
+const OBJECTIVES: usize = Objective::ALL.len();
+/// Unless the user says otherwise, a failed check outweighs everything.
+const FAILURE_WEIGHT: f64 = 10.0;
 
 impl Objective {
     /// Every objective, in the order that tables use.
@@ -116,57 +116,18 @@ impl RunFigures {
     }
 }
 
-/// The value of each objective over several runs, in the order of [`Objective::ALL`]. As JSON an
-/// object with their names.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(into = "BTreeMap<Objective, f64>", from = "BTreeMap<Objective, f64>")]
-pub struct Figures(pub [f64; OBJECTIVES]);
-
-impl From<Figures> for BTreeMap<Objective, f64> {
-    fn from(figures: Figures) -> BTreeMap<Objective, f64> {
-        Objective::ALL.iter().copied().zip(figures.0).collect()
-    }
-}
-
-impl From<BTreeMap<Objective, f64>> for Figures {
-    /// Missing objectives are 0.
-    fn from(values: BTreeMap<Objective, f64>) -> Figures {
-        let mut figures = Figures([0.0; OBJECTIVES]);
-        values.into_iter().for_each(|(objective, value)| figures.0[objective as usize] = value);
-        figures
-    }
-}
-
-impl Figures {
-    /// Averages the runs of each scenario, then the scenarios. Across scenarios, counts use the
-    /// arithmetic mean. Other objectives use the geometric mean, so that each scenario weighs the
-    /// same.
-    pub fn of(scenarios: &[Vec<RunFigures>]) -> Figures {
-        let mut values = [0.0; OBJECTIVES];
-        for (value, objective) in values.iter_mut().zip(Objective::ALL) {
-            let means = scenarios.iter().map(|runs| {
-                let sum: f64 = runs.iter().map(|run| run.value(*objective)).sum();
-                sum / runs.len().max(1) as f64
-            });
-            let count = scenarios.len().max(1) as f64;
-            *value = if objective.is_count() {
-                means.sum::<f64>() / count
-            } else {
-                (means.map(|mean| mean.max(1e-3).ln()).sum::<f64>() / count).exp()
-            };
-        }
-        Figures(values)
-    }
-
-    /// The value of an objective.
-    pub fn value(&self, objective: Objective) -> f64 {
-        self.0[objective as usize]
-    }
-
-    /// The value of `objective` divided by that of `base`. Counts stay absolute.
-    fn relative(&self, base: &Figures, objective: Objective) -> f64 {
-        let (value, base) = (self.value(objective), base.value(objective));
-        if objective.is_count() || base <= 0.0 { value } else { value / base }
+/// The value of `objective` in the runs of several `scenarios`. Counts have the arithmetic mean of
+/// the scenarios, and the others have the geometric mean, so that each scenario weighs the same.
+fn mean(scenarios: &[Vec<RunFigures>], objective: Objective) -> f64 {
+    let means = scenarios.iter().map(|runs| {
+        let sum: f64 = runs.iter().map(|run| run.value(objective)).sum();
+        sum / runs.len().max(1) as f64
+    });
+    let count = scenarios.len().max(1) as f64;
+    if objective.is_count() {
+        means.sum::<f64>() / count
+    } else {
+        (means.map(|mean| mean.max(1e-3).ln()).sum::<f64>() / count).exp()
     }
 }
 
@@ -174,15 +135,10 @@ impl Figures {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Weights(pub [f64; OBJECTIVES]);
 
-impl Default for Weights {
-    /// Messages and median latency weigh the same. Tail latency and leaderless time weigh half as
-    /// much. A failed check outweighs everything.
-    fn default() -> Weights {
-        Weights([1.0, 1.0, 0.5, 0.5, 10.0, 0.1, 0.1])
-    }
-}
-
 impl Weights {
+    /// What a search's files have if the user has stated no objective.
+    pub(crate) const UNSTATED: Weights = Weights([1.0, 1.0, 0.5, 0.5, FAILURE_WEIGHT, 0.1, 0.1]);
+
     /// Parses `NAME=WEIGHT,...`. Omitted objectives get weight 0, except failed checks, which keep
     /// their default.
     ///
@@ -190,8 +146,7 @@ impl Weights {
     /// If a name is unknown, a weight is out of range, or only counts have a positive weight.
     pub fn parse(text: &str) -> Result<Weights, String> {
         let mut weights = Weights([0.0; OBJECTIVES]);
-        let failed = Objective::FailedChecks as usize;
-        weights.0[failed] = Weights::default().0[failed];
+        weights.0[Objective::FailedChecks as usize] = FAILURE_WEIGHT;
         for part in text.split(',') {
             let (name, weight) = part
                 .split_once('=')
@@ -215,12 +170,14 @@ impl Weights {
         Objective::ALL.iter().copied().filter(|objective| self.0[*objective as usize] > 0.0)
     }
 
-    /// The weighted sum of `figures`, relative to `base` except for counts. Lower is better.
-    pub fn score(&self, figures: &Figures, base: &Figures) -> f64 {
-        let weighted = |objective: &Objective| {
-            self.0[*objective as usize] * figures.relative(base, *objective)
+    /// The weighted sum for the `runs` of each scenario, relative to those of the `base` except for
+    /// counts. Lower is better.
+    pub(crate) fn score(&self, runs: &[Vec<RunFigures>], base: &[Vec<RunFigures>]) -> f64 {
+        let weighted = |objective: Objective| {
+            let unit = if objective.is_count() { 1.0 } else { mean(base, objective) };
+            self.0[objective as usize] * mean(runs, objective) / unit
         };
-        Objective::ALL.iter().map(weighted).sum()
+        self.objectives().map(weighted).sum()
     }
 
     /// Formats the weights for [`Weights::parse`].
@@ -237,30 +194,6 @@ fn unknown(name: &str) -> String {
     let hint = did_you_mean(name, names.iter().copied());
     let all = if hint.is_empty() { format!("; there are {}", names.join(", ")) } else { hint };
     format!("no objective is called {name:?}{all}")
-}
-
-/// The 10th, 50th and 90th percentile over several runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub struct Quantiles {
-    /// A tenth of the values are less.
-    pub p10: f64,
-    /// The median.
-    pub median: f64,
-    /// A tenth of the values are more.
-    pub p90: f64,
-}
-
-impl Quantiles {
-    /// The quantiles of `values`, each the value that is nearest to its place; all zero if there
-    /// are none.
-    pub fn of(values: impl Iterator<Item = f64>) -> Quantiles {
-        let mut values: Vec<f64> = values.collect();
-        values.sort_by(f64::total_cmp);
-        let last = values.len().saturating_sub(1) as f64;
-        let at = |share: f64| values.get((last * share).round() as usize).copied();
-        let at = |share: f64| at(share).unwrap_or_default();
-        Quantiles { p10: at(0.1), median: at(0.5), p90: at(0.9) }
-    }
 }
 
 #[cfg(test)]
@@ -286,9 +219,9 @@ mod tests {
     fn scenarios_count_alike_whatever_the_size_of_their_numbers() {
         let quick = vec![run(30, 10, 1_000, 0), run(50, 10, 3_000, 2)];
         let slow = vec![run(900, 100, 8_000, 4)];
-        let figures = Figures::of(&[quick, slow]);
+        let scenarios = [quick, slow];
         let near = |objective, wanted: f64| {
-            let value = figures.value(objective);
+            let value = mean(&scenarios, objective);
             assert!((value - wanted).abs() < 1e-9, "{objective:?}: {value}");
         };
         near(Objective::MessagesPerCommit, 6.0);
@@ -301,7 +234,7 @@ mod tests {
     fn weights_are_read_as_they_are_told_and_bad_ones_refused_with_what_there_is() {
         let weights = Weights::parse("messages_per_commit=1,p99_latency_us=0.25").unwrap();
         assert_eq!(weights.told(), "messages_per_commit=1,p99_latency_us=0.25,failed_checks=10");
-        assert_eq!(Weights::parse(&Weights::default().told()), Ok(Weights::default()));
+        assert_eq!(Weights::parse(&weights.told()), Ok(weights));
         for (text, rule) in [
             (
                 "p50_latency=1",
@@ -321,18 +254,9 @@ mod tests {
     #[test]
     fn a_score_is_a_multiple_of_the_base_and_a_count_is_itself() {
         let weights = Weights::parse("messages_per_commit=2,unanswered=0.5").unwrap();
-        let base = Figures::of(&[vec![run(40, 10, 1_000, 1)]]);
-        let half = Figures::of(&[vec![run(20, 10, 9_000, 3)]]);
+        let base = [vec![run(40, 10, 1_000, 1)]];
+        let half = [vec![run(20, 10, 9_000, 3)]];
         assert!((weights.score(&base, &base) - 2.5).abs() < 1e-9);
         assert!((weights.score(&half, &base) - 2.5).abs() < 1e-9);
-    }
-
-    #[test]
-    fn quantiles_are_values_that_were_seen() {
-        let quantiles = Quantiles::of((0..=20).rev().map(f64::from));
-        assert_eq!(quantiles, Quantiles { p10: 2.0, median: 10.0, p90: 18.0 });
-        assert_eq!(Quantiles::of(std::iter::empty()), Quantiles::default());
-        let one = Quantiles::of([7.0].into_iter());
-        assert_eq!(one, Quantiles { p10: 7.0, median: 7.0, p90: 7.0 });
     }
 }

@@ -3,25 +3,28 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use laconic_raft::Tuning;
 use laconic_util::blocks::{Block, table};
-use laconic_util::words::{number, percent, time};
+use laconic_util::words::{number, rough, value};
 use serde::Serialize;
-use strum::VariantArray;
-
-use super::lease::tolerated_drift;
 
 /// A figure may get worse by this share.
 const TOLERATED_SHARE: f64 = 0.25;
 /// Advice uses only this part of what is tolerated, so that it also holds on other seeds.
 const CAUTION: f64 = 0.8;
 
-/// A figure that the judge measures. A latency lasts from a client's first attempt to its `ok`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, VariantArray)]
+/// A figure that an evaluator predicts. In a simulated run, a latency lasts from a client's first
+/// attempt to its `ok`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Measure {
     /// The messages of one run of the scenario.
     Messages,
+    /// The messages for each put that was committed and answered.
+    MessagesPerCommit,
+    /// The messages a second.
+    MessagesPerSecond,
+    /// The syncs of all logs in a second.
+    SyncsPerSecond,
     /// The messages a second without requests.
     IdleMessagesPerSecond,
     /// The answers a second. Only a scenario with closed-loop clients has this figure.
@@ -30,8 +33,8 @@ pub enum Measure {
     P50LatencyUs,
     /// The 99th percentile of the latency in the scenario.
     P99LatencyUs,
-    /// The messages with exact times. Only a scenario without `tests` that was run with the
-    /// course's timing has this figure and the next two.
+    /// The messages with exact times. Only a scenario that was run with the course's timing has
+    /// this figure and the next two.
     ExactMessages,
     /// The median latency with exact times.
     ExactP50LatencyUs,
@@ -48,35 +51,26 @@ pub enum Measure {
     /// Elections that replace a healthy leader, in one run each of the scenario, the lossy variant
     /// and the idle variant.
     NeedlessElections,
+    /// The same in a day. For a simulated run, the cluster is idle and loses 2 % more messages.
+    NeedlessElectionsPerDay,
 }
 
 impl Measure {
-    /// Every figure, in the order of the table.
-    pub const ALL: &'static [Measure] = Measure::VARIANTS;
-
     /// The two kinds of failover.
-    pub(crate) const FAILOVERS: [Measure; 2] = [Measure::FailoverUs, Measure::SilentFailoverUs];
+    pub const FAILOVERS: [Measure; 2] = [Measure::FailoverUs, Measure::SilentFailoverUs];
 
-    /// The figures that can be a price. Those that need the least work come first, because the
-    /// first price already rules settings out.
-    pub(super) const PRICES: [Measure; 11] = [
-        Measure::AnswersPerSecond,
-        Measure::P50LatencyUs,
-        Measure::P99LatencyUs,
-        Measure::SilentFailoverUs,
-        Measure::FailoverUs,
-        Measure::ExactMessages,
-        Measure::ExactP50LatencyUs,
-        Measure::ExactP99LatencyUs,
-        Measure::LossP50LatencyUs,
-        Measure::LossP99LatencyUs,
-        Measure::NeedlessElections,
-    ];
+    /// Its key in JSON.
+    pub fn name(self) -> String {
+        value(&serde_json::json!(self))
+    }
 
     /// Its name for people.
     pub const fn title(self) -> &'static str {
         match self {
             Measure::Messages => "messages",
+            Measure::MessagesPerCommit => "messages per commit",
+            Measure::MessagesPerSecond => "messages a second",
+            Measure::SyncsPerSecond => "syncs a second",
             Measure::IdleMessagesPerSecond => "idle messages a second",
             Measure::AnswersPerSecond => "answers a second",
             Measure::ExactMessages => "messages with exact times",
@@ -89,6 +83,19 @@ impl Measure {
             Measure::LossP99LatencyUs => "p99 with 2 % loss",
             Measure::FailoverUs => "failover",
             Measure::NeedlessElections => "needless elections",
+            Measure::NeedlessElectionsPerDay => "needless elections a day",
+        }
+    }
+
+    /// Its name above a narrow column.
+    pub(crate) const fn heading(self) -> &'static str {
+        match self {
+            Measure::MessagesPerCommit => "msgs/commit",
+            Measure::MessagesPerSecond => "msgs/s",
+            Measure::AnswersPerSecond => "answers/s",
+            Measure::SilentFailoverUs => "silent failover",
+            Measure::NeedlessElectionsPerDay => "elections/day",
+            _ => self.title(),
         }
     }
 
@@ -101,10 +108,19 @@ impl Measure {
     pub fn format(self, value: f64) -> String {
         match self {
             Measure::Messages | Measure::ExactMessages => number(value, 0),
-            Measure::AnswersPerSecond => number(value, usize::from(value < 100.0)),
+            Measure::MessagesPerCommit => number(value, 2),
+            Measure::AnswersPerSecond | Measure::MessagesPerSecond | Measure::SyncsPerSecond => {
+                number(value, usize::from(value < 100.0))
+            }
             Measure::IdleMessagesPerSecond | Measure::NeedlessElections => number(value, 1),
-            _ => short_time(value),
+            Measure::NeedlessElectionsPerDay => rate_of_elections(value),
+            _ => rough(value),
         }
+    }
+
+    /// A value that may not have been measured.
+    pub fn cell(self, value: Option<f64>) -> String {
+        value.map_or("unknown".to_owned(), |value| self.format(value))
     }
 
     /// By how much the figure gets worse from `before` to `after`. An improvement is negative.
@@ -115,25 +131,38 @@ impl Measure {
     /// By how much the figure may get worse than `before`; `None` if it is never a price.
     pub fn tolerance(self, before: f64) -> Option<f64> {
         let ignored = match self {
-            Measure::Messages | Measure::IdleMessagesPerSecond => return None,
+            Measure::Messages
+            | Measure::MessagesPerCommit
+            | Measure::MessagesPerSecond
+            | Measure::SyncsPerSecond
+            | Measure::IdleMessagesPerSecond => return None,
+            // Such rare events are extrapolated, which can be off by a factor of three.
+            Measure::NeedlessElectionsPerDay => return Some((2.5 * before).max(0.5)),
             // Clients that wait a quarter longer get a fifth fewer answers.
             Measure::AnswersPerSecond => return Some(before - before / (1.0 + TOLERATED_SHARE)),
             Measure::FailoverUs | Measure::SilentFailoverUs => 100_000.0,
             Measure::NeedlessElections | Measure::ExactMessages => 1.0,
+            Measure::P50LatencyUs | Measure::ExactP50LatencyUs => 50.0,
             _ => 1_000.0,
         };
         Some((before * TOLERATED_SHARE).max(ignored))
     }
 }
 
-/// A time with at most three digits. More digits would only show chance.
-pub fn short_time(us: f64) -> String {
-    let step = 10f64.powf(us.max(1.0).log10().floor() - 2.0);
-    time((us / step).round() * step)
+/// Elections in a day, with no more digits than a prediction can support.
+fn rate_of_elections(per_day: f64) -> String {
+    let unit = 10_f64.powf(per_day.max(1.0).log10().floor() - 1.0);
+    if per_day < 0.005 {
+        "0".to_owned()
+    } else if per_day < 1.0 {
+        number(per_day, 2)
+    } else {
+        number((per_day / unit).round() * unit, 1)
+    }
 }
 
-/// The figures that a scenario has, for one set of settings. A figure is `None` if no request was
-/// answered, and a failover also if one of its runs did not replace the leader.
+/// The figures of one set of settings. A figure is `None` if it is unknown: a latency if no request
+/// was answered, and a failover if one of its runs did not replace the leader.
 pub type Scorecard = BTreeMap<Measure, Option<f64>>;
 
 /// The seeds on which a price is paid.
@@ -191,27 +220,10 @@ pub fn scorecard_table(columns: &[(&'static str, &Scorecard)]) -> Block {
     head.extend(columns.iter().map(|(title, _)| *title));
 
     let row = |figure: &Measure| {
-        let values = columns.iter().map(|(_, card)| card[figure]);
         let mut cells = vec![figure.title().to_owned()];
-        cells.extend(values.map(|value| value.map_or("-".into(), |value| figure.format(value))));
+        cells.extend(columns.iter().map(|(_, card)| figure.cell(card[figure])));
         cells
     };
     let figures = columns.iter().take(1).flat_map(|(_, card)| card.keys());
     table(&head, 1, figures.map(row).collect())
-}
-
-/// What a user must know about a change, although no run shows it. Each item is a sentence.
-pub fn warnings(before: &Tuning, after: &Tuning) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if let Some(drift) = tolerated_drift(after)
-        && tolerated_drift(before).is_none_or(|present| drift < 0.99 * present)
-    {
-        let drift = percent(drift);
-        warnings
-            .push(format!("Reads use a lease, so the clocks' rates must agree within {drift}."));
-    }
-    if after.quiet && !before.quiet {
-        warnings.push("Only a request to a follower reveals that the leader has failed.".into());
-    }
-    warnings
 }

@@ -1,0 +1,132 @@
+//! What a change of settings costs, and what rules it out.
+
+use std::sync::Arc;
+
+use laconic_advice::{Evaluator, Measure, Price, Seeds};
+use laconic_raft::Tuning;
+use laconic_sim::scenario::Scenario;
+
+use super::figures::{PRICES, source};
+use super::harm::{harm, loses_failover};
+use super::sample::mean;
+use super::spread::Spread;
+use super::variants::Variant;
+use super::{FAILOVERS, Harm, Judge, USUAL_SEEDS, locked};
+
+/// Advice stays above the course's minimum by this share, in addition to what chance needs.
+const MINIMUM_MARGIN: f64 = 0.04;
+/// The figures for which a change is advised although it saves no message.
+const GAINS: [Measure; 5] = [
+    Measure::AnswersPerSecond,
+    Measure::P50LatencyUs,
+    Measure::P99LatencyUs,
+    Measure::FailoverUs,
+    Measure::SilentFailoverUs,
+];
+
+impl Judge {
+    /// The figures that are noticeably worse `after` a change. Each is measured on demand.
+    pub fn prices(&self, before: &Tuning, after: &Tuning) -> impl Iterator<Item = Price> {
+        PRICES.into_iter().filter_map(move |figure| self.price(before, after, figure))
+    }
+
+    /// The main figures that are clearly better `after` a change.
+    pub(crate) fn gains(&self, before: &Tuning, after: &Tuning) -> impl Iterator<Item = Price> {
+        GAINS.into_iter().filter_map(move |figure| {
+            let (before, after) = (self.value(before, figure)?, self.value(after, figure)?);
+            let undone = Price::of(figure, after, before).filter(Price::exceeds_tolerance)?;
+            Some(Price { before, after, ..undone })
+        })
+    }
+
+    fn price(&self, before: &Tuning, after: &Tuning, figure: Measure) -> Option<Price> {
+        let on_all = Price::of(figure, self.value(before, figure)?, self.value(after, figure)?);
+        let on_unlucky = || {
+            let [before, after] = [before, after].map(|tuning| self.unlucky_value(tuning, figure));
+            Some(Price { seeds: Seeds::Unlucky, ..Price::of(figure, before?, after?)? })
+        };
+        let on_the_same =
+            || self.groups(before, figure)?.frequent_price(&*self.groups(after, figure)?, figure);
+        on_all.or_else(on_unlucky).or_else(on_the_same)
+    }
+
+    /// The figures that are no price, but vary so much that some seeds make them look like one.
+    pub(crate) fn risks(&self, before: &Tuning, after: &Tuning) -> Vec<Price> {
+        let risk = |figure: Measure| {
+            self.groups(before, figure)?.highest_price(&*self.groups(after, figure)?, figure)
+        };
+        let is_free = |figure: &Measure| self.price(before, after, *figure).is_none();
+        PRICES.into_iter().filter(is_free).filter_map(risk).collect()
+    }
+
+    /// The value of `figure` on unlucky seeds. With too few seeds to tell, it is the value on all.
+    pub(crate) fn unlucky_value(&self, tuning: &Tuning, figure: Measure) -> Option<f64> {
+        match self.groups(tuning, figure) {
+            Some(groups) => groups.unlucky(figure),
+            None => self.value(tuning, figure),
+        }
+    }
+
+    /// A figure in random groups of runs, if there are more seeds than one group has.
+    fn groups(&self, tuning: &Tuning, figure: Measure) -> Option<Arc<Spread>> {
+        let (variant, statistic) = source(figure).filter(|_| self.seeds.len() > USUAL_SEEDS)?;
+        let key = (self.fingerprint(tuning), figure, self.seeds.clone());
+        if let Some(known) = locked(&self.shared.groups).get(&key) {
+            return Some(known.clone());
+        }
+
+        // A figure that has no value has no spread either.
+        self.value(tuning, figure)?;
+        let size = if figure.is_failover() { FAILOVERS } else { USUAL_SEEDS };
+        let runs = self.samples(tuning, variant);
+        let groups = Arc::new(Spread::of(&runs, size * self.scenarios().len(), statistic));
+        locked(&self.shared.groups).insert(key, groups.clone());
+        Some(groups)
+    }
+
+    /// What rules out a change from the settings `before` to those `after`, if anything does.
+    pub fn harm(&self, before: &Tuning, after: &Tuning) -> Option<Harm> {
+        let is_lost = |(figure, variant)| {
+            loses_failover(figure, &self.samples(before, variant), &self.samples(after, variant))
+        };
+        let failovers = Measure::FAILOVERS.into_iter().zip([Variant::Crash, Variant::Silence]);
+        let in_failovers = || failovers.into_iter().any(is_lost).then_some(Harm::NoFailover);
+        self.harm_in_scenario(before, after).or_else(in_failovers)
+    }
+
+    /// The part of [`Judge::harm`] that needs only the runs of the user's scenarios.
+    pub(crate) fn harm_in_scenario(&self, before: &Tuning, after: &Tuning) -> Option<Harm> {
+        if self.has_unsafe_lease(after) {
+            return Some(Harm::UnsafeLease);
+        }
+
+        self.scenarios().enumerate().find_map(|(place, scenario)| {
+            let runs = |it, variant| self.run(&[it], place..place + 1, variant, self.seeds.len());
+            let in_runs = |variant| harm(&runs(before, variant), &runs(after, variant));
+            let messages = |tuning| mean(&runs(tuning, Variant::Own), |run| run.messages);
+            let is_too_quiet = messages(after) < safe_minimum(scenario).min(messages(before));
+            match in_runs(Variant::Own) {
+                None | Some(Harm::Check(_)) if is_too_quiet => Some(Harm::TooQuiet),
+                None if self.checks_exact_times => in_runs(Variant::Exact),
+                harm => harm,
+            }
+        })
+    }
+
+    /// What rules `tuning` out in one run at full length. A shortened scenario also has shorter
+    /// faults, and so it can hide a harm.
+    pub(crate) fn harm_at_full_length(&self, tuning: &Tuning) -> Option<Harm> {
+        if !self.is_shortened() {
+            return None;
+        }
+        harm(&self.samples(self.base(), Variant::Whole), &self.samples(tuning, Variant::Whole))
+    }
+}
+
+/// The course's minimum of messages, with a margin. The minimum is fixed, but each run draws its
+/// number of puts, so the margin covers three standard deviations of that number.
+fn safe_minimum(scenario: &Scenario) -> f64 {
+    let puts = scenario.requests as f64 * (1.0 - scenario.mix);
+    let deviation = (scenario.mix / puts.max(1.0)).sqrt();
+    scenario.traffic_floor() * (1.0 + MINIMUM_MARGIN + 3.0 * deviation)
+}
