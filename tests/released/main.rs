@@ -120,6 +120,24 @@ fn undo_advice_on_probes(then: &Value, now: &mut Value) {
     findings.insert(old_place, finding);
 }
 
+/// A release's report, without what all releases computed otherwise. Their minimum assumed the
+/// run's own batches and heartbeats, and they counted heartbeats among the probes of dead replicas.
+fn read_report(commit: &str, name: &str) -> Value {
+    const FROM_THE_MINIMUM: [&str; 4] = ["floor", "watched_floor", "ratio", "excess"];
+
+    let mut reports = read_json(commit, name);
+    let report = reports[0].as_object_mut().unwrap();
+    report.remove("references");
+    for figure in report["figures"].as_array_mut().unwrap() {
+        figure.as_object_mut().unwrap().retain(|key, _| !FROM_THE_MINIMUM.contains(&key.as_str()));
+    }
+    for finding in report["findings"].as_array_mut().unwrap() {
+        let numbers = finding["numbers"].as_array_mut().unwrap();
+        numbers.retain(|number| number["name"] != "at the heartbeat interval");
+    }
+    reports
+}
+
 /// Checks that `now` has every key of `then`, and the same numbers but for those that were
 /// corrected. Words may change, and lists may have become longer.
 fn assert_agrees(then: &Value, now: &Value, place: &str) {
@@ -151,7 +169,7 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
     for (commit, run) in RELEASED.into_iter().zip(&runs) {
         let report = told(&["budget", run, "--format", "json", "--seeds", "0"]);
         let mut report: Value = serde_json::from_str(&report).unwrap();
-        let then = read_json(commit, "report.json");
+        let then = read_report(commit, "report.json");
         if commit == LATEST {
             assert_agrees(&then, &report, "nothing corrected: ");
         } else {

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::{LATEST, assert_agrees, laconic, of, read_json, told, unpack};
+use crate::{LATEST, assert_agrees, laconic, of, read_json, read_report, told, unpack};
 
 fn path(name: &str) -> String {
     of(LATEST, name).display().to_string()
@@ -24,8 +24,10 @@ fn a_run_with_clients_and_links_is_repeated_exactly() {
 
 #[test]
 fn an_imported_run_has_the_same_figures() {
-    assert_eq!(read_json(LATEST, "imported.json")[0]["run"]["engine"], "imported");
-    assert_says(&["budget", &path("imported"), "--format", "json"], "imported.json");
+    let then = read_report(LATEST, "imported.json");
+    assert_eq!(then[0]["run"]["engine"], "imported");
+    let now = told(&["budget", &path("imported"), "--format", "json"]);
+    assert_agrees(&then, &serde_json::from_str(&now).unwrap(), "imported.json");
 }
 
 #[test]
