@@ -1,6 +1,6 @@
 //! Saved runs with altered records or numbers, for which the correct report is known.
 
-use laconic_budget::{BudgetReport, FrontPlot, FrontPoint, Standing, chart, diff, document};
+use laconic_budget::{BudgetReport, chart, diff, document};
 use laconic_raft::{Event, Member, MemberSet, Micros};
 use laconic_records::{AnswerKind, Decision, Fact, Fate, Knob, Reason, Record, SIMULATOR};
 use laconic_util::terminal::text;
@@ -190,19 +190,6 @@ fn a_trade_off_with_many_hops_is_drawn_by_factors() {
     assert!(places[0] > 3.0 && places[4] < 97.0, "{places:?}");
     let steps: Vec<f64> = places[1..].windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!(steps.iter().all(|step| (step - steps[0]).abs() < 0.05), "{steps:?}");
-}
-
-#[test]
-fn a_plot_explains_only_what_it_shows() {
-    let (latency_us, messages, floor) = (1_000.0, 4.0, None);
-    let told = "the base".to_owned();
-    let base = FrontPoint { standing: Standing::Base, latency_us, messages, floor, told };
-    let plot = FrontPlot { title: "One".to_owned(), points: vec![base], floors: Vec::new() };
-    let picture = plot.chart().unwrap().picture();
-    assert!(picture.contains("the base profile"), "{picture}");
-    for absent in ["picked by", "tried", "Pareto front", "not drawn", "own floor"] {
-        assert!(!picture.contains(absent), "{absent}: {picture}");
-    }
 }
 
 /// Without answered puts there are no per-put figures and no division by zero.

@@ -404,7 +404,7 @@ fn a_verification_is_told_with_what_it_recommends_and_what_fails() {
         passed: 2 - 2 * u64::from(!Vec::is_empty(&failed_checks)),
         failed_checks,
     };
-    let failed = FailedCheck { name: "a put was acknowledged", runs: 1 };
+    let failed = FailedCheck { name: "a put was acknowledged".to_owned(), runs: 1 };
     let rows =
         vec![row("wide_fan_out", [40.0, 70.0], vec![]), row("other", [1.0, 2.0], vec![failed])];
     let best = Recommendation { findings: vec!["wide_fan_out"], row: rows[0].clone() };
