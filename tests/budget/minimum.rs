@@ -96,6 +96,8 @@ fn check_loads(loads: u64) {
 #[test]
 fn no_settings_that_answer_no_later_undercut_the_minimum() {
     check_loads(3);
+    // In this load, settings with fewer messages make the simulator create larger clumps.
+    check_load(36);
 }
 
 #[test]
@@ -117,7 +119,7 @@ fn the_minimum_of_a_closed_loop_is_one_batch_for_all_clients() {
 #[test]
 fn clients_that_wait_for_their_answers_are_recognised_in_a_history() {
     let mut kept = Kept::read("plain");
-    assert!(kept.report().figures[0].floor_means.contains("no commit takes over"));
+    assert!(!kept.report().figures[0].floor_means.contains("clients"));
 
     let clients = [Address(20), Address(21)];
     for (place, request) in kept.requests.iter_mut().enumerate() {

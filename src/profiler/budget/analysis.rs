@@ -20,7 +20,7 @@ use super::knobs::longest_heartbeat_us;
 use super::latency::Requests;
 use super::leaderships::Leaderships;
 use super::ledger::{Closed, Delivery, Ledger};
-use super::minimum::{Minimum, Noticed, closed_loop_clients, detection};
+use super::minimum::{Minimum, Noticed, detection};
 use super::outages;
 use super::outages::event_of;
 use super::phases::Phases;
@@ -194,9 +194,8 @@ impl Analysis {
         let a_batch = figures::messages_per_batch(&ledger, &led);
         let noticed = Noticed::of(&self.info.tuning, self.program.as_ref());
         let fastest_way = self.evidence.fastest_way.unwrap_or_default();
-        let clients = self.clients.or_else(|| closed_loop_clients(requests));
         let run = RunData {
-            minimum: Minimum::of(&self.info, &led, clients, fastest_way, noticed),
+            minimum: Minimum::of(&self.info, &led, requests, self.clients, fastest_way, noticed),
             linger: figures::linger(&self.info.tuning, &led, a_batch),
             led,
             evidence: self.evidence,

@@ -5,16 +5,20 @@ use std::fmt::{self, Display, Formatter};
 use std::ops::RangeInclusive;
 
 use laconic_model::bounds::{self, Demand, LedSpan, Load, Wait};
-use laconic_model::run_info::RunInfo;
+use laconic_model::run_info::{EXTERNAL_ENGINE, RunInfo};
 use laconic_raft::tuning::Control;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::{Program, Unknown};
-use laconic_records::{Address, AnswerKind, ClientRequest};
+use laconic_records::{Address, AnswerKind, ClientRequest, OperationKind};
 use laconic_util::percentile;
 use laconic_util::words::{counted, time};
 use rustc_hash::FxHashMap;
 
 use super::leaderships::PastLeaderships;
+
+/// The course's simulator creates the requests that are due whenever a message wakes it, or else
+/// after 100 ms. So with fewer messages, the requests of nearly that time arrive together.
+const CLUMP: Micros = Micros::from_millis(90);
 
 /// How soon a run's cluster notices a dead leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,20 +78,26 @@ pub struct Minimum {
 
 impl Minimum {
     /// The minimum of the run that `info` describes, whose fastest message took `fastest_way`.
+    /// `clients` is the number of closed-loop clients, if the scenario states it.
     pub fn of(
         info: &RunInfo,
         led: &PastLeaderships,
-        closed_loop_clients: Option<u64>,
+        requests: &[ClientRequest],
+        clients: Option<u64>,
         fastest_way: Micros,
         noticed: Noticed,
     ) -> Minimum {
-        let (delay, waits) = waits(led, fastest_way);
-        let (load, batch_limit) = match closed_loop_clients {
+        let (delay, mut waits) = waits(&served_puts(led, requests), fastest_way);
+        let (load, batch_limit) = match clients.or_else(|| closed_loop_clients(requests)) {
             Some(clients) => (
                 Load::Closed { puts: waits.len() as u64, clients },
                 format!("a batch serves {}", counted(clients, "client", "clients")),
             ),
-            None => (Load::Open(&waits), format!("no commit takes over {}", time(delay.0 as f64))),
+            None if is_clumped(info, delay.since(fastest_way + fastest_way)) => {
+                waits.iter_mut().for_each(|wait| wait.until = wait.from + CLUMP);
+                (Load::Open(&waits), "a batch serves one of the course's clumps".to_owned())
+            }
+            None => (Load::Open(&waits), format!("no put takes over {}", time(delay.0 as f64))),
         };
 
         let messages = |leaderships: &[LedSpan]| {
@@ -105,21 +115,41 @@ impl Minimum {
     }
 }
 
-/// D, the time within which 99 % of the committed puts were committed, and the wait that D allows
-/// each of them beside a round trip. The slower puts are left out, so that the minimum stays one.
-fn waits(led: &PastLeaderships, fastest_way: Micros) -> (Micros, Vec<Wait>) {
-    let committed = || led.arrivals.iter().filter_map(|put| Some((put.at, put.committed_at?)));
-    let mut delays = Vec::from_iter(committed().map(|(at, done)| done.since(at)));
+/// Whether other settings could make the run's clumps longer than a put may `wait`.
+fn is_clumped(info: &RunInfo, wait: Micros) -> bool {
+    let has_course_timing = info.timing == "course" || info.engine == EXTERNAL_ENGINE;
+    has_course_timing && wait < CLUMP
+}
+
+/// When each served put began and ended, in order of time. The clients' own times count if they are
+/// known: other settings change how long a put queues before it reaches the leader.
+fn served_puts(led: &PastLeaderships, requests: &[ClientRequest]) -> Vec<(Micros, Micros)> {
+    let at_client = |request: &ClientRequest| match (request.operation, request.answered()?) {
+        (OperationKind::Put, (ok_at, AnswerKind::Ok)) => Some((request.invoked_at(), ok_at)),
+        _ => None,
+    };
+    let mut puts = Vec::from_iter(requests.iter().filter_map(at_client));
+    if puts.is_empty() {
+        puts.extend(led.arrivals.iter().filter_map(|put| Some((put.at, put.committed_at?))));
+    }
+    puts.sort_unstable();
+    puts
+}
+
+/// D, the time within which 99 % of the `puts` were served, and the wait that D allows each of them
+/// beside a round trip. The slower puts are left out, so that the minimum stays one.
+fn waits(puts: &[(Micros, Micros)], fastest_way: Micros) -> (Micros, Vec<Wait>) {
+    let mut delays = Vec::from_iter(puts.iter().map(|(at, done)| done.since(*at)));
     let delay = percentile::of_unsorted(&mut delays, 0.99).unwrap_or_default();
 
     let wait = delay.since(fastest_way + fastest_way);
-    let in_time = committed().filter(|(at, done)| done.since(*at) <= delay);
-    (delay, in_time.map(|(from, _)| Wait { from, until: from + wait }).collect())
+    let in_time = puts.iter().filter(|(at, done)| done.since(*at) <= delay);
+    (delay, in_time.map(|&(from, _)| Wait { from, until: from + wait }).collect())
 }
 
 /// The number of clients if they look like a closed loop: nine in ten requests follow the `ok` for
 /// their client's previous request, and sooner than that `ok` took.
-pub fn closed_loop_clients(requests: &[ClientRequest]) -> Option<u64> {
+fn closed_loop_clients(requests: &[ClientRequest]) -> Option<u64> {
     let mut next_expected: FxHashMap<Address, RangeInclusive<Micros>> = FxHashMap::default();
     let (mut following, mut prompt) = (0, 0);
     for request in requests {
