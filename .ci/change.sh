@@ -130,6 +130,11 @@ slow() {
     [ "$passed" = "$marked" ] || fail "$passed of $marked slow tests ran: list their executables above"
 }
 
+step advice "slow_build" "the first cases of the benchmark of advice"
+advice() {
+    optimised_tests --quiet --bench advice -- 4 1
+}
+
 step seeds "slow_build" "the tests of the core, with all their seeds"
 seeds() {
     LACONIC_TEST_SEEDS=all optimised_tests --quiet --test consensus

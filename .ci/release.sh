@@ -125,6 +125,12 @@ mutants() {
     "${tool[@]}" --jobs "$(nproc)" --floor 65 --store
 }
 
+step advice_drawn "" "the benchmark of advice, on cases that are drawn from the commit"
+advice_drawn() {
+    # A miss prints its case. Keep that as a test in tests/program/budget/measured.rs.
+    cargo bench --locked --bench advice -- 100 "$((16#$(git rev-parse --short=8 HEAD)))"
+}
+
 step model "" "the model checker's medium bounds"
 model() {
     optimised_tests --test model -- --ignored --nocapture medium_bounds

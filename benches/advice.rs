@@ -1,18 +1,23 @@
-//! Draws scenarios and base profiles, follows the advice once, and judges it on fresh seeds:
-//! also with a silent leader and, for a scenario without `tests`, with exact times.
-//! `cargo bench --bench advice -- [CASES [SEED]]` exits with 1 if the advice misses an aim.
+//! Draws scenarios and base profiles, follows the advice once, and judges it on fresh seeds: also
+//! with a silent leader, with exact times, and in an idle hour with loss. Some cases have
+//! closed-loop clients, and some have long timeouts.
+//!
+//! `cargo bench --bench advice -- [CASES [SEED [FIRST]]]` exits with 1 if the advice misses an aim.
 
 use std::process::ExitCode;
 
-use laconic_budget::{BudgetReport, apply};
+use laconic_advice::{Measure, Price};
+use laconic_budget::{BudgetReport, adjust, apply};
 use laconic_campaign::random_stream::RandomStream;
 use laconic_model::limits::Limits;
 use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
-use laconic_raft::Tuning;
+use laconic_raft::{Event, Micros, Tuning};
+use laconic_records::{Fact, Record, Sink};
 use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{Keep, Observer, run_observed};
 use laconic_tune::{
-    AcceptedPrice, Advice, Choice, Experiment, Harm, Judge, Price, advise, measure_findings,
+    AcceptedPrice, Advice, Choice, Experiment, Harm, Judge, advise, measure_findings,
     propose_findings, thorough_seeds,
 };
 use serde_json::json;
@@ -46,8 +51,8 @@ struct Results {
     first_shows_price: Count,
     /// The same for the second choices.
     second_shows_price: Count,
-    /// The choices whose price on the fresh seeds was named only as a risk.
-    only_as_risk: u32,
+    /// The choices that cause no elections in an idle hour with loss, or name that price.
+    calm: Count,
     /// The choices that name a risk.
     with_risk: u32,
     saving_right: Count,
@@ -58,9 +63,11 @@ fn main() -> ExitCode {
     let mut numbers = std::env::args().filter_map(|word| word.parse::<u64>().ok());
     let cases = numbers.next().unwrap_or(100);
     let seed = numbers.next().unwrap_or(1);
+    let first = numbers.next().unwrap_or(0);
 
     let mut results = Results::default();
-    for number in 0..cases {
+    for number in first..first + cases {
+        print!("{number}: ");
         results.try_case(&mut RandomStream::new(seed, "advice", number));
     }
 
@@ -69,6 +76,7 @@ fn main() -> ExitCode {
         ("choices that break no check and no limit", results.harmless, 100),
         ("first choices that hide no price", results.first_shows_price, 100),
         ("second choices that hide no price", results.second_shows_price, 100),
+        ("choices that hide no idle elections", results.calm, 100),
         ("savings that are right within 5 % of the messages", results.saving_right, 95),
         ("wasteful profiles that end within 10 % of the best built-in", results.near_best, 90),
     ] {
@@ -78,7 +86,6 @@ fn main() -> ExitCode {
         }
     }
     println!("choices that name a risk: {}", results.with_risk);
-    println!("choices with a price that was named only as a risk: {}", results.only_as_risk);
     status
 }
 
@@ -90,15 +97,17 @@ fn profile(name: &str) -> Tuning {
     tuning_file::load(name).expect("a built-in profile").tuning
 }
 
-fn draw_scenario(random: &mut RandomStream) -> Scenario {
+/// Draws a scenario whose requests begin after `start_wait` seconds.
+fn draw_scenario(random: &mut RandomStream, start_wait: u64) -> Scenario {
     let events = match random.below(6) {
         0 => json!([{ "type": "kill_leader", "time": 6 }]),
         1 => json!([{ "type": "kill_non_leader", "time": 6 }]),
         2 => json!([{ "type": "part_easy", "time": 4 }, { "type": "part_end", "time": 8 }]),
         _ => json!([]),
     };
-    let file = json!({
-        "lifetime": pick(random, &[10, 20, 30]),
+    let mut file = json!({
+        "start_wait": start_wait,
+        "lifetime": pick(random, &[10, 20, 30]).max(start_wait),
         "replicas": pick(random, &[3, 5, 5, 7]),
         "requests": pick(random, &[200, 300, 500]),
         "mix": pick(random, &[0.2, 0.5, 0.8]),
@@ -108,21 +117,31 @@ fn draw_scenario(random: &mut RandomStream) -> Scenario {
         "events": events,
         "max_packets": 900_000,
     });
+    if random.below(6) == 0 {
+        file["clients"] = pick(random, &[1, 4, 16]).into();
+        file["burst"] = 0.into();
+    }
     println!("{file}");
 
     let mut scenario = Scenario::parse("drawn", "drawn", &file.to_string()).expect("it is valid");
     // Half of the scenarios have the course's minimum of messages. The others have no `tests`.
-    scenario.tests.maximum_appends_batched_fraction = pick(random, &[0.5, 1.0]);
+    if scenario.clients.is_none() {
+        scenario.tests.maximum_appends_batched_fraction = pick(random, &[0.5, 1.0]);
+    }
     scenario
 }
 
 impl Results {
     fn try_case(&mut self, random: &mut RandomStream) {
-        let scenario = draw_scenario(random);
+        let is_patient = random.below(6) == 0;
+        let scenario = draw_scenario(random, if is_patient { 20 } else { 5 });
         let is_wasteful = random.below(3) > 0;
         let name = if is_wasteful { pick(random, &WASTEFUL) } else { pick(random, &OTHERS) };
         let seeds = (1..=thorough_seeds(&scenario)).collect();
-        let experiment = Experiment { scenario, tuning: profile(name), precise: false, seeds };
+        let longer =
+            Vec::from_iter(is_patient.then(|| ("election_timeout_min_us".into(), json!("7.5s"))));
+        let tuning = adjust(&profile(name), &longer).expect("any profile can wait longer").tuning;
+        let experiment = Experiment { scenario, tuning, precise: false, seeds }.with_equal_work();
         let mut report = experiment.run(&experiment.tuning, 1).expect("it needs no files").report;
 
         let mut limits = Limits::default();
@@ -131,18 +150,18 @@ impl Results {
         }
         let judge = Judge::new(experiment.clone(), limits);
         propose_findings(&mut report, judge.base());
-        let advice = advise(&report, &judge, AcceptedPrice::Low);
+        let advice = advise(&report.findings, &judge, AcceptedPrice::Low);
         measure_findings(&mut report, &judge.quick());
 
-        let fresh =
-            Judge::new(Experiment { seeds: (5_001..=5_010).collect(), ..experiment }, limits);
+        let fresh = judge.on_seeds(5_001, 10);
         self.check_findings(&fresh, &report);
         if let Some(choice) = &advice.recommended {
-            let hidden = self.check_choice(&fresh, name, choice);
+            let hidden = self.check_choice(&fresh, &experiment.scenario, name, choice);
             self.first_shows_price.add(hidden);
+            self.check_idle_hour(&experiment, choice);
         }
         if let Some(choice) = &advice.second_choice {
-            let hidden = self.check_choice(&fresh, name, choice);
+            let hidden = self.check_choice(&fresh, &experiment.scenario, name, choice);
             self.second_shows_price.add(hidden);
         }
         if is_wasteful {
@@ -164,29 +183,50 @@ impl Results {
     }
 
     /// Checks a choice for the profile `name`. Returns the price that it hides, if it hides one.
-    fn check_choice(&mut self, fresh: &Judge, name: &str, choice: &Choice) -> Option<String> {
+    fn check_choice(
+        &mut self,
+        fresh: &Judge,
+        scenario: &Scenario,
+        name: &str,
+        choice: &Choice,
+    ) -> Option<String> {
         println!("  {name}: {}", choice.effect());
         self.check_saving(choice.saving, fresh.saving(&choice.tuning));
         if let Some((printed, seen)) = choice.exact_saving.zip(fresh.exact_saving(&choice.tuning)) {
             self.check_saving(printed, seen);
         }
         if let Some(part) = choice.parts.first().filter(|part| !part.changes.is_empty()) {
-            self.check_saving(part.saving, fresh.saving(&part.tuning));
+            let exact = fresh.with_exact_times().exact_saving(&part.tuning).unwrap_or(1.0);
+            self.check_saving(part.saving, fresh.saving(&part.tuning).min(exact));
         }
         self.harmless.add(harm(fresh, &choice.tuning).map(|harm| harm.to_string()));
 
-        let is_among =
-            |price: &Price, all: &[Price]| all.iter().any(|it| it.figure == price.figure);
-        let unnamed = Vec::from_iter(
-            fresh
-                .prices(fresh.base(), &choice.tuning)
-                .filter(|price| price.exceeds_tolerance() && !is_among(price, &choice.prices)),
-        );
-        let were_risks = unnamed.iter().all(|price| is_among(price, &choice.risks));
+        // A few resends decide such a p99, so it may be named as a risk.
+        let has_trouble = scenario.drops > 0.0 || !scenario.events.is_empty();
+        let may_be_risk = |figure| match figure {
+            Measure::P99LatencyUs | Measure::ExactP99LatencyUs => has_trouble,
+            _ => figure == Measure::LossP99LatencyUs,
+        };
+        let is_named = |figure: Measure| {
+            let is_among = |all: &[Price]| all.iter().any(|it| it.figure == figure);
+            is_among(&choice.prices) || (may_be_risk(figure) && is_among(&choice.risks))
+        };
 
-        self.only_as_risk += u32::from(!unnamed.is_empty() && were_risks);
         self.with_risk += u32::from(!choice.risks.is_empty());
-        unnamed.first().map(|price| format!("hides {price}"))
+        let mut prices = fresh.prices(fresh.base(), &choice.tuning);
+        let hidden = prices.find(|price| price.exceeds_tolerance() && !is_named(price.figure));
+        hidden.map(|price| format!("hides {price}"))
+    }
+
+    /// Counts real elections, because the report only extrapolates them. Three are left to chance.
+    fn check_idle_hour(&mut self, experiment: &Experiment, choice: &Choice) {
+        let before = idle_elections(experiment, &experiment.tuning);
+        let is_named = |it: &Price| it.figure == Measure::NeedlessElectionsPerDay;
+        for part in choice.parts.iter().filter(|part| !part.changes.is_empty()) {
+            let after = idle_elections(experiment, &part.tuning);
+            let is_hidden = after > 4 * before + 3 && !choice.prices.iter().any(is_named);
+            self.calm.add(is_hidden.then(|| format!("{before} → {after} idle elections")));
+        }
     }
 
     fn check_distance(&mut self, fresh: &Judge, advice: &Advice) {
@@ -200,6 +240,31 @@ impl Results {
         let better = EMBEDDED.iter().map(|(name, _)| *name).find(is_better);
         self.near_best.add(better.map(|name| format!("{name} is more than 10 % better")));
     }
+}
+
+/// The elections after the first, in an hour without requests and with 2 % more loss.
+fn idle_elections(experiment: &Experiment, tuning: &Tuning) -> u64 {
+    struct Elections(u64);
+    impl Observer for Elections {}
+    impl Sink for Elections {
+        fn record(&mut self, record: &Record) {
+            self.0 += u64::from(matches!(record.fact, Fact::State(Event::BecameLeader { .. })));
+        }
+    }
+
+    let idle = Scenario {
+        lifetime: Micros::from_seconds(3_600),
+        requests: 0,
+        clients: None,
+        drops: experiment.scenario.drops + 0.02,
+        events: Vec::new(),
+        max_packets: u64::MAX,
+        ..experiment.scenario.clone()
+    };
+    let mut elections = Elections(0);
+    let options = experiment.options(tuning, 5_001, Keep::Nothing);
+    run_observed(&idle, &options, None, &mut elections).expect("it needs no files");
+    elections.0.saturating_sub(1)
 }
 
 /// Fresh seeds may use the margins of the limits and of the course's minimum, if they pass.

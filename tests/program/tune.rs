@@ -96,10 +96,39 @@ fn slow_a_comparison_is_a_table_a_picture_and_a_page() {
 fn one_profile_cannot_be_compared() {
     let done = Workdir::new().run("compare profiles course");
     assert_eq!((done.status, done.out.as_str()), (2, ""));
-    assert!(done.err.contains("2 values required"), "{}", done.err);
+    assert!(done.err.contains("give two profiles, or several values"), "{}", done.err);
 }
 
-/// A search that takes a second: `laconic tune` with these words after it.
+#[test]
+fn lists_of_values_are_a_sweep_with_a_table_a_picture_and_a_file_for_a_paper() {
+    let workdir = desk_with_short();
+    let sets = "--set heartbeat-interval=50ms,150ms --set linger_us=0 --set linger_us=2ms";
+    let sweep = format!("compare profiles textbook --scenario short.json --repeat 2 {sets}");
+    let done = workdir.run(&format!("{sweep} -o grid.csv"));
+    assert!(done.out.contains("By heartbeat_interval_us, linger_us = 2 ms"), "{done:?}");
+
+    let text = fs::read_to_string(workdir.path().join("grid.csv")).unwrap().replace('"', "");
+    let rows = Vec::from_iter(text.lines().map(|line| Vec::from_iter(line.split(','))));
+    let column = |name: &str| {
+        let place = rows[0].iter().position(|head| *head == name).expect(name);
+        Vec::from_iter(
+            rows[1..]
+                .iter()
+                .map(|row| row[row.len() - rows[0].len() + place].parse::<f64>().unwrap()),
+        )
+    };
+    assert_eq!(column("heartbeat_interval_us"), [50e3, 150e3, 50e3, 150e3]);
+    let [messages, median] = ["messages", "p50_latency_us"].map(column);
+    assert!(messages[0] > messages[1] && median[2] > median[0] + 1_000.0, "{text}");
+    assert!(column("silent_failover_us_p10")[0] < column("silent_failover_us_p90")[0]);
+
+    let fewer = "compare profiles textbook --scenario short.json --repeat 1 --set members=3,5";
+    workdir.run(&format!("{fewer} -o grid.svg"));
+    assert!(fs::read_to_string(workdir.path().join("grid.svg")).unwrap().starts_with("<svg"));
+    workdir.run(&format!("{fewer},2")).assert_refused(2, &["from 3 to 21"]);
+}
+
+/// A short search.
 const SHORT: &str = "tune short.json --runs 170 --validate 4";
 
 fn desk_with_short() -> Workdir {
@@ -225,7 +254,7 @@ fn slow_shards_are_merged_into_one_front_if_all_are_there() {
     assert!(second.out.starts_with("Written: all/shard-2-of-2/"), "{second:?}");
     search(&workdir, &format!("{merge} all/shard-2-of-2"));
     let merged = front_of(&workdir, "all");
-    assert!(merged.contains("trial 1.") && merged.contains("trial 2."), "{merged}");
+    assert!(merged.contains("\"shards\": 2"), "{merged}");
     search(&workdir, &format!("{merge} all/shard-2-of-2").replace("--out all", "--out again"));
     assert_eq!(merged, front_of(&workdir, "again"));
     let twice = workdir.run(&format!("{merge} all/shard-1-of-2"));
@@ -258,10 +287,11 @@ fn slow_a_search_from_the_papers_raft_finds_a_profile_that_keeps_its_word() {
     assert_eq!(long, None);
     let front = fs::read_to_string(workdir.path().join("tuned/front.json")).unwrap();
     let front: Value = serde_json::from_str(&front).unwrap();
-    let (picked, base) = (&front["front"][0], &front["base"]);
-    let searched = |of: &Value| of["searched"]["messages_per_commit"].as_f64().unwrap();
-    assert!(searched(picked) < 0.6 * searched(base), "{} of {}", searched(picked), searched(base));
-    assert!(picked["validated_score"].as_f64().unwrap() < 1.0);
+    let per_commit =
+        |mark: &str| front["frontier"][mark]["figures"]["messages_per_commit"].as_f64();
+    let [picked, base] = ["recommended", "present"].map(|mark| per_commit(mark).unwrap());
+    assert!(picked < 0.6 * base, "{picked} of {base}");
+    assert!(front["validated_saving"].as_f64().unwrap() > 0.4);
     let profile = fs::read_to_string(workdir.path().join("mine.toml")).unwrap();
     assert!(profile.starts_with("# Tuned for simple-1: "), "{profile}");
     assert!(profile.contains("# Command: laconic tune simple-1 --profile textbook --runs 500"));
@@ -274,19 +304,28 @@ fn slow_a_search_from_the_papers_raft_finds_a_profile_that_keeps_its_word() {
     let compared: Value = serde_json::from_str(&workdir.run(compared).out).unwrap();
     let row = row(&compared, "messages_per_commit", "mine.toml");
     let median = row["median"].as_f64().unwrap();
-    assert!((median / searched(picked) - 1.0).abs() < 0.1, "{median}, {}", searched(picked));
+    assert!((median / picked - 1.0).abs() < 0.1, "{median}, {picked}");
     assert_eq!(row["less_on"], 16);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_search_from_a_saved_run_saves_at_least_what_its_report_advises() {
+    let workdir = desk_with_short();
+    keep(&workdir, "short.json --seed 1 --profile textbook --set clients=4");
+    let report = json_of(&workdir.run("budget run --format json"));
+    assert_eq!(workdir.run("tune run --runs 50").status, 0);
+
+    let front = fs::read_to_string(workdir.path().join("tuned/front.json")).unwrap();
+    let saving = |of: &Value| of["advice"]["recommended"]["saving"].as_f64().unwrap();
+    assert!(saving(&serde_json::from_str(&front).unwrap()) >= saving(&report[0]), "{front}");
 }
 
 #[test]
 fn an_impossible_search_is_refused_in_one_line() {
     let workdir = desk_with_short();
     for (words, status, named) in [
-        (
-            "tune short.json --runs 9",
-            2,
-            "--runs 9 is too few: it takes 84 (scenarios: 1, shards: 1)",
-        ),
+        ("tune short.json --set linger=1", 2, "did you mean linger_us?"),
         ("tune short.json --objective p50=1", 2, "did you mean p50_latency_us?"),
         ("tune short.json --objective p50_latency_us=x", 2, "must be a number from 0"),
         ("tune short.json --shard 3/2", 2, "must be I/N with I from 1 to N"),

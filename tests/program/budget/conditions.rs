@@ -37,6 +37,35 @@ fn slow_the_advice_replaces_a_silent_leader_about_as_soon_as_before() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn slow_the_part_for_every_raft_batches_closed_loops_and_leaves_the_courses_clumps_alone() {
+    let first_part = |scenario| {
+        let case = Case::new(scenario);
+        case.simulate("textbook");
+        case.json("budget run --format json --seeds 3")[0]["advice"]["recommended"]["parts"][0]
+            .take()
+    };
+    assert_eq!(first_part("simple-2")["changes"], serde_json::json!([]));
+    let closed =
+        first_part("loss.json --set drops=0 --set clients=16 --set mix=0 --set replicas=3");
+    assert!(closed["saving"].as_f64().unwrap() > 0.3, "{closed}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_settings_that_recover_sooner_for_the_same_messages_are_advised() {
+    let case = Case::new("simple-2");
+    case.simulate(
+        "course --set election_timeout_under_load_us=0 --set promise_under_load_us=400ms",
+    );
+    let report = case.text("budget run");
+    assert!(report.contains("Gain: failover"), "{report}");
+
+    case.simulate("course");
+    assert!(case.text("budget run").contains("Recommended: nothing"));
+}
+
+#[test]
 fn a_comparison_shows_that_a_quiet_cluster_overlooks_a_silent_leader() {
     let case = Case::new("simple-2");
     let flags = "--scenario simple-2 --set requests=20 --repeat 1 --set quiet=true --json";

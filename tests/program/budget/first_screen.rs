@@ -24,12 +24,26 @@ fn a_small_run_gets_a_page_with_curves_verified_findings_and_a_better_profile() 
     let parts = [
         "<section id=\"overview\"",
         "Idle messages per second",
+        "data-chart=\"frontier\"",
         "data-chart=\"waterfall\"",
         "data-chart=\"heartbeat_interval_us\"",
     ];
     assert_in_order(&page, &parts);
     assert!(page.contains("Verified by rerun"));
     assert!(case.saving(profile, "mine.toml") > 0.0);
+
+    // Other formats have the same frontier, and need no further run.
+    let reruns = case.read("run/reruns.jsonl");
+    let frontier = case.json("budget run --seeds 1 --format json")[0]["frontier"].take();
+    case.workdir.run("budget run --seeds 1 -o points.csv");
+    case.workdir.run("budget run --seeds 1 -o picture.svg");
+    assert_eq!(case.read("run/reruns.jsonl"), reruns);
+
+    let cost = |mark: &str| frontier[mark]["figures"]["messages_per_second"].as_f64().unwrap();
+    assert!(cost("recommended") < cost("present"), "{frontier}");
+    let points = frontier["curves"][0]["points"].as_array().unwrap().len();
+    assert_eq!(case.read("points.csv").lines().count(), 3 + points);
+    assert!(case.read("picture.svg").contains("recommended: "));
 }
 
 #[test]

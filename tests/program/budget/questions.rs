@@ -89,14 +89,10 @@ fn closed_loop_run() -> Case {
 }
 
 #[test]
-fn a_run_with_closed_loop_clients_is_reported_and_forked_but_not_tuned() {
+fn a_run_with_closed_loop_clients_is_reported_and_forked() {
     let case = closed_loop_run();
     assert!(case.text("budget run --seeds 0").contains("for 6 closed-loop clients"));
     assert_eq!(case.workdir.run("whatif run --at 5 --set linger_us=5ms").status, 0);
-
-    case.workdir
-        .write("own.json", r#"{"lifetime": 5, "replicas": 3, "requests": 9, "clients": 2}"#);
-    case.workdir.run("tune own.json").assert_refused(2, &["clients: tune lacks this key"]);
 }
 
 #[test]

@@ -140,7 +140,7 @@ pub fn frontier(judge: &Judge, advice: &Advice, round_trip_us: u64) -> Frontier 
         let point = |it: &Tuning| if it == centre { mark.clone() } else { few.point(it, &figures) };
         axis.curve(judge, settings.iter().map(point).collect())
     };
-    let title = "heartbeat interval (timeouts in proportion)".to_owned();
+    let title = "heartbeat interval".to_owned();
     let heartbeats = Curve { setting: HEARTBEAT.to_owned(), title, ..curve(&TIMEOUTS) };
     let has_requests = mark.figure(Measure::P50LatencyUs).is_some();
     let waits = has_requests.then(|| curve(&WAITS));

@@ -37,7 +37,7 @@ use lease::ClockError;
 use reruns::Key;
 use sample::mean;
 use spread::Spread;
-use variants::{Variant, shortening};
+use variants::{Variant, shortening, size};
 
 pub use harm::Harm;
 pub(crate) use lease::warnings;
@@ -51,9 +51,8 @@ const THOROUGH_REQUESTS: u64 = 20_000;
 /// Heartbeats take work too, so its runs together have a lifetime of at most this many seconds.
 const MAX_THOROUGH_SECONDS: f64 = 2_000.0;
 const MAX_THOROUGH_SEEDS: u64 = 100;
-/// Those numbers are for up to this many replicas. A run of more takes more work, and gets fewer.
-const USUAL_REPLICAS: u64 = 7;
-/// One failover says little, so each judgement has at least this many of each kind.
+/// One failover says little, so each judgement has at least this many of each kind. With more
+/// followers it varies less, so a larger cluster gets fewer.
 const FAILOVERS: usize = 20;
 /// A quick judgement takes as many seeds as give this many requests, up to [`MAX_QUICK_SEEDS`].
 const QUICK_REQUESTS: u64 = 1_500;
@@ -63,8 +62,7 @@ const MAX_QUICK_SEEDS: u64 = 3;
 pub fn thorough_seeds(scenario: &Scenario) -> u64 {
     let by_requests = THOROUGH_REQUESTS.checked_div(scenario.requests).unwrap_or(0);
     let by_time = (MAX_THOROUGH_SECONDS / scenario.lifetime.as_seconds()) as u64;
-    let size = (scenario.replicas as u64).div_ceil(USUAL_REPLICAS);
-    (by_requests.min(by_time) / size.pow(2)).clamp(USUAL_SEEDS as u64, MAX_THOROUGH_SEEDS)
+    (by_requests.min(by_time) / size(scenario).pow(2)).clamp(USUAL_SEEDS as u64, MAX_THOROUGH_SEEDS)
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -141,7 +139,7 @@ impl Judge {
 
     /// The same judge with few seeds.
     pub fn quick(&self) -> Judge {
-        let requests: u64 = self.scenarios().map(|scenario| scenario.requests).sum();
+        let requests: u64 = self.scenarios().map(|it| it.requests * size(it)).sum();
         self.at_most(QUICK_REQUESTS.div_ceil(requests.max(1)).min(MAX_QUICK_SEEDS) as usize)
     }
 
@@ -234,7 +232,7 @@ impl Judge {
             Variant::Loss if self.is_steady_with_loss(tuning) => USUAL_SEEDS,
             Variant::Own | Variant::Exact | Variant::Loss => seeds,
             Variant::Crash | Variant::Silence => {
-                seeds.max(FAILOVERS.div_ceil(self.subjects().len()))
+                seeds.max(FAILOVERS.div_ceil(self.scenarios().map(size).sum::<u64>() as usize))
             }
             Variant::Analysed | Variant::Idle | Variant::IdleLoss(_) | Variant::Whole => 1,
         };

@@ -73,3 +73,22 @@ fn settings_whose_first_leader_comes_after_a_fault_of_the_scenario_are_refused()
     let judge = judge(&base, r#""events": [{"type": "kill_leader", "time": 0.5}]"#);
     assert_eq!(judge.harm(&base, &late), Some(Harm::LostFault));
 }
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
+    let textbook = tuning_file::load("textbook").unwrap().tuning;
+    let hasty = Tuning { heartbeat_interval_us: 225_000, ..textbook.clone() };
+    let judge = judge(&textbook, r#""mix": 0"#);
+    let per_day = |tuning| judge.value(tuning, Measure::NeedlessElectionsPerDay).unwrap();
+
+    let text = r#"{"lifetime": 86400, "replicas": 3, "requests": 0, "drops": 0.02, "max_packets": 5000000}"#;
+    let scenario = Scenario::parse("day", "day.json", text).unwrap();
+    let day = Experiment { scenario, tuning: hasty.clone(), precise: false, seeds: vec![1] };
+    let seen =
+        Sample::of(&day, &Limits::default(), Variant::Whole, &hasty, 1).needless_elections as f64;
+    assert!((seen / 3.0..seen * 3.0).contains(&per_day(&hasty)), "{seen}, {}", per_day(&hasty));
+    assert!(
+        judge.prices(&textbook, &hasty).any(|it| it.figure == Measure::NeedlessElectionsPerDay)
+    );
+}

@@ -11,6 +11,8 @@ use crate::experiment::Experiment;
 
 /// A scenario with more requests is shortened.
 const MAX_REQUESTS: u64 = 2_000;
+/// That is for up to this many replicas.
+const USUAL_REPLICAS: usize = 7;
 /// A scenario with a longer lifetime is shortened too, because heartbeats also take work.
 const MAX_LIFETIME: Micros = Micros::from_seconds(120);
 /// Replaces `max_packets`. Runs that stop at a number of messages would all have that number.
@@ -142,9 +144,15 @@ pub fn added_loss(scenario: &Scenario) -> f64 {
     (scenario.drops + ADDED_LOSS).min(1.0)
 }
 
+/// How many usual clusters the replicas of `scenario` would fill. A run's work grows with the square
+/// of that, because an election does.
+pub const fn size(scenario: &Scenario) -> u64 {
+    scenario.replicas.div_ceil(USUAL_REPLICAS) as u64
+}
+
 /// How many times longer `scenario` is than its shortened form; 1 if it is not shortened.
 pub fn shortening(scenario: &Scenario) -> f64 {
-    let by_requests = scenario.requests as f64 / MAX_REQUESTS as f64;
+    let by_requests = (scenario.requests * size(scenario).pow(2)) as f64 / MAX_REQUESTS as f64;
     let by_time = scenario.lifetime.as_seconds() / MAX_LIFETIME.as_seconds();
     by_requests.max(by_time).max(1.0)
 }

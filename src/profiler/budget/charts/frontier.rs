@@ -29,7 +29,7 @@ pub fn frontier_chart(name: &'static str, frontier: &Frontier) -> Option<Chart> 
     let mut panel = Panel::new(MARGIN, ABOVE + HEIGHT + BELOW);
     let axis = format!("↑ {}", frontier.cost.title());
     panel.add_to_axis(text("0", 12.0, &axis).set("class", "fill-quiet"));
-    for tick in ticks(upwards, 7) {
+    for tick in ticks(upwards, 8) {
         panel.label(height(upwards, tick), &frontier.cost.format(tick));
     }
 
@@ -73,9 +73,17 @@ fn scale(values: impl Iterator<Item = f64>, spare: f64) -> Option<Scale> {
 
 /// At most `wanted` round values on `scale`.
 fn ticks(scale: Scale, wanted: usize) -> Vec<f64> {
-    let is_even = scale.spacing == Spacing::Linear;
-    let all = if is_even { scale.ticks(wanted - 1) } else { scale.round_values() };
-    all.iter().copied().step_by(all.len().div_ceil(wanted).max(1)).collect()
+    let between = |steps: &[f64]| {
+        let powers = scale.least.log10().floor() as i32..=scale.most.log10().floor() as i32;
+        let all = powers.flat_map(|power| steps.iter().map(move |it| it * 10_f64.powi(power)));
+        Vec::from_iter(all.filter(|value| (scale.least..=scale.most).contains(value)))
+    };
+    if scale.spacing == Spacing::Linear {
+        return scale.ticks(wanted - 1);
+    }
+    let finer =
+        [between(&[1.0, 1.5, 2.0, 3.0, 5.0, 7.0]), between(&[1.0, 2.0, 5.0]), between(&[1.0, 3.0])];
+    finer.into_iter().find(|ticks| ticks.len() <= wanted).unwrap_or_else(|| between(&[1.0]))
 }
 
 fn height(upwards: Scale, cost: f64) -> f64 {
@@ -94,6 +102,13 @@ fn figures(frontier: &Frontier, before: Option<&Point>, point: &Point) -> String
         format!("{} {before}{}", figure.title(), cell(point))
     };
     Vec::from_iter([frontier.cost].iter().chain(&frontier.prices).map(words)).join(", ")
+}
+
+/// What else changes along `curve`.
+fn remark(curve: &Curve) -> &'static str {
+    let timeouts = curve.points.iter().map(|point| point.setting("election_timeout_min_us"));
+    let moves = Vec::from_iter(timeouts).windows(2).any(|pair| pair[0] != pair[1]);
+    if moves && !curve.setting.contains("timeout") { "; the timeouts move with it" } else { "" }
 }
 
 fn legend(frontier: &Frontier) -> Vec<(Symbol, String, String)> {
@@ -123,7 +138,11 @@ fn legend(frontier: &Frontier) -> Vec<(Symbol, String, String)> {
         _ => "",
     };
     for (place, curve) in frontier.curves.iter().enumerate() {
-        add(Symbol::Line, &format!("stroke-{}", colour(place)), format!("{}{others}", curve.title));
+        add(
+            Symbol::Line,
+            &format!("stroke-{}", colour(place)),
+            format!("{}{others}{}", curve.title, remark(curve)),
+        );
     }
     if let Some((minimum, premise)) = frontier.minimum {
         let words = format!("the minimum {premise}: {}", frontier.cost.format(minimum));
@@ -166,6 +185,11 @@ impl Plot<'_> {
         for (number, curve) in curves_with(frontier, self.price) {
             self.draw_curve(panel, curve, colour(number));
         }
+        let way = [&frontier.present, &frontier.recommended].map(|it| self.place(it.as_ref()?));
+        if let [Some(from), Some(to)] = way {
+            let way = line((&percent(from.0), from.1), (&percent(to.0), to.1));
+            panel.add(way.set("class", "dashed stroke-good"));
+        }
         let marks = [
             (&frontier.recommended, "recommended", Symbol::Disc, "good"),
             (&frontier.present, "now", Symbol::Triangle, "ink"),
@@ -187,7 +211,7 @@ impl Plot<'_> {
         let right = self.left + self.width;
         let rule = |y| line((&percent(self.left), y), (&percent(right), y));
         panel.add(bar(self.left, right, ABOVE, HEIGHT).set("class", "faint fill-soft"));
-        for tick in ticks(self.upwards, 7) {
+        for tick in ticks(self.upwards, 8) {
             panel.add(rule(height(self.upwards, tick)).set("class", "stroke-line"));
         }
         if let Some((minimum, _)) = self.frontier.minimum {
