@@ -77,7 +77,8 @@ fn slow_a_page_has_the_verdict_the_waterfall_the_price_and_then_the_curves_that_
 fn slow_a_run_with_nothing_to_gain_is_compared_with_textbook_raft() {
     let case = Case::new("simple-2");
     case.workdir.run("sim simple-2 --seed 1 --report page.html");
-    let parts = ["The run is good, with 80 % fewer", "Textbook Raft", "Relay along", "This run"];
+    let parts =
+        ["The run is on the frontier, with 80 % fewer", "Textbook Raft", "Relay along", "This run"];
     assert_in_order(&case.read("page.html"), &parts);
 }
 

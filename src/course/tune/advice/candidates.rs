@@ -82,14 +82,18 @@ const COMMON_SWEEPS: &[&[Step]] = &[
     ],
 ];
 
-/// The steps that may make a cluster faster, or its failover shorter, for the same messages.
-pub const FASTER: &[Step] = &[
-    |it| it.linger_us = 0,
-    |it| it.batch_most_entries = it.batch_most_entries.max(256),
-    |it| it.pipeline_window = it.pipeline_window.max(64),
-    hasten_under_load,
-    resend_sooner,
-    widen,
+/// The figures that batching changes.
+pub const LATENCIES: &[Measure] =
+    &[Measure::P50LatencyUs, Measure::P99LatencyUs, Measure::AnswersPerSecond];
+
+/// The steps that may improve some figures for the same messages.
+pub const FASTER: [(Step, &[Measure]); 6] = [
+    (|it| it.linger_us = 0, LATENCIES),
+    (|it| it.batch_most_entries = it.batch_most_entries.max(256), LATENCIES),
+    (|it| it.pipeline_window = it.pipeline_window.max(64), LATENCIES),
+    (hasten_under_load, &Measure::FAILOVERS),
+    (resend_sooner, LATENCIES),
+    (widen, LATENCIES),
 ];
 
 /// The steps that a long search takes by a random factor.
@@ -271,7 +275,7 @@ pub fn after_each(tuning: &Tuning, steps: &[Step]) -> Vec<Tuning> {
 
 /// `tuning` after up to three random steps; `None` if that breaks a rule.
 pub fn nudged(tuning: &Tuning, random: &mut RandomStream) -> Option<Tuning> {
-    let steps = Vec::from_iter(Scope::All.sweeps().flatten().chain(FASTER));
+    let steps = Vec::from_iter(Scope::All.sweeps().flatten().copied().chain(FASTER.map(|it| it.0)));
     changed(tuning, |new| {
         for _ in 0..=random.below(3) {
             let factor = 2_f64.powf(random.below(2_001) as f64 / 1e3 - 1.0);
@@ -290,7 +294,7 @@ pub fn built_in() -> impl Iterator<Item = (&'static str, Tuning)> {
 
 /// The built-in profiles, with those settings of `base` that describe the user's machines. Each
 /// also comes with the election timeout of `base`, which decides how soon a silent leader is
-/// replaced.
+/// replaced. The profiles that are wasteful on purpose are left out.
 pub fn profiles_for(base: &Tuning) -> Vec<Tuning> {
     let adopt = |tuning: &mut Tuning| {
         tuning.startup_silence_us = base.startup_silence_us;
@@ -302,7 +306,8 @@ pub fn profiles_for(base: &Tuning) -> Vec<Tuning> {
     };
     let retime = |tuning: &mut Tuning| set_election_timeout(tuning, base.election_timeout_min_us);
 
-    let mut profiles = Vec::from_iter(built_in().filter_map(|(_, it)| changed(&it, adopt)));
+    let frugal = built_in().filter(|(_, it)| !it.heartbeat_always && !it.eager_commit);
+    let mut profiles = Vec::from_iter(frugal.filter_map(|(_, it)| changed(&it, adopt)));
     let retimed = Vec::from_iter(profiles.iter().filter_map(|it| changed(it, retime)));
     profiles.extend(retimed);
     profiles

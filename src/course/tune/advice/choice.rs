@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use laconic_advice::{Price, Scorecard};
+use laconic_advice::{Measure, Price, Scorecard};
 use laconic_budget::report::Change;
 use laconic_raft::Tuning;
 use serde::Serialize;
 
-use super::candidates::changes;
+use super::candidates::{LATENCIES, changes};
 use crate::judge::{Judge, warnings};
 
 /// Settings that the judge has compared with the user's present ones.
@@ -85,7 +85,7 @@ impl Choice {
             repairs: judge.repairs(tuning),
             after: judge.all_figures(tuning),
             prices: judge.prices(base, tuning).collect(),
-            gains: judge.gains(base, tuning).collect(),
+            gains: judge.gains(base, tuning, &[LATENCIES, &Measure::FAILOVERS].concat()),
             risks: judge.risks(base, tuning),
             warnings: warnings(base, tuning),
             parts: Vec::new(),

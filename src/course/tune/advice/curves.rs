@@ -6,7 +6,7 @@ use laconic_raft::Tuning;
 use laconic_util::words::{capital, counted, knob_value};
 use serde_json::Value;
 
-use super::candidates::{changed, set_election_timeout};
+use super::candidates::{LATENCIES, changed, set_election_timeout};
 use super::choice::Advice;
 use super::words::change_in_words;
 use crate::judge::Judge;
@@ -18,8 +18,6 @@ const FRONTIER_SEEDS: usize = 5;
 const HEARTBEAT: &str = "heartbeat_interval_us";
 const ELECTION_TIMEOUT: &str = "election_timeout_min_us";
 const LINGER: &str = "linger_us";
-const LATENCIES: &[Measure] =
-    &[Measure::P50LatencyUs, Measure::P99LatencyUs, Measure::AnswersPerSecond];
 
 /// A setting that gets a curve.
 struct Axis {

@@ -168,10 +168,11 @@ impl Descent {
     /// Takes settings that are clearly faster, or recover sooner, for the same messages.
     pub fn hasten(&mut self) {
         let rules = &self.rules;
-        for step in FASTER {
-            let candidates = after_each(self.best(), &[*step]);
+        for (step, figures) in FASTER {
+            let candidates = after_each(self.best(), &[step]);
             let safe = candidates.into_iter().map(|it| rules.judge.made_safe(it));
-            self.search.offer(safe, &mut |best: &Tuning, it: &Tuning| rules.is_faster(best, it));
+            let mut is_faster = |best: &Tuning, it: &Tuning| rules.is_faster(best, it, figures);
+            self.search.offer(safe, &mut is_faster);
         }
     }
 

@@ -117,7 +117,7 @@ fn verdict(choice: Option<&Choice>, waterfall: Option<&Waterfall>) -> (String, T
         let gain =
             saved.map(|it| format!(", with {} fewer messages than textbook Raft", percent(it)));
         return (
-            format!("The run is good{}: change nothing.", gain.unwrap_or_default()),
+            format!("The run is on the frontier{}: change nothing.", gain.unwrap_or_default()),
             Tone::Good,
         );
     };

@@ -69,19 +69,19 @@ pub fn harm(judge: &Judge, best: &Tuning, tuning: &Tuning) -> Option<Harm> {
 }
 
 impl Rules {
-    /// Whether `tuning` is clearly faster than `best` or recovers sooner, for the same messages.
-    pub fn is_faster(&self, best: &Tuning, tuning: &Tuning) -> bool {
+    /// Whether `tuning` is clearly better than `best` in one of `figures`, for the same messages.
+    pub fn is_faster(&self, best: &Tuning, tuning: &Tuning, figures: &[Measure]) -> bool {
         let is_as_cheap = |judge: &Judge| judge.saves(judge.base(), tuning, -MIN_GAIN);
         let idle = |tuning| self.judge.value(tuning, Measure::IdleMessagesPerSecond);
         let holds = |judge: &Judge| {
             is_as_cheap(judge)
-                && judge.gains(best, tuning).next().is_some()
+                && !judge.gains(best, tuning, figures).is_empty()
                 && self.objection(judge, best, tuning).is_none()
                 && judge.prices(best, tuning).next().is_none()
         };
         is_as_cheap(&self.judge.screening())
-            && idle(tuning) <= idle(self.judge.base()).map(|rate| rate * (1.0 + IDLE_EXCESS))
             && self.judge.stages().iter().all(holds)
+            && idle(tuning) <= idle(self.judge.base()).map(|rate| rate * (1.0 + IDLE_EXCESS))
     }
 
     /// The neighbour of `tuning` that lowers `figure` and still saves much, if there is one.

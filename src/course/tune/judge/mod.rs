@@ -231,12 +231,17 @@ impl Judge {
         let count = match variant {
             Variant::Loss if self.is_steady_with_loss(tuning) => USUAL_SEEDS,
             Variant::Own | Variant::Exact | Variant::Loss => seeds,
-            Variant::Crash | Variant::Silence => {
-                seeds.max(FAILOVERS.div_ceil(self.scenarios().map(size).sum::<u64>() as usize))
-            }
+            Variant::Crash | Variant::Silence => seeds.max(self.failovers()),
             Variant::Analysed | Variant::Idle | Variant::IdleLoss(_) | Variant::Whole => 1,
         };
         self.first_samples(tuning, variant, count)
+    }
+
+    /// How many failovers of each kind a figure needs in each scenario. Loss makes them vary more.
+    fn failovers(&self) -> usize {
+        let is_lossy = self.seeds.len() >= USUAL_SEEDS && self.scenarios().any(|it| it.drops > 0.0);
+        let all = if is_lossy { 2 * FAILOVERS } else { FAILOVERS };
+        all.div_ceil(self.scenarios().map(size).sum::<u64>() as usize)
     }
 
     /// Whether the usual seeds already tell what all seeds would. The lossy variant has no faults,

@@ -11,18 +11,10 @@ use super::harm::{harm, loses_failover};
 use super::sample::mean;
 use super::spread::Spread;
 use super::variants::Variant;
-use super::{FAILOVERS, Harm, Judge, USUAL_SEEDS, locked};
+use super::{Harm, Judge, USUAL_SEEDS, locked};
 
 /// Advice stays above the course's minimum by this share, in addition to what chance needs.
 const MINIMUM_MARGIN: f64 = 0.04;
-/// The figures for which a change is advised although it saves no message.
-const GAINS: [Measure; 5] = [
-    Measure::AnswersPerSecond,
-    Measure::P50LatencyUs,
-    Measure::P99LatencyUs,
-    Measure::FailoverUs,
-    Measure::SilentFailoverUs,
-];
 
 impl Judge {
     /// The figures that are noticeably worse `after` a change. Each is measured on demand.
@@ -30,13 +22,14 @@ impl Judge {
         PRICES.into_iter().filter_map(move |figure| self.price(before, after, figure))
     }
 
-    /// The main figures that are clearly better `after` a change.
-    pub(crate) fn gains(&self, before: &Tuning, after: &Tuning) -> impl Iterator<Item = Price> {
-        GAINS.into_iter().filter_map(move |figure| {
+    /// Those of these `figures` that are clearly better `after` a change.
+    pub(crate) fn gains(&self, before: &Tuning, after: &Tuning, figures: &[Measure]) -> Vec<Price> {
+        let gain = |&figure: &Measure| {
             let (before, after) = (self.value(before, figure)?, self.value(after, figure)?);
             let undone = Price::of(figure, after, before).filter(Price::exceeds_tolerance)?;
             Some(Price { before, after, ..undone })
-        })
+        };
+        figures.iter().filter_map(gain).collect()
     }
 
     fn price(&self, before: &Tuning, after: &Tuning, figure: Measure) -> Option<Price> {
@@ -77,7 +70,7 @@ impl Judge {
 
         // A figure that has no value has no spread either.
         self.value(tuning, figure)?;
-        let size = if figure.is_failover() { FAILOVERS } else { USUAL_SEEDS };
+        let size = if figure.is_failover() { self.failovers() } else { USUAL_SEEDS };
         let runs = self.samples(tuning, variant);
         let groups = Arc::new(Spread::of(&runs, size * self.scenarios().len(), statistic));
         locked(&self.shared.groups).insert(key, groups.clone());

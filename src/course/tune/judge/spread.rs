@@ -11,8 +11,10 @@ use laconic_campaign::random_stream::RandomStream;
 const GROUPS: u64 = 200;
 /// This many groups, or 2 % of them, are worse than the one that counts as unlucky.
 const WORSE_GROUPS: usize = 4;
-/// A figure that gets worse in this many groups, which is 10 % of them, is a price and not a risk.
-const FREQUENT_GROUPS: usize = 20;
+/// A figure that gets worse in this many groups is a price and not a risk. A few resends decide a
+/// 99th percentile, so that needs 10 % of the groups.
+const FREQUENT_GROUPS: usize = 2;
+const FREQUENT_GROUPS_OF_P99: usize = 20;
 
 /// The value of a figure in each group. Equally long lists of runs give groups of the same seeds.
 #[derive(Debug)]
@@ -45,7 +47,12 @@ impl Spread {
     /// alone improves as many groups as it worsens, so each better group cancels a worse group.
     pub fn frequent_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
         let better = after.prices(self, figure).len();
-        self.prices(after, figure).into_iter().nth_back(better + FREQUENT_GROUPS - 1)
+        let is_p99 = matches!(
+            figure,
+            Measure::P99LatencyUs | Measure::ExactP99LatencyUs | Measure::LossP99LatencyUs
+        );
+        let frequent = if is_p99 { FREQUENT_GROUPS_OF_P99 } else { FREQUENT_GROUPS };
+        self.prices(after, figure).into_iter().nth_back(better + frequent - 1)
     }
 
     /// The prices of the groups that get worse than is tolerated, the highest last.
