@@ -156,7 +156,7 @@ pub(super) fn picture(settings: &Settings, wanted: Wanted<'_>) -> Result<Picture
     let changes = before.as_ref().map(|before| {
         let mut changes = diff(&before.report.observation(), &drawn_run.report.observation());
         changes.forked_at_us = settings.retuning().map(|retuning| retuning.at.0);
-        html::changes(&changes)
+        html::changes(&changes).to_string()
     });
     Ok(Picture {
         problems: html::problems(&drawn_run.report.run),

@@ -1,6 +1,6 @@
 //! Repeats a run with other seeds, to show how much its figures vary.
 
-use laconic_budget::{Chart, SpreadPanel, spreads};
+use laconic_budget::spreads;
 use laconic_tune::{ComparedRow, RunFigures, side_by_side};
 use rayon::prelude::*;
 use serde::Serialize;
@@ -31,13 +31,12 @@ pub(super) fn spread(settings: &Settings, wanted: Wanted<'_>) -> Result<Spread, 
     runs.push((name.to_owned(), measured(settings, wanted)?));
     let rows = side_by_side(&settings.experiment.scenario.name, &runs);
     let panels = rows.chunks(runs.len()).filter(|rows| rows.iter().any(|row| row.values.p90 > 0.0));
-    let panel = |rows: &[ComparedRow]| SpreadPanel {
-        title: rows[0].objective.title().to_owned(),
-        rows: rows.iter().map(ComparedRow::drawn).collect(),
+    let panel = |rows: &[ComparedRow]| {
+        (rows[0].objective.title().to_owned(), rows.iter().map(ComparedRow::drawn).collect())
     };
     let title = format!("{SEEDS} seeds from {}", settings.seed());
     let chart = spreads(&title, &panels.map(panel).collect::<Vec<_>>());
-    Ok(Spread { rows, chart: chart.as_ref().map(Chart::html).unwrap_or_default() })
+    Ok(Spread { rows, chart: chart.map(|it| it.html().to_string()).unwrap_or_default() })
 }
 
 fn measured(settings: &Settings, wanted: Wanted<'_>) -> Result<Vec<RunFigures>, NoPicture> {

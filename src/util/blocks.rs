@@ -61,6 +61,11 @@ pub fn heading(text: &str) -> Block {
     Block::Heading(text.to_owned())
 }
 
+/// A list below its `title`, or nothing if it is empty.
+pub fn list(title: &str, items: Vec<String>) -> Vec<Block> {
+    if items.is_empty() { Vec::new() } else { vec![heading(title), Block::List(items)] }
+}
+
 /// A table without bars.
 pub fn table(head: &[&'static str], left: usize, rows: Vec<Vec<String>>) -> Block {
     Block::Table(Table { head: head.to_vec(), rows, left, bars: None })

@@ -55,9 +55,11 @@ fn wanted(json: &serde_json::Value) -> Vec<Vec<String>> {
         wanted.push(vec![text(&row["title"]), messages, two(&row["per_put"]), two(&row["ratio"])]);
     }
     for row in list("table") {
-        let share = format!("{:.1}", row["share"].as_f64().unwrap() * 100.0);
-        let words = ["kind", "words", "count", "bytes"].map(|key| text(&row[key]));
-        wanted.push([words.to_vec(), vec![share, two(&row["per_put"])]].concat());
+        let share = format!("{:.1} %", row["share"].as_f64().unwrap() * 100.0);
+        let words = ["kind", "words", "count"].map(|key| text(&row[key]));
+        wanted.push(
+            [words.to_vec(), vec![share, two(&row["per_put"]), text(&row["bytes"])]].concat(),
+        );
     }
     for row in list("fates").iter().filter(|row| row["count"] != 0) {
         let [fate, count, bytes] = ["fate", "count", "bytes"].map(|key| text(&row[key]));

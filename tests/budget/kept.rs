@@ -14,13 +14,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
+use laconic_advice::Quantiles;
 use laconic_budget::html::html;
 use laconic_budget::report::{
     FailedCheck, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
 };
 use laconic_budget::{
-    Analysis, BudgetReport, Chart, SpreadPanel, SpreadRow, chart, chart_names, diff, document,
-    markdown, page, spreads, summary,
+    Analysis, BudgetReport, Chart, SpreadRow, chart, chart_names, diff, document, markdown, page,
+    spreads, summary,
 };
 use laconic_model::run_info::{RunInfo, read_run};
 use laconic_raft::{Cause, Disposition, Event, Kind, Member, Micros, To, Why};
@@ -430,14 +431,12 @@ fn a_verification_is_told_with_what_it_recommends_and_what_fails() {
 fn spreads_are_drawn_beside_each_other_on_one_scale() {
     let row = |name: &str, p10, median, p90| SpreadRow {
         name: name.to_owned(),
-        p10,
-        median,
-        p90,
+        values: Quantiles { p10, median, p90 },
         value: median.to_string(),
         more: format!("({p10} to {p90})"),
     };
     let rows = vec![row("course", 2.0, 3.0, 4.0), row("fast", 5.0, 6.0, 8.0)];
-    let panel = |rows| SpreadPanel { title: "messages a commit".to_owned(), rows };
+    let panel = |rows| ("messages a commit".to_owned(), rows);
     let chart = spreads("Two profiles", &[panel(rows), panel(Vec::new())]).unwrap();
     assert_kept(&place("spreads.svg"), &chart.picture().replace("><", ">\n<"));
     assert!(spreads("None", &[panel(Vec::new())]).is_none());

@@ -149,7 +149,7 @@ def test_stalls_of_etcd_are_found_in_running_members_and_in_saved_pages(
     assert (saved["verdict"], saved["measured"]["voters"]) == ("lengthen", 3)
     assert "cannot be read, so 1 s is assumed" in text("budget", *pages)
     assert "Keep the present timers" in text("budget", *pages, "--election-timeout=20000")
-    assert "advised: " in text("budget", *pages, "--format=svg", "--chart=timers")
+    assert "recommended: " in text("budget", *pages, "--format=svg", "--chart=timers")
     assert "need Laconic's counters" in text("budget", *pages, "--set=members=5", status=2)
 
 

@@ -94,7 +94,7 @@ impl DifferenceForm {
                 html_of_difference(&[before, after], difference)
             }
             (DiffFormat::Html, _) => {
-                Ok(page_below("Before and after", &difference.first_screen().html(), &blocks))
+                Ok(page_below("Before and after", difference.first_screen().html(), &blocks))
             }
         };
         let rendered = rendered.map_err(Failure::environment)?;

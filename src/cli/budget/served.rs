@@ -8,9 +8,7 @@ use laconic_history::TimerFlags;
 use laconic_history::counts::Observation;
 use laconic_raft::Micros;
 use laconic_store_budget::console::report_page;
-use laconic_store_budget::{
-    CHARTS, ReplayError, ReplayOptions, advised_profile, brief, chart, document,
-};
+use laconic_store_budget::{CHARTS, ReplayOptions, advised_profile, brief, chart, document};
 use laconic_util::blocks::Block;
 use serde::Serialize;
 
@@ -153,7 +151,9 @@ impl<'a> Request<'a> {
                 "--heartbeat-interval and --election-timeout state the timers of etcd; to try \
                  others on Laconic, use --set",
             )),
-            Some(all) => self.question.check(all).map_err(bad_change),
+            Some(all) => {
+                self.question.check(all).map_err(|it| Failure::input(format!("--set {it}")))
+            }
         }
     }
 
@@ -169,22 +169,14 @@ impl<'a> Request<'a> {
             return Ok(());
         }
 
-        match report.replay(observations, evidence, &self.question) {
-            Ok(()) => Ok(()),
-            Err(ReplayError::BadChange(cause)) => Err(bad_change(cause)),
-            Err(ReplayError::Failed(cause)) if self.needs_replays() => {
-                Err(Failure::environment(format!("the replay has failed: {cause}")))
+        if let Err(cause) = report.replay(observations, &self.question) {
+            if self.needs_replays() {
+                return Err(Failure::environment(format!("the replay has failed: {cause}")));
             }
-            Err(ReplayError::Failed(cause)) => {
-                complain(format!("no setting is advised, because the replay has failed: {cause}"));
-                Ok(())
-            }
+            complain(format!("no setting is advised, because the replay has failed: {cause}"));
         }
+        Ok(())
     }
-}
-
-fn bad_change(cause: String) -> Failure {
-    Failure::input(format!("--set {cause}"))
 }
 
 pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use laconic_model::tuning_file;
-use laconic_raft::{Micros, Tuning};
+use laconic_raft::Tuning;
+use laconic_sim::course::score::Conclusion;
 use laconic_sim::delays::Delays;
-use laconic_sim::fold::MessageTable;
+use laconic_sim::fold::RunFold;
 use laconic_sim::real::RealOptions;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{self, Keep, VirtualOptions};
@@ -40,10 +41,7 @@ Agreement: messages within 5 %, median latency within 25 %, the share of each
 kind and cause within 5 points. Exit status 1 if a scenario disagrees.")]
 pub struct EnginesArguments {
     /// Seed of the first run, in both engines
-    #[arg(
-        long, value_name = "N", default_value_t = 1,
-        value_parser = parse_seed
-    )]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = parse_seed)]
     seed: u64,
     /// Runs per scenario and engine; a real run takes 40 s
     #[arg(
@@ -59,7 +57,7 @@ pub struct EnginesArguments {
     delays: Option<PathBuf>,
 }
 
-/// The numbers of a run that are compared.
+/// The runs of one engine together: their mean messages, and the middle of their medians.
 struct Figures {
     messages: f64,
     median_us: f64,
@@ -121,8 +119,8 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
     Ok(status)
 }
 
-/// Messages, median latency and table of a run.
-type Run = (u64, Micros, MessageTable);
+/// The result of a run, and its counts.
+type Run = (Conclusion, RunFold);
 
 fn real_run(scenario: &Scenario, seed: u64, arguments: &EnginesArguments) -> Result<Run, Failure> {
     let options = RealOptions {
@@ -132,8 +130,7 @@ fn real_run(scenario: &Scenario, seed: u64, arguments: &EnginesArguments) -> Res
         ..RealOptions::default()
     };
     let run = whole_real_run(scenario, &options)?;
-    let median = run.conclusion.median_latency.unwrap_or_default();
-    Ok((run.conclusion.counts.messages, median, run.fold.table))
+    Ok((run.conclusion, run.fold))
 }
 
 fn virtual_run(
@@ -151,28 +148,23 @@ fn virtual_run(
         records: Keep::Nothing,
     };
     let run = virtual_time::run(scenario, &options).map_err(Failure::environment)?;
-    let median = run.conclusion.median_latency.unwrap_or_default();
-    Ok((run.conclusion.counts.messages, median, run.fold.table))
+    Ok((run.conclusion, run.fold))
 }
 
-/// The runs of one engine together: mean messages, and the middle of the medians.
 fn figures(runs: Vec<Run>) -> Figures {
-    let messages = runs.iter().map(|run| run.0).sum::<u64>() as f64 / runs.len().max(1) as f64;
-    let mut medians: Vec<Micros> = runs.iter().map(|run| run.1).collect();
+    let messages = runs.iter().map(|(result, _)| result.counts.messages).sum::<u64>() as f64;
+    let mut medians =
+        Vec::from_iter(runs.iter().map(|run| run.0.median_latency.unwrap_or_default()));
     medians.sort_unstable();
-    let median = medians.get(medians.len() / 2).copied().unwrap_or_default();
-    let tables: Vec<MessageTable> = runs.into_iter().map(|run| run.2).collect();
-    Figures { messages, median_us: median.0 as f64, shares: shares(&tables) }
-}
 
-fn shares(tables: &[MessageTable]) -> BTreeMap<String, f64> {
-    let total: u64 = tables.iter().map(MessageTable::total).sum();
+    let total: u64 = runs.iter().map(|(_, fold)| fold.table.total()).sum();
     let mut shares = BTreeMap::new();
-    for (kind, why, count) in tables.iter().flat_map(MessageTable::rows) {
-        let name = format!("{} {}", kind.name(), why);
-        *shares.entry(name).or_default() += count as f64 * 100.0 / total as f64;
+    for (kind, why, count) in runs.iter().flat_map(|(_, fold)| fold.table.rows()) {
+        *shares.entry(format!("{} {why}", kind.name())).or_default() +=
+            count as f64 * 100.0 / total as f64;
     }
-    shares
+    let median_us = medians[runs.len() / 2].0 as f64;
+    Figures { messages: messages / runs.len() as f64, median_us, shares }
 }
 
 fn largest_difference(one: &BTreeMap<String, f64>, other: &BTreeMap<String, f64>) -> (String, f64) {

@@ -1,7 +1,7 @@
 //! Profiles side by side: each scenario with each profile on the same seeds.
 
 use laconic_advice::Quantiles;
-use laconic_budget::{Chart, SpreadPanel, SpreadRow, spreads};
+use laconic_budget::{Chart, SpreadRow, spreads};
 use laconic_raft::Tuning;
 use laconic_util::blocks::{Block, Table};
 use rayon::prelude::*;
@@ -169,9 +169,9 @@ impl Comparison {
     pub fn chart(&self) -> Option<Chart> {
         let title = format!("Profiles on {} seeds from {}", self.repeat, self.seed);
         let panels = self.scenarios().into_iter().flat_map(|scenario| {
-            let draw = move |rows: &[ComparedRow]| SpreadPanel {
-                title: format!("{scenario}: {}", rows[0].objective.title()),
-                rows: rows.iter().map(ComparedRow::drawn).collect(),
+            let draw = move |rows: &[ComparedRow]| {
+                let title = format!("{scenario}: {}", rows[0].objective.title());
+                (title, rows.iter().map(ComparedRow::drawn).collect())
             };
             self.nonzero_rows(scenario).into_iter().map(draw).collect::<Vec<_>>()
         });
@@ -199,9 +199,7 @@ impl ComparedRow {
         let change = self.change_percent.map_or_else(String::new, |c| format!(", {c:+.1} %"));
         SpreadRow {
             name: self.profile.clone(),
-            p10,
-            median,
-            p90,
+            values: self.values,
             value: value(median),
             more: format!("({} to {}){change}", value(p10), value(p90)),
         }

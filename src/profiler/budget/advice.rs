@@ -10,10 +10,6 @@ use super::report::{
     VerifiedRow,
 };
 
-/// Why the savings of several findings cannot be added.
-pub(super) const OVERLAP: &str =
-    "These savings overlap, so together they save less than their sum.";
-
 /// Headings for the findings without a saving.
 pub(super) const WITHOUT_SAVING: [(FindingVerdict, &str); 2] = [
     (FindingVerdict::Nothing, "Checked, but without findings"),
@@ -28,10 +24,17 @@ pub(super) fn findings_with(
     report.findings.iter().filter(move |finding| finding.verdict == verdict)
 }
 
-/// Whether several changes are suggested, and no rerun has measured them together.
-pub(super) fn savings_overlap(report: &BudgetReport) -> bool {
-    let with_change = report.findings.iter().filter(|finding| !finding.changes.is_empty());
-    with_change.filter(|it| it.measured.is_none()).count() > 1 && report.verification.is_none()
+/// A warning if several changes are suggested, and no rerun has measured them together.
+pub(super) fn overlap(report: &BudgetReport) -> Option<Block> {
+    let words = "These savings overlap, so together they save less than their sum.";
+    let estimates =
+        report.findings.iter().filter(|it| !it.changes.is_empty() && it.measured.is_none());
+    (estimates.count() > 1 && report.verification.is_none()).then(|| Block::Paragraph(words.into()))
+}
+
+/// A finding with its title, as an item of a list.
+pub(super) fn told(report: &BudgetReport, finding: &Finding) -> String {
+    format!("{}. {}", finding.title, sentences(report, finding).join(" "))
 }
 
 /// What a finding has seen, and what to do about it.
@@ -75,13 +78,9 @@ pub(super) fn expected_effect(report: &BudgetReport, finding: &Finding) -> Strin
 
 /// The part of the report with all findings.
 pub(super) fn findings(report: &BudgetReport) -> Vec<Block> {
-    let told =
-        |finding: &Finding| format!("{}. {}", finding.title, sentences(report, finding).join(" "));
-    let found = findings_with(report, FindingVerdict::Found).map(told).collect();
+    let found = findings_with(report, FindingVerdict::Found).map(|it| told(report, it)).collect();
     let mut blocks = vec![heading("Findings"), Block::List(found)];
-    if savings_overlap(report) {
-        blocks.push(Block::Paragraph(OVERLAP.to_owned()));
-    }
+    blocks.extend(overlap(report));
     for (verdict, words) in WITHOUT_SAVING {
         let subjects = findings_with(report, verdict).map(|finding| finding.title);
         let subjects = Vec::from_iter(subjects);
@@ -139,15 +138,11 @@ fn recommendation(verification: &Verification) -> String {
         return "Recommended: nothing. No change saves messages and passes as many runs."
             .to_owned();
     };
-    format!("Recommended: {}. {}", Change::list(&row.changes), measured_effect(verification, row))
-}
-
-/// What the change in `row` has saved in the reruns, and what it has cost.
-fn measured_effect(verification: &Verification, row: &VerifiedRow) -> String {
     let (before, saved) = (verification.messages.mean, row.seen.mean);
     format!(
-        "That saves {} of {} messages ({:.1} %), with a median latency of {} instead of {}; {} of \
-         {} pass.",
+        "Recommended: {}. That saves {} of {} messages ({:.1} %), with a median latency of {} \
+         instead of {}; {} of {} pass.",
+        Change::list(&row.changes),
         number(saved, 0),
         number(before, 0),
         saved * 100.0 / before.max(1.0),

@@ -1,18 +1,17 @@
 //! The short report that the terminal shows by default: the verdict, the messages by type and
 //! cause, and what to change.
 
-use std::cmp::Reverse;
-
-use laconic_util::blocks::{Block, Table, heading, or_dash};
+use laconic_util::blocks::{Block, heading, list};
 use laconic_util::terminal::text;
-use laconic_util::words::{capital, count, counted, time};
+use laconic_util::words::{capital, counted};
 
-use super::advice::{OVERLAP, expected_effect, findings_with, savings_overlap, sentences};
-use super::document::{accounting, figures, latency_name, limits, opening, partial, problems};
+use super::advice::{expected_effect, findings_with, overlap, told};
+use super::document::{accounting, figures, limits, median_latency, opening, partial, problems};
 use super::external::{self, has_gaps};
 use super::findings::MIN_MESSAGES;
 use super::foreign;
 use super::report::{BudgetReport, Finding, FindingVerdict};
+use super::tables::{message_counts, message_table};
 use super::terms::meanings;
 
 /// The most lines of a short report.
@@ -58,42 +57,6 @@ pub fn fitted(report: impl Fn(Room) -> Vec<Block>, ending: &[Block]) -> Vec<Bloc
     fitting.unwrap_or_else(|| form(Room { rows: 2, items: 0, has_legend: false }))
 }
 
-/// The number of messages of one type and cause.
-#[derive(Clone, Debug)]
-pub struct MessageCount {
-    /// Their type.
-    pub kind: String,
-    /// Their cause in words, such as `yes to replicate`.
-    pub cause: String,
-    /// How many were sent.
-    pub messages: u64,
-}
-
-/// The table of the most frequent messages, with one row for all others and one for the total.
-pub fn message_table(mut all: Vec<MessageCount>, commits: u64, room: Room) -> Block {
-    let sum = |rows: &[MessageCount]| rows.iter().map(|row| row.messages).sum::<u64>();
-    let total = sum(&all);
-    all.sort_by_key(|row| Reverse(row.messages));
-    if all.len() > room.rows {
-        let rare = all.split_off(room.rows - 1);
-        let cause = format!("{} rarer ones", rare.len());
-        all.push(MessageCount { kind: "others".to_owned(), cause, messages: sum(&rare) });
-    }
-    let bars = Vec::from_iter(all.iter().map(|row| row.messages as f64));
-    all.push(MessageCount { kind: "total".to_owned(), cause: String::new(), messages: total });
-    let cells = |MessageCount { kind, cause, messages }| {
-        let share = format!("{:.1} %", messages as f64 * 100.0 / total.max(1) as f64);
-        let per_commit = (commits > 0).then(|| messages as f64 / commits as f64);
-        vec![kind, cause, count(messages), share, or_dash(per_commit)]
-    };
-    Block::Table(Table {
-        head: vec!["type", "cause", "count", "share", "per commit"],
-        rows: all.into_iter().map(cells).collect(),
-        left: 2,
-        bars: Some(bars),
-    })
-}
-
 /// The short report of a run. `more_figures` follow its figures. If a search has given `advice`,
 /// the findings only explain it. The `ending` says what to do next.
 pub fn brief(
@@ -102,12 +65,12 @@ pub fn brief(
     advice: Option<&[Block]>,
     ending: &[Block],
 ) -> Vec<Block> {
-    let form = |room| match advice {
-        Some(advice) => {
-            [counts(report, more_figures, room), explanations(report, room), advice.to_vec()]
-                .concat()
-        }
-        None => [counts(report, more_figures, room), what_to_change(report, room)].concat(),
+    let form = |room| {
+        let answer = match advice {
+            Some(advice) => [&explanations(report, room), advice].concat(),
+            None => what_to_change(report, room),
+        };
+        [counts(report, more_figures, room), answer].concat()
     };
     fitted(form, ending)
 }
@@ -132,10 +95,7 @@ fn explanations(report: &BudgetReport, room: Room) -> Vec<Block> {
         None => item(report, finding),
     };
     let found = Vec::from_iter(with_remedy(report).map(explain));
-    if found.is_empty() || room.items == 0 {
-        return Vec::new();
-    }
-    vec![heading("Findings"), Block::List(room.shorten(found))]
+    if room.items == 0 { Vec::new() } else { list("Findings", room.shorten(found)) }
 }
 
 fn counts(report: &BudgetReport, more_figures: &[Block], room: Room) -> Vec<Block> {
@@ -144,7 +104,7 @@ fn counts(report: &BudgetReport, more_figures: &[Block], room: Room) -> Vec<Bloc
         other => other,
     };
     let mut blocks = Vec::from_iter(partial(report).into_iter().map(shortened));
-    blocks.extend(opening(report, Some(latency(report))));
+    blocks.extend(opening(report, Some(median_latency(report))));
     let problems = problems(&report.run);
     if !problems.is_empty() {
         blocks.push(Block::List(room.shorten(problems)));
@@ -162,20 +122,8 @@ fn counts(report: &BudgetReport, more_figures: &[Block], room: Room) -> Vec<Bloc
     blocks
 }
 
-/// The price of the messages, as the end of a sentence.
-fn latency(report: &BudgetReport) -> String {
-    let median = report.latency.first().map(|row| time(row.total.p50_us as f64));
-    format!("the {} is {}", latency_name(&report.run), median.as_deref().unwrap_or("unknown"))
-}
-
 fn messages(report: &BudgetReport, room: Room) -> Vec<Block> {
-    let rows = report.table.iter().map(|row| MessageCount {
-        kind: row.kind.to_owned(),
-        cause: row.words.clone(),
-        messages: row.count,
-    });
-    let table = message_table(rows.collect(), report.run.puts, room);
-    let mut blocks = vec![heading("Messages by type and cause"), table];
+    let mut blocks = message_table(message_counts(report), report.run.puts, Some(room)).to_vec();
     if room.has_legend {
         let mut legend = meanings(report.table.iter().map(|row| row.cause));
         if report.table.iter().any(|row| row.form == "relay") {
@@ -192,9 +140,7 @@ fn what_to_change(report: &BudgetReport, room: Room) -> Vec<Block> {
         return vec![heading("What to change"), Block::Paragraph(no_change(report))];
     }
     let mut blocks = vec![heading("What to change"), Block::List(room.shorten(items))];
-    if savings_overlap(report) {
-        blocks.push(Block::Paragraph(OVERLAP.to_owned()));
-    }
+    blocks.extend(overlap(report));
     blocks
 }
 
@@ -221,10 +167,9 @@ fn no_change(report: &BudgetReport) -> String {
 }
 
 /// A finding in a few lines.
-fn item(report: &BudgetReport, finding: &Finding) -> String {
-    let title = finding.title;
+pub(super) fn item(report: &BudgetReport, finding: &Finding) -> String {
     if finding.changes.is_empty() {
-        return format!("{title}. {}", sentences(report, finding).join(" "));
+        return told(report, finding);
     }
-    format!("{title}. {}", expected_effect(report, finding))
+    format!("{}. {}", finding.title, expected_effect(report, finding))
 }

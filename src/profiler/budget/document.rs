@@ -2,12 +2,13 @@
 //! out, so all have the same words and numbers.
 
 use laconic_records::archive::Unknown;
-use laconic_util::blocks::{Block, Table, heading, or_dash, table, two};
+use laconic_util::blocks::{Block, Table, heading, list, or_dash, table, two};
 use laconic_util::words::{
     bytes, capital, count, counted, failed_check, limited, number, percent, spaced, time, value,
 };
 
-use super::advice::{OVERLAP, expected_effect, findings, savings_overlap, sentences, verification};
+use super::advice::{findings, overlap, verification};
+use super::brief::item;
 use super::external::{self, is_external};
 use super::foreign;
 use super::report::{
@@ -58,22 +59,13 @@ pub(super) fn parts(report: &BudgetReport, whole: bool) -> Vec<Part> {
 
 /// What a capture of another program's messages lacks.
 fn incomplete(report: &BudgetReport) -> Vec<Block> {
-    match &report.program {
-        Some(program) if !program.missing.is_empty() => {
-            vec![heading("Incomplete: the input has gaps"), Block::List(program.missing.clone())]
-        }
-        _ => Vec::new(),
-    }
+    let missing = report.program.iter().flat_map(|program| program.missing.clone());
+    list("Incomplete: the input has gaps", missing.collect())
 }
 
 pub(super) fn partial(report: &BudgetReport) -> Vec<Block> {
-    let mut blocks = incomplete(report);
-    let problems = &report.run.problems;
-    if !problems.is_empty() {
-        let title = "Partial: not all of the run could be read.";
-        blocks.extend([heading(title), Block::List(problems.clone())]);
-    }
-    blocks
+    let title = "Partial: not all of the run could be read.";
+    [incomplete(report), list(title, report.run.problems.clone())].concat()
 }
 
 /// How the run was judged, with the worst tier if that has no full credit.
@@ -149,7 +141,7 @@ pub(super) fn cost(report: &BudgetReport) -> String {
 }
 
 /// How the run was judged, and how it was done.
-pub(super) fn judged(run: &RunSummary) -> Vec<String> {
+fn judged(run: &RunSummary) -> Vec<String> {
     if run.engine == "imported" {
         return vec![format!("Read by laconic {}: {}", run.ran_by, run.command)];
     }
@@ -164,13 +156,12 @@ pub(super) fn judged(run: &RunSummary) -> Vec<String> {
     vec![outcome, format!("Run by laconic {}: {}", run.ran_by, run.command)]
 }
 
-/// A sentence with the tiers or the failed checks of `verdict`, and its unanswered requests.
+/// A sentence with the tiers of `verdict`, and its unanswered requests.
 fn grades(verdict: &RunVerdict) -> String {
     let how = if verdict.interrupted {
         "Interrupted".to_owned()
     } else if !verdict.passed {
-        let failed = Vec::from_iter(verdict.failed_checks.iter().map(|name| failed_check(name)));
-        format!("Failed: {}", failed.join("; "))
+        "Failed".to_owned()
     } else if verdict.tiers.is_empty() {
         "Passed, without grades".to_owned()
     } else {
@@ -180,14 +171,6 @@ fn grades(verdict: &RunVerdict) -> String {
     };
 
     format!("{how}; {} unanswered.", counted(verdict.unanswered, "request", "requests"))
-}
-
-/// The knobs that differ from the profile `course`.
-pub(super) fn knobs(run: &RunSummary) -> Vec<String> {
-    let told = |knob: &ChangedKnob| {
-        format!("{} {} (course: {})", knob.knob, value(&knob.run), value(&knob.course))
-    };
-    run.knobs.iter().map(told).collect()
 }
 
 /// What a run prints at its end: the figures beside their floors, limits, and what could be saved.
@@ -200,38 +183,30 @@ pub fn summary(report: &BudgetReport) -> Vec<Block> {
     blocks.extend(limits(report));
 
     let of_program = report.program.is_some();
-    let mut items = Vec::new();
-    for finding in &report.findings {
-        let saves = finding.expected_saving > 0.0;
-        if of_program && (saves || finding.verdict == FindingVerdict::Found) {
-            items.push(format!("{}. {}", finding.title, sentences(report, finding).join(" ")));
-        } else if saves {
-            items.push(format!("{}. {}", finding.title, expected_effect(report, finding)));
-        }
-    }
-
-    if !items.is_empty() {
-        blocks.push(heading(if of_program { "What to fix" } else { "What to change" }));
-        blocks.push(Block::List(items));
-    }
-    if savings_overlap(report) {
-        blocks.push(Block::Paragraph(OVERLAP.to_owned()));
-    }
+    let found = report.findings.iter().filter(|finding| {
+        finding.expected_saving > 0.0 || (of_program && finding.verdict == FindingVerdict::Found)
+    });
+    let title = if of_program { "What to fix" } else { "What to change" };
+    blocks.extend(list(title, found.map(|finding| item(report, finding)).collect()));
+    blocks.extend(overlap(report));
     blocks
 }
 
 fn headline(report: &BudgetReport) -> Vec<Block> {
     let run = &report.run;
-    let spent = spent(report).map(|(number, what)| format!("{number} {what}"));
     let told = |figure: &Figure| format!("{}. {}", figure.title, floor_means(figure));
-    let mut lines = judged(run);
+    let setting = |ChangedKnob { knob, run, course }: &ChangedKnob| {
+        format!("{knob} {} (course: {})", value(run), value(course))
+    };
+    let mut lines = [problems(run), judged(run)].concat();
     if !run.knobs.is_empty() {
-        lines.push(format!("Settings: {}", knobs(run).join(", ")));
+        let settings = Vec::from_iter(run.knobs.iter().map(setting));
+        lines.push(format!("Settings: {}", settings.join(", ")));
     }
 
     let mut blocks = opening(report, next_step(report));
     blocks.extend([
-        Block::Paragraph(format!("{}.", spent.join(", "))),
+        Block::Paragraph(format!("{}.", totals(report).join(", "))),
         figures(report),
         Block::List(report.figures.iter().map(told).collect()),
         Block::List(lines),
@@ -316,33 +291,28 @@ pub(super) fn opening(report: &BudgetReport, more: Option<String>) -> Vec<Block>
     blocks
 }
 
-/// What to call the median latency of `run`.
-pub(super) fn latency_name(run: &RunSummary) -> &'static str {
-    if is_external(run) { "median latency inside the replicas" } else { "median latency" }
+/// The price of the messages, as the end of a sentence.
+pub(super) fn median_latency(report: &BudgetReport) -> String {
+    let (name, median_us) = report.observation().waits()[0];
+    format!("the {name} is {}", median_us.map_or("unknown".to_owned(), time))
 }
 
 /// The run's totals, each with its label.
-pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
+fn totals(report: &BudgetReport) -> [String; 8] {
     let run = &report.run;
-    let median_ms = report.latency.first().map(|row| row.total.p50_us as f64 / 1e3);
-    // A tile has room for five digits.
-    let median_ms = median_ms.map(|ms| number(ms, if ms < 100.0 { 3 } else { 0 }));
-    let leaderless = external::leaderless_us(run);
-
-    let of = |value, one, many| (count(value), if value == 1 { one } else { many });
-    let known = |what, total, label| {
-        if foreign::is_unknown(report, what) { ("unknown".to_owned(), label) } else { total }
+    let known = |what, total: String, label: &str| {
+        if foreign::is_unknown(report, what) { format!("unknown {label}") } else { total }
     };
+    let leaderless = external::leaderless_us(run).map(|us| time(us as f64));
     [
-        of(run.messages, "message", "messages"),
-        known(Unknown::Bytes, (bytes(run.bytes), "sent"), "bytes sent"),
-        known(Unknown::Puts, of(run.puts, "put", "puts"), "puts"),
-        of(run.reads, "read", "reads"),
-        known(Unknown::Batches, of(run.batches, "batch", "batches"), "batches"),
-        of(run.elections, "election won", "elections won"),
-        (median_ms.map_or("unknown".to_owned(), |ms| format!("{ms} ms")), latency_name(run)),
-        (leaderless.map_or("unknown".to_owned(), |us| time(us as f64)), "without a leader"),
-        (time(run.duration_us as f64), "in total"),
+        counted(run.messages, "message", "messages"),
+        known(Unknown::Bytes, format!("{} sent", bytes(run.bytes)), "bytes sent"),
+        known(Unknown::Puts, counted(run.puts, "put", "puts"), "puts"),
+        counted(run.reads, "read", "reads"),
+        known(Unknown::Batches, counted(run.batches, "batch", "batches"), "batches"),
+        counted(run.elections, "election won", "elections won"),
+        format!("{} without a leader", leaderless.as_deref().unwrap_or("an unknown time")),
+        format!("{} in total; {}", time(run.duration_us as f64), median_latency(report)),
     ]
 }
 
@@ -410,29 +380,18 @@ fn from_the_floor(report: &BudgetReport) -> Vec<Block> {
 }
 
 fn references(report: &BudgetReport) -> Block {
-    let run = &report.run;
-    let all = run.messages as f64;
-    let mut rows = Vec::new();
-    let mut bars = Vec::new();
-    for reference in &report.references {
-        rows.push(vec![
-            reference.title.clone(),
-            number(reference.messages, 0),
-            or_dash(reference.per_put),
-            or_dash(reference.ratio),
-        ]);
-        bars.push(reference.messages);
-    }
-
-    let per_put = (run.puts > 0).then(|| all / run.puts as f64);
-    rows.push(vec!["this run".to_owned(), count(run.messages), or_dash(per_put), two(1.0)]);
-    bars.push(all);
-
+    let RunSummary { messages, puts, .. } = report.run;
+    let per_put = (puts > 0).then(|| messages as f64 / puts as f64);
+    let others = report.references.iter().map(|it| (&*it.title, it.messages, it.per_put, it.ratio));
+    let all = others.chain([("this run", messages as f64, per_put, Some(1.0))]);
+    let rows = all.clone().map(|(title, messages, per_put, ratio)| {
+        vec![title.to_owned(), number(messages, 0), or_dash(per_put), or_dash(ratio)]
+    });
     Block::Table(Table {
         head: vec!["the same puts", "messages", "per commit", "run / this"],
-        rows,
+        rows: rows.collect(),
         left: 1,
-        bars: Some(bars),
+        bars: Some(all.map(|(_, messages, ..)| messages).collect()),
     })
 }
 

@@ -1,11 +1,15 @@
 //! The top of a page, for a reader who has ten seconds: the verdict, three big figures, the
 //! pictures of the trade-off and of the messages, and the price.
 
-use super::charts::Chart;
-use super::markup::{escaped, text, with_code};
+use laconic_advice::{Measure, Price};
+use laconic_model::observation::Observation;
 
-/// Whether a statement is good news.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+use super::charts::Chart;
+use super::markup::{Html, tag};
+
+/// Whether a statement is good news. It is displayed as its class in the page's style.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "snake_case")]
 pub enum Tone {
     /// Nothing needs attention.
     Good,
@@ -62,53 +66,23 @@ pub struct PriceTile {
     pub tone: Tone,
 }
 
-impl Tone {
-    /// Its class in the page's style.
-    pub(crate) const fn class(self) -> &'static str {
-        match self {
-            Tone::Good => "good",
-            Tone::Fair => "fair",
-            Tone::Bad => "bad",
-            Tone::Neutral => "neutral",
-        }
-    }
-
-    /// The tone of a cost that goes from `before` to `after`. A seventh is noticeable, because
-    /// the percentiles of a served cluster move in steps of up to an eighth.
-    pub fn of_cost(before: f64, after: f64) -> Tone {
-        const NOTICEABLE: f64 = 8.0 / 7.0;
-        if after > before * NOTICEABLE {
-            Tone::Bad
-        } else if before > after * NOTICEABLE {
-            Tone::Good
-        } else {
-            Tone::Neutral
-        }
-    }
-}
-
 impl FirstScreen {
     /// The screen as a section with the ID `overview`.
-    pub fn html(&self) -> String {
-        let mut html = format!("<section id=\"overview\" class=\"{}\">\n", self.tone.class());
-        html += &text("h2 data-name=\"Verdict\"", &self.verdict);
-
-        let cards = String::from_iter(self.figures.iter().map(BigFigure::html));
-        html += &format!("<div class=\"grid\">\n{cards}</div>\n");
-
+    pub fn html(&self) -> Html {
+        let mut parts = vec![
+            tag("h2").set("data-name", "Verdict").with(&self.verdict),
+            tag("div").class("grid").with_all(self.figures.iter().map(BigFigure::html)),
+        ];
         for chart in &self.pictures {
-            html += &text("h3", &chart.title);
-            html += &chart.html();
+            parts.extend([tag("h3").with(&chart.title), chart.html()]);
         }
-
         if !self.prices.is_empty() {
-            let tiles = String::from_iter(self.prices.iter().map(PriceTile::html));
-            html += &text("h3", &self.price_title);
-            html += &format!("<div class=\"prices\">{tiles}</div>\n");
+            parts.push(tag("h3").with(&self.price_title));
+            parts
+                .push(tag("div").class("prices").with_all(self.prices.iter().map(PriceTile::html)));
         }
-
-        html.extend(self.notes.iter().map(|note| with_code(&text("p", note))));
-        html + "</section>\n"
+        parts.extend(self.notes.iter().map(|note| tag("p").with(Html::sentence(note))));
+        tag("section").set("id", "overview").class(self.tone).with_all(parts)
     }
 }
 
@@ -118,41 +92,43 @@ impl BigFigure {
         BigFigure { title: title.to_owned(), value, beside, tooltip: String::new() }
     }
 
-    pub(crate) fn html(&self) -> String {
-        let tooltip = escaped(&self.tooltip).replace('"', "&quot;");
-        let beside = if tooltip.is_empty() {
-            "span class=\"beside\"".to_owned()
-        } else {
-            format!("span class=\"beside word\" tabindex=\"0\" data-tip=\"{tooltip}\"")
+    fn html(&self) -> Html {
+        let beside = match self.tooltip.as_str() {
+            "" => tag("span").class("beside"),
+            tooltip => tag("span").class("beside word").with_tooltip(&self.title, tooltip),
         };
-        [
-            "<div class=\"card\">",
-            &text("h3", &self.title),
-            &text("span class=\"value\"", &self.value),
-            &text(&beside, &self.beside),
-            "</div>\n",
-        ]
-        .concat()
+        let value = tag("span").class("value").with(&self.value);
+        let parts = [tag("h3").with(&self.title), value, beside.with(&self.beside)];
+        tag("div").class("card").with_all(parts)
     }
 }
 
 impl PriceTile {
-    /// A cost `before` a change, and `after` it if there is one.
-    pub fn of(title: &str, before: f64, after: Option<f64>, words: fn(f64) -> String) -> PriceTile {
-        PriceTile {
-            title: title.to_owned(),
-            before: words(before),
-            after: after.map(words),
-            tone: after.map_or(Tone::Neutral, |after| Tone::of_cost(before, after)),
-        }
+    /// A `figure` before a change, and `after` it if there is a change. `None` means unknown.
+    pub fn of(figure: Measure, before: Option<f64>, after: Option<Option<f64>>) -> PriceTile {
+        let tone = match before.zip(after.flatten()) {
+            Some((old, new)) if Price::of(figure, old, new).is_some() => Tone::Bad,
+            Some((old, new)) if Price::of(figure, new, old).is_some() => Tone::Good,
+            _ => Tone::Neutral,
+        };
+        let after = after.map(|value| figure.cell(value));
+        PriceTile { title: figure.title().to_owned(), before: figure.cell(before), after, tone }
     }
 
-    fn html(&self) -> String {
-        let value = match &self.after {
-            Some(after) => format!("{} → {after}", self.before),
-            None => self.before.clone(),
-        };
-        let value = text(&format!("b class=\"{}\"", self.tone.class()), &value);
-        format!("<div class=\"tile\">{value}{}</div>", text("span", &self.title))
+    /// The times that clients feel, in one observation or in two.
+    pub(crate) fn of_waits(before: &Observation, after: Option<&Observation>) -> [PriceTile; 3] {
+        // The time without a leader is judged like a failover.
+        let figures = [Measure::P50LatencyUs, Measure::P99LatencyUs, Measure::FailoverUs];
+        std::array::from_fn(|place| {
+            let (title, old) = before.waits()[place];
+            let tile = PriceTile::of(figures[place], old, after.map(|it| it.waits()[place].1));
+            PriceTile { title: title.to_owned(), ..tile }
+        })
+    }
+
+    fn html(&self) -> Html {
+        let after = self.after.iter().map(|after| format!(" → {after}"));
+        let value = tag("b").class(self.tone).with(&self.before).with_all(after);
+        tag("div").class("tile").with(value).with(tag("span").with(&self.title))
     }
 }

@@ -3,22 +3,19 @@
 
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{count, number};
-use serde::Serialize;
 
-use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
+use super::advice::{WITHOUT_SAVING, findings_with, overlap, sentences};
 use super::charts::{Chart, chart};
 use super::diff::Difference;
-use super::document::{
-    is_simulated_here, judged, knobs, lost_credit, next_step, opening, partial, parts, setup,
-    spent, title, verdict,
-};
-use super::first_screen::FirstScreen;
-use super::markup::{escaped, text, with_code};
-use super::overview::{self, big_figure};
-use super::page::elements;
-use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
+use super::document::{is_simulated_here, lost_credit, partial, parts, setup, title, verdict};
+use super::first_screen::{FirstScreen, Tone};
+use super::markup::{Html, tag};
+use super::overview;
+use super::page::{elements, fill, side_by_side};
+use super::report::{BudgetReport, Figure, Finding, FindingVerdict, RunSummary, SCHEMA};
 
 pub use super::document::problems;
+pub use super::markup::embedded;
 pub use super::page::style;
 
 const PAGE: &str = include_str!("assets/page.html");
@@ -41,7 +38,7 @@ const MAIN: &str = include_str!("assets/main.js");
 ///
 /// # Errors
 /// If a report cannot be written as JSON.
-pub fn html(reports: &[BudgetReport]) -> Result<String, serde_json::Error> {
+pub fn html(reports: &[BudgetReport]) -> serde_json::Result<String> {
     page(reports, None, &[])
 }
 
@@ -64,10 +61,7 @@ pub struct Additions {
 ///
 /// # Errors
 /// If a report cannot be written as JSON.
-pub fn html_with(
-    reports: &[BudgetReport],
-    more: &[Additions],
-) -> Result<String, serde_json::Error> {
+pub fn html_with(reports: &[BudgetReport], more: &[Additions]) -> serde_json::Result<String> {
     page(reports, None, more)
 }
 
@@ -78,7 +72,7 @@ pub fn html_with(
 pub fn html_of_difference(
     reports: &[BudgetReport; 2],
     difference: &Difference,
-) -> Result<String, serde_json::Error> {
+) -> serde_json::Result<String> {
     page(reports, Some(difference), &[])
 }
 
@@ -86,45 +80,38 @@ fn page(
     reports: &[BudgetReport],
     difference: Option<&Difference>,
     more: &[Additions],
-) -> Result<String, serde_json::Error> {
+) -> serde_json::Result<String> {
     let names = names(reports, difference.is_some());
-    let pair = <&[BudgetReport; 2]>::try_from(reports).ok().zip(difference);
-    let changes =
-        difference.map(|difference| difference.first_screen().html() + &changes(difference));
-    let runs =
-        (reports.len() > 1).then(|| section("runs", &elements(&table_of_runs(reports, &names))));
-    let above = [changes, runs].into_iter().flatten().collect::<String>();
-    let nothing = Additions::default();
-    let more = |place: usize| more.get(place).unwrap_or(&nothing);
-    let shown: String = (0..reports.len())
-        .map(|place| shown(&reports[place], &names[place], more(place), pair.is_none()))
-        .collect();
-    let scripts = scripts(&[&SCRIPTS[..], &[MAIN]].concat());
-    let style = style();
-    let version = format!("Laconic {}, schema {SCHEMA}.", env!("CARGO_PKG_VERSION"));
-    let page = PAGE.replace("{{style}}", &style).replace("{{scripts}}", &scripts);
-    // Slots are filled one after the other, because a filled-in text may itself look like a slot.
-    let mut filled = String::new();
-    let mut rest = page.as_str();
-    let title = pair.map_or("Message budget".to_owned(), |(both, _)| title_of_difference(both));
-    for (slot, content) in [
-        ("{{title}}", escaped(&title)),
-        ("{{title}}", escaped(&title)),
-        ("{{above}}", above),
-        ("{{version}}", version),
-        ("{{shown}}", shown),
-        ("{{difference}}", embedded(&difference)?),
-        ("{{reports}}", embedded(&reports)?),
-    ] {
-        let (before, after) = rest.split_once(slot).unwrap_or((rest, ""));
-        filled = [&filled, before, &content].concat();
-        rest = after;
+    let mut above = Vec::new();
+    let mut title = "Message budget".to_owned();
+    if let (Some(difference), [before, after]) = (difference, reports) {
+        above = vec![difference.first_screen().html(), changes(difference)];
+        title = title_of_difference(&before.run, &after.run);
     }
-    Ok(filled + rest)
+    if reports.len() > 1 {
+        above.push(section("runs").with(elements(&table_of_runs(reports, &names))));
+    }
+
+    let nothing = Additions::default();
+    let runs = reports.iter().zip(&names).enumerate().map(|(place, (report, name))| {
+        shown(report, name, more.get(place).unwrap_or(&nothing), difference.is_none())
+    });
+    Ok(fill(
+        PAGE,
+        &[
+            ("title", &Html::from(title)),
+            ("style", &style()),
+            ("above", &Html::from_iter(above)),
+            ("version", &format!("Laconic {}, schema {SCHEMA}.", env!("CARGO_PKG_VERSION"))),
+            ("shown", &Html::from_iter(runs)),
+            ("difference", &embedded(&difference)?),
+            ("reports", &embedded(&reports)?),
+            ("scripts", &scripts(&[&SCRIPTS[..], &[MAIN]].concat())),
+        ],
+    ))
 }
 
-fn title_of_difference([before, after]: &[BudgetReport; 2]) -> String {
-    let (old, new) = (&before.run, &after.run);
+fn title_of_difference(old: &RunSummary, new: &RunSummary) -> String {
     if (title(old), &old.profile) == (title(new), &new.profile) {
         format!("Before and after: {}", title(new))
     } else if title(old) == title(new) {
@@ -141,29 +128,15 @@ pub fn scripts(scripts: &[&str]) -> String {
 
 /// For each run the shortest name that no other run of the page has.
 fn names(reports: &[BudgetReport], is_difference: bool) -> Vec<String> {
-    let name = |place: usize, length: usize| {
-        let run = &reports[place].run;
-        let profile = format!(", profile {}", run.profile);
-        let number = format!(", run {}", place + 1);
-        let more = [profile, number][..length].concat();
-        title(run) + &more
-    };
-    let places = 0..reports.len();
-    let shortest = |place| {
-        let is_alone = |length: &usize| {
-            places
-                .clone()
-                .all(|other| other == place || name(other, *length) != name(place, *length))
-        };
-        name(place, (0..2).find(is_alone).unwrap_or(2))
-    };
+    let names = Vec::from_iter((1..).zip(reports).map(|(number, BudgetReport { run, .. })| {
+        let with_profile = format!("{}, profile {}", title(run), run.profile);
+        [title(run), with_profile.clone(), format!("{with_profile}, run {number}")]
+    }));
     if is_difference {
-        return places
-            .zip(["Before", "After"])
-            .map(|(at, when)| format!("{when}: {}", name(at, 1)))
-            .collect();
+        return vec![format!("Before: {}", names[0][1]), format!("After: {}", names[1][1])];
     }
-    places.clone().map(shortest).collect()
+    let is_unique = |name: &&String| names.iter().filter(|it| it.contains(name)).count() == 1;
+    names.iter().map(|own| own.iter().find(is_unique).unwrap_or(&own[2]).clone()).collect()
 }
 
 /// A table of the runs. The script turns their names into buttons.
@@ -188,156 +161,88 @@ fn table_of_runs(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
     ]
 }
 
-/// The parts of a report as sections, except those whose IDs are in `without`.
-pub fn sections(report: &BudgetReport, without: &[&str]) -> String {
-    let parts = parts(report, true).into_iter().filter(|(id, ..)| !without.contains(id));
-    let sections = parts.map(|(id, charts, blocks)| match id {
-        "headline" => section(id, &headline(report)),
-        "findings" => section(id, &findings(report)),
-        _ => section(id, &with_charts(report, charts, &blocks)),
-    });
-    sections.collect()
-}
-
 /// What changed, as a section with the ID `changes`.
-pub fn changes(difference: &Difference) -> String {
-    section("changes", &elements(&difference.document()))
+pub fn changes(difference: &Difference) -> Html {
+    section("changes").with(elements(&difference.document()))
 }
 
 /// What the page's script shows when a run is chosen: its name, its verdict, and its parts. Below a
 /// difference, a run has no first screen of its own.
-fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: bool) -> String {
-    let name = text("h1 id=\"name\"", name);
+fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: bool) -> Html {
     let run = &report.run;
-    let badge = match run.verdict.as_ref().is_some_and(|verdict| verdict.passed) {
-        true if lost_credit(run).is_some() => "span class=\"badge fair\"",
-        true => "span class=\"badge good\"",
+    let tone = match run.verdict.as_ref().is_some_and(|verdict| verdict.passed) {
+        true if lost_credit(run).is_some() => Tone::Fair,
+        true => Tone::Good,
         // Only our own simulator judges a run.
-        false if !is_simulated_here(run) => "span class=\"badge\"",
-        false => "span class=\"badge bad\"",
+        false if !is_simulated_here(run) => Tone::Neutral,
+        false => Tone::Bad,
     };
-    let verdict = text(badge, &verdict(run));
-    let setup = escaped(&setup(report));
+    let badge = tag("span").class(format!("badge {tone}")).with(verdict(run));
+    let state = tag("span").set("id", "verdict").with(badge).with(" ").with(setup(report));
+    let mut all = vec![tag("div").with(tag("h1").set("id", "name").with(name)).with(state)];
 
-    let first = match &more.first {
-        _ if !has_first_screen => String::new(),
-        Some(first) => first.html(),
-        None => overview::of_run(report).html(),
-    };
     let optional =
-        |id, content: String| if content.is_empty() { content } else { section(id, &content) };
-    let sections = [
-        optional("partial", elements(&partial(report))),
-        first,
-        optional("curves", curves(more)),
-        optional("advice", with_code(&elements(&more.advice))),
-        sections(report, &["partial"]),
-        optional("more", elements(&more.last)),
-    ]
-    .concat();
-
-    let head = format!("<div>{name}<span id=\"verdict\">{verdict} {setup}</span></div>");
-    format!("<template class=\"run\">\n{head}\n{sections}</template>\n")
-}
-
-fn curves(more: &Additions) -> String {
-    if more.above_curves.is_empty() {
-        return String::new();
+        |id, blocks: &[Block]| (!blocks.is_empty()).then(|| section(id).with(elements(blocks)));
+    all.extend(optional("partial", &partial(report)));
+    if has_first_screen {
+        all.push(more.first.clone().unwrap_or_else(|| overview::of_run(report)).html());
     }
-    let titled = |it: &Chart| format!("<div>{}{}</div>\n", text("h3", &it.title), it.html());
-    let charts = String::from_iter(more.curves.iter().map(titled));
-    format!("{}<div class=\"two\">\n{charts}</div>\n", elements(&more.above_curves))
+    let curves = more.curves.iter().flat_map(|it| [tag("h3").with(&it.title), it.html()]);
+    all.extend(optional("curves", &more.above_curves).map(|section| section.with_all(curves)));
+    all.extend(optional("advice", &more.advice));
+
+    for (id, charts, blocks) in parts(report, true) {
+        let content = match id {
+            "partial" => continue,
+            "findings" => findings(report),
+            _ => with_charts(report, charts, &blocks),
+        };
+        all.push(section(id).with(content));
+    }
+    all.extend(optional("more", &more.last));
+    tag("template").class("run").with_all(all)
 }
 
-fn section(id: &str, content: &str) -> String {
-    format!("<section id=\"{id}\">\n{content}</section>\n")
+fn section(id: &str) -> Html {
+    tag("section").set("id", id)
 }
 
-fn folded(title: &str, content: &str) -> String {
-    format!("<details>{}\n{content}</details>\n", text("summary", title))
+fn folded(title: &str, content: Html) -> Html {
+    tag("details").with(tag("summary").with(title)).with(content)
 }
 
 /// A part's introduction, its charts, and their numbers in a collapsed section.
-fn with_charts(report: &BudgetReport, names: &[&str], told: &[Block]) -> String {
-    let charts = names.iter().filter_map(|name| chart(report, name));
-    let charts = charts.map(|chart| {
-        format!("<div>{}{}</div>\n", text("p class=\"quiet\"", &chart.title), chart.html())
-    });
-    let charts: String = charts.collect();
+fn with_charts(report: &BudgetReport, names: &[&str], told: &[Block]) -> Html {
+    let charts = Vec::from_iter(names.iter().filter_map(|name| chart(report, name)));
     if charts.is_empty() {
         return elements(told);
     }
-    let is_sentence = |block: &Block| matches!(block, Block::Heading(_) | Block::Paragraph(_));
-    let (sentences, numbers) =
-        told.split_at(told.iter().position(|block| !is_sentence(block)).unwrap_or(told.len()));
-    let numbers = folded("In words and numbers", &elements(numbers));
-    format!("{}<div class=\"two\">\n{charts}</div>\n{numbers}", elements(sentences))
+    let is_sentence = |block: &&Block| matches!(block, Block::Heading(_) | Block::Paragraph(_));
+    let (sentences, numbers) = told.split_at(told.iter().take_while(is_sentence).count());
+    let numbers = folded("In words and numbers", elements(numbers));
+    elements(sentences).with(side_by_side(&charts)).with(numbers)
 }
 
-fn headline(report: &BudgetReport) -> String {
-    let run = &report.run;
-    let cards = report.figures.iter().map(|figure| big_figure(figure).html());
-    let tiles = spent(report).map(|(number, what)| {
-        format!("<div class=\"tile\">{}{}</div>", text("b", &number), text("span", what))
-    });
-    let knobs = match knobs(run) {
-        none if none.is_empty() => String::new(),
-        knobs => {
-            folded("Settings that differ from the profile course", &elements(&[Block::List(knobs)]))
-        }
+/// A card for each finding, and the other checks in collapsed sections.
+fn findings(report: &BudgetReport) -> Html {
+    let card = |finding: &Finding| {
+        let card = tag("div").class("card finding").set("data-finding", finding.name);
+        let told = sentences(report, finding).into_iter().map(|it| tag("p").with(it));
+        card.with(tag("h3").with(finding.title)).with_all(told)
     };
-    let problems = problems(run).join(" ");
-    let passed = run.verdict.as_ref().is_some_and(|verdict| verdict.passed);
-    let element = if passed { "p id=\"problems\"" } else { "p id=\"problems\" class=\"bad\"" };
-    let problems = if problems.is_empty() { problems } else { text(element, &problems) };
-    [
-        &problems,
-        &elements(&opening(report, next_step(report))),
-        "<div class=\"grid\">\n",
-        &cards.collect::<String>(),
-        "</div>\n<div class=\"tiles\">",
-        &tiles.concat(),
-        "</div>\n",
-        &elements(&[Block::List(judged(run))]),
-        &knobs,
-    ]
-    .concat()
-}
+    let cards = findings_with(report, FindingVerdict::Found).map(card);
+    let mut all = vec![tag("h2").with("Findings"), tag("div").class("grid").with_all(cards)];
+    all.push(elements(overlap(report).as_slice()));
 
-fn findings(report: &BudgetReport) -> String {
-    let found = findings_with(report, FindingVerdict::Found).map(|finding| {
-        let told = sentences(report, finding);
-        let told: String = told.iter().map(|sentence| text("p", sentence)).collect();
-        let title = text("h3", finding.title);
-        format!(
-            "<div class=\"card finding\" data-finding=\"{}\">{title}{told}</div>\n",
-            finding.name
-        )
-    });
-    let found: String = found.collect();
-    let others = WITHOUT_SAVING.map(|(verdict, words)| {
-        let told = findings_with(report, verdict).map(|finding| {
-            let title = text("b", &format!("{}. ", finding.title));
-            format!(
-                "<li data-finding=\"{}\">{title}{}</li>",
-                finding.name,
-                escaped(&finding.summary)
-            )
-        });
-        let told: String = told.collect();
-        if told.is_empty() {
-            told
-        } else {
-            folded(words, &format!("<ul class=\"compact\">{told}</ul>"))
+    let item = |finding: &Finding| {
+        let title = tag("b").with(finding.title).with(". ");
+        tag("li").set("data-finding", finding.name).with(title).with(&finding.summary)
+    };
+    for (verdict, words) in WITHOUT_SAVING {
+        let items = Vec::from_iter(findings_with(report, verdict).map(item));
+        if !items.is_empty() {
+            all.push(folded(words, tag("ul").class("compact").with_all(items)));
         }
-    });
-    let title = text("h2", "Findings");
-    let overlap = if savings_overlap(report) { text("p", OVERLAP) } else { String::new() };
-    format!("{title}<div class=\"grid\">\n{found}</div>\n{overlap}{}", others.concat())
-}
-
-/// JSON that is safe inside an element. A "<" occurs only within strings, where it is written as an
-/// escape, so no text can end the element.
-pub fn embedded(value: &impl Serialize) -> Result<String, serde_json::Error> {
-    Ok(serde_json::to_string(value)?.replace('<', "\\u003c"))
+    }
+    Html::from_iter(all)
 }

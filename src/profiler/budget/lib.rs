@@ -59,7 +59,7 @@ mod latency;
 mod leaderships;
 mod ledger;
 mod markdown;
-mod markup;
+pub mod markup;
 mod message;
 mod minimum;
 mod observation;
@@ -77,8 +77,8 @@ mod timers;
 
 pub use analysis::Analysis;
 pub use charts::{
-    Chart, SettingChart, SpreadPanel, SpreadRow, bar_chart, chart, drawing, frontier_chart,
-    names as chart_names, scale, spreads, waterfall,
+    Chart, SpreadRow, bar_chart, chart, curve_chart, drawing, frontier_chart, names as chart_names,
+    scale, spreads, waterfall,
 };
 pub use diff::{Difference, DifferenceRow, Gate, ValueChange, diff};
 pub use document::{document, summary};
@@ -88,9 +88,9 @@ pub use knobs::written;
 pub use knobs::{apply, turn};
 pub use markdown::markdown;
 pub use markup::escaped;
-pub use page::{elements, page, page_below};
+pub use page::{fill, page, page_below, sections, side_by_side};
 pub use phases::Phases;
 pub use report::BudgetReport;
-pub use tables::limit_table;
+pub use tables::{MessageCount, limit_table, message_table};
 pub use throughput::answers_per_second;
 pub use timers::{Adjusted, adjust};

@@ -1,7 +1,7 @@
 //! The first screen of a run, as far as its report can fill it. Reruns can improve on its verdict,
 //! its picture and its price.
 
-use laconic_util::words::{capital, failed_check, number, spaced, time};
+use laconic_util::words::{capital, failed_check, number, spaced};
 
 use super::charts::waterfall::{Step, StepGroup, Total, Waterfall};
 use super::document::{CONDITION, floor_means, lost_credit, next_step, verdict};
@@ -21,14 +21,13 @@ pub fn of_run(report: &BudgetReport) -> FirstScreen {
     });
     let next = next_step(report).map(|step| format!("; {step}")).unwrap_or_default();
 
-    let tile = |(title, us): (&str, Option<f64>)| Some(PriceTile::of(title, us?, None, time));
     FirstScreen {
         verdict: format!("{state}{next}."),
         tone,
         figures: report.figures.iter().take(BIG_FIGURES).map(big_figure).collect(),
         pictures: vec![above_the_minimum(report).chart()],
         price_title: "What clients get".to_owned(),
-        prices: report.observation().waits().into_iter().filter_map(tile).collect(),
+        prices: PriceTile::of_waits(&report.observation(), None).into(),
         notes: Vec::new(),
     }
 }
@@ -46,7 +45,7 @@ pub fn trouble(report: &BudgetReport) -> Option<(String, Tone)> {
 }
 
 /// A figure beside its minimum.
-pub(super) fn big_figure(figure: &Figure) -> BigFigure {
+fn big_figure(figure: &Figure) -> BigFigure {
     let beside = match (figure.floor.map(|floor| number(floor, 2)), figure.ratio) {
         (Some(_), Some(ratio)) => format!("{} × the minimum {CONDITION}", number(ratio, 2)),
         (Some(floor), None) => format!("the minimum is {floor}"),

@@ -1,80 +1,76 @@
-//! A document with charts as one HTML file that loads nothing and has no scripts. Every text is
-//! inserted as text.
+//! What all pages are made of, and the page of a document with charts, which has no scripts.
+
+use std::fmt::Display;
 
 use laconic_util::blocks::{Block, Table};
 
 use super::charts::{self, Chart};
-use super::markup::escaped;
-
-const HEAD: &str = "<!doctype html>
-<html lang=\"en\">
-<head>
-<meta charset=\"utf-8\">
-<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">
-<meta http-equiv=\"Content-Security-Policy\"
-  content=\"default-src 'none'; style-src 'unsafe-inline'\">
-<title>{{title}}</title>
-<style>
-{{style}}</style>
-</head>
-<body>
-";
+use super::markup::{Html, tag};
 
 /// The style of every page.
 pub fn style() -> String {
     [charts::colours().as_str(), include_str!("assets/page.css"), charts::STYLE].concat()
 }
 
+/// `template` with each `{{name}}` replaced by the slot of that name. It is read only once, because
+/// the content of a slot may itself look like a slot.
+///
+/// # Panics
+/// If `slots` lacks one of these names.
+pub fn fill(template: &str, slots: &[(&str, &dyn Display)]) -> String {
+    let filled = |part: &str| {
+        let Some((name, rest)) = part.split_once("}}") else { return part.to_owned() };
+        let (_, content) = slots.iter().find(|slot| slot.0 == name).expect("each slot is given");
+        format!("{content}{rest}")
+    };
+    template.split("{{").map(filled).collect()
+}
+
 /// One HTML file with these charts first and these blocks below them.
 pub fn page(title: &str, charts: &[Chart], blocks: &[Block]) -> String {
-    page_below(title, &String::from_iter(charts.iter().map(section_of_chart)), blocks)
+    let section = |it: &Chart| tag("section").with(tag("h2").with(&it.title)).with(it.html());
+    page_below(title, charts.iter().map(section).collect(), blocks)
 }
 
 /// One HTML file with these blocks below the elements in `top`.
-pub fn page_below(title: &str, top: &str, blocks: &[Block]) -> String {
-    let heading = escaped(title);
+pub fn page_below(title: &str, top: Html, blocks: &[Block]) -> String {
+    let content = Html::default().with(top).with_all(sections(blocks));
+    let slots: [(_, &dyn Display); 3] =
+        [("title", &Html::from(title)), ("style", &style()), ("content", &content)];
+    fill(include_str!("assets/plain.html"), &slots)
+}
+
+/// A section for each heading of `blocks`.
+pub fn sections(blocks: &[Block]) -> impl Iterator<Item = Html> {
     let parts = blocks.chunk_by(|_, next| !matches!(next, Block::Heading(_)));
-    let blocks: String =
-        parts.map(|part| format!("<section>\n{}</section>\n", elements(part))).collect();
-    HEAD.replace("{{title}}", &heading).replace("{{style}}", &style())
-        + &format!("<header><div><h1>{heading}</h1></div></header>\n")
-        + &format!("<main>\n{top}{blocks}</main>\n</body>\n</html>\n")
+    parts.map(|part| tag("section").with(elements(part)))
+}
+
+/// The `charts` side by side, each below its title.
+pub fn side_by_side(charts: &[Chart]) -> Html {
+    let titled =
+        |it: &Chart| tag("div").with(tag("p").class("quiet").with(&it.title)).with(it.html());
+    tag("div").class("two").with_all(charts.iter().map(titled))
 }
 
 /// The blocks as elements, one after the other.
-pub fn elements(blocks: &[Block]) -> String {
-    blocks.iter().map(block).collect()
-}
-
-fn section_of_chart(chart: &Chart) -> String {
-    format!("<section><h2>{}</h2>\n{}</section>\n", escaped(&chart.title), chart.html())
-}
-
-fn block(block: &Block) -> String {
-    match block {
-        Block::Heading(words) => format!("<h2>{}</h2>\n", escaped(words)),
-        Block::Paragraph(words) => format!("<p>{}</p>\n", escaped(words)),
-        Block::List(items) => {
-            let items: String =
-                items.iter().map(|item| format!("<li>{}</li>", escaped(item))).collect();
-            format!("<ul class=\"compact\">{items}</ul>\n")
+pub(crate) fn elements(blocks: &[Block]) -> Html {
+    let item = |words: &String| tag("li").with(Html::sentence(words));
+    let element = |block: &Block| match block {
+        Block::Heading(words) => tag("h2").with(words),
+        Block::Paragraph(words) => tag("p").with(Html::sentence(words)),
+        Block::List(items) => tag("ul").class("compact").with_all(items.iter().map(item)),
+        Block::Table(Table { head, rows, left, .. }) => {
+            let head = tag("thead").with(row("th", head, *left));
+            let body = tag("tbody").with_all(rows.iter().map(|cells| row("td", cells, *left)));
+            tag("div").class("scroll").with(tag("table").with(head).with(body))
         }
-        Block::Table(rows) => table(rows),
-    }
+    };
+    blocks.iter().map(element).collect()
 }
 
-fn table(table: &Table) -> String {
-    let row = |mark: &str, cells: &[String]| {
-        let cells = cells.iter().enumerate().map(|(place, cell)| {
-            let class = if place < table.left { " class=\"text\"" } else { "" };
-            format!("<{mark}{class}>{}</{mark}>", escaped(cell))
-        });
-        format!("<tr>{}</tr>\n", cells.collect::<String>())
-    };
-    let head: Vec<String> = table.head.iter().map(|cell| (*cell).to_owned()).collect();
-    let rows: String = table.rows.iter().map(|cells| row("td", cells)).collect();
-    let head = row("th", &head);
-    format!(
-        "<div class=\"scroll\"><table><thead>{head}</thead><tbody>{rows}</tbody></table></div>\n"
-    )
+/// A row of a table, whose first `left` cells are words.
+fn row(name: &'static str, cells: &[impl AsRef<str>], left: usize) -> Html {
+    let cell = |place| if place < left { tag(name).class("text") } else { tag(name) };
+    tag("tr").with_all(cells.iter().enumerate().map(|(place, words)| cell(place).with(words)))
 }

@@ -1,12 +1,15 @@
 //! The report's tables of single messages, requests and decisions, and what belongs to them.
 
+use std::cmp::Reverse;
+
 use laconic_raft::Member;
 use laconic_records::archive::Unknown;
-use laconic_util::blocks::{Block, heading, or_dash, table, two};
+use laconic_util::blocks::{Block, Table, heading, or_dash, table, two};
 use laconic_util::words::{
     count, counted, knob_value, limit as limit_in_words, moment, number, time,
 };
 
+use super::brief::Room;
 use super::external::{self, is_external};
 use super::foreign::{if_known, is_unknown};
 use super::report::{BudgetReport, DecisionRow, Distribution, EventRow, LimitRow};
@@ -18,26 +21,71 @@ const UNKNOWN: &str = "unknown";
 /// The maximum number of decisions of a controller in the document.
 const MAX_DECISIONS: usize = 40;
 
-pub fn messages(report: &BudgetReport) -> Vec<Block> {
-    let rows = report.table.iter().map(|row| {
-        vec![
-            row.kind.to_owned(),
-            row.words.clone(),
-            count(row.count),
-            if_known(report, Unknown::Bytes, count(row.bytes)),
-            format!("{:.1}", row.share * 100.0),
-            or_dash(row.per_put),
-        ]
+/// The messages of one type and cause.
+#[derive(Clone, Debug)]
+pub struct MessageCount {
+    /// Their type.
+    pub kind: String,
+    /// Their cause in words, such as `yes to replicate`.
+    pub cause: String,
+    /// How many were sent.
+    pub messages: u64,
+    /// Their size, if that is known.
+    pub bytes: Option<u64>,
+}
+
+impl MessageCount {
+    fn sum(kind: &str, cause: String, rows: &[MessageCount]) -> MessageCount {
+        let messages = rows.iter().map(|row| row.messages).sum();
+        MessageCount {
+            kind: kind.into(),
+            cause,
+            messages,
+            bytes: rows.iter().map(|it| it.bytes).sum(),
+        }
+    }
+}
+
+/// The table of `all` messages and their total, below its heading. Within the `room` of a short
+/// report, the rarest messages share a row, and bars replace the bytes.
+pub fn message_table(mut all: Vec<MessageCount>, commits: u64, room: Option<Room>) -> [Block; 2] {
+    let total = MessageCount::sum("total", String::new(), &all);
+    all.sort_by_key(|row| Reverse(row.messages));
+    if let Some(room) = room.filter(|room| all.len() > room.rows) {
+        let rare = all.split_off(room.rows - 1);
+        all.push(MessageCount::sum("others", format!("{} rarer ones", rare.len()), &rare));
+    }
+
+    let cells = |MessageCount { kind, cause, messages, bytes }: &MessageCount| {
+        let share = format!("{:.1} %", *messages as f64 * 100.0 / total.messages.max(1) as f64);
+        let per_commit = or_dash((commits > 0).then(|| *messages as f64 / commits as f64));
+        let mut cells = vec![kind.clone(), cause.clone(), count(*messages), share, per_commit];
+        cells.extend(room.is_none().then(|| bytes.map_or(UNKNOWN.to_owned(), count)));
+        cells
+    };
+    let mut head = vec!["type", "cause", "count", "share", "per commit"];
+    head.extend(room.is_none().then_some("bytes"));
+    let rows = all.iter().chain([&total]).map(cells).collect();
+    let bars = room.map(|_| all.iter().map(|row| row.messages as f64).collect());
+    [heading("Messages by type and cause"), Block::Table(Table { head, rows, left: 2, bars })]
+}
+
+pub fn message_counts(report: &BudgetReport) -> Vec<MessageCount> {
+    let rows = report.table.iter().map(|row| MessageCount {
+        kind: row.kind.to_owned(),
+        cause: row.words.clone(),
+        messages: row.count,
+        bytes: (!is_unknown(report, Unknown::Bytes)).then_some(row.bytes),
     });
-    let head = ["type", "cause", "count", "bytes", "%", "per commit"];
+    rows.collect()
+}
+
+pub fn messages(report: &BudgetReport) -> Vec<Block> {
+    let [title, table] = message_table(message_counts(report), report.run.puts, None);
     let words = "A reply says yes or no, and counts for the cause of the message that it answers. \
                  A relay is an append that one follower passes to the next.";
-    vec![
-        heading("Messages by type and cause"),
-        Block::Paragraph(words.to_owned()),
-        table(&head, 2, rows.collect()),
-        Block::List(meanings(report.table.iter().map(|row| row.cause))),
-    ]
+    let legend = meanings(report.table.iter().map(|row| row.cause));
+    vec![title, Block::Paragraph(words.to_owned()), table, Block::List(legend)]
 }
 
 /// The stated `limits` beside what was spent; empty if there are none. `shown` puts a value of the
@@ -74,11 +122,8 @@ pub fn phases_and_fates(report: &BudgetReport) -> Vec<Block> {
         vec![row.phase.to_owned(), count(row.messages), format!("{seconds:.3}"), rate]
     });
     let fates = report.fates.iter().filter(|row| row.count > 0).map(|row| {
-        vec![
-            outcome(row.fate),
-            count(row.count),
-            if_known(report, Unknown::Bytes, count(row.bytes)),
-        ]
+        let bytes = if_known(report, Unknown::Bytes, count(row.bytes));
+        vec![outcome(row.fate), count(row.count), bytes]
     });
     vec![
         heading("Messages by phase and outcome"),

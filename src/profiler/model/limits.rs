@@ -45,22 +45,8 @@ pub enum StatedBy {
     Profile,
 }
 
-/// What a run spent; `None` if there is too little data.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Spent {
-    /// As in [`Limits`].
-    pub messages_per_commit: Option<f64>,
-    /// As in [`Limits`].
-    pub messages_per_read: Option<f64>,
-    /// As in [`Limits`].
-    pub idle_messages_per_second: Option<f64>,
-    /// As in [`Limits`].
-    pub p50_latency_us: Option<f64>,
-    /// As in [`Limits`].
-    pub p99_latency_us: Option<f64>,
-    /// As in [`Limits`].
-    pub leaderless_us: Option<f64>,
-}
+/// What a run spent of the figures that can have a limit; `None` if there is too little data.
+pub type Spent = Limits;
 
 impl Limits {
     /// Whether there is no limit.
@@ -95,24 +81,21 @@ impl Limits {
 
     /// Each limit beside what the run spent.
     pub fn rows(&self, by: StatedBy, spent: &Spent) -> Vec<LimitRow> {
-        let spent = [
-            spent.messages_per_commit,
-            spent.messages_per_read,
-            spent.idle_messages_per_second,
-            spent.p50_latency_us,
-            spent.p99_latency_us,
-            spent.leaderless_us,
-        ];
-        let row = |((name, allowed), spent): ((&'static str, Option<f64>), Option<f64>)| {
-            let allowed = allowed?;
-            let stated_by = match by {
-                StatedBy::Scenario => "scenario",
-                StatedBy::Profile => "profile",
-            };
-            let exceeded = spent.is_some_and(|spent| spent > allowed);
-            Some(LimitRow { name, stated_by, allowed, spent, exceeded })
+        let stated_by = match by {
+            StatedBy::Scenario => "scenario",
+            StatedBy::Profile => "profile",
         };
-        self.named().into_iter().zip(spent).filter_map(row).collect()
+        let rows =
+            self.named().into_iter().zip(spent.named()).map(|((name, allowed), (_, spent))| {
+                Some(LimitRow {
+                    name,
+                    stated_by,
+                    allowed: allowed?,
+                    spent,
+                    exceeded: spent > allowed,
+                })
+            });
+        rows.flatten().collect()
     }
 }
 
@@ -167,11 +150,7 @@ mod tests {
         let limits = Limits { leaderless_us: Some(5.0), ..Limits::default() };
         let exceeded = |spent| {
             let spent = Spent { leaderless_us: spent, ..Spent::default() };
-            limits
-                .rows(StatedBy::Profile, &spent)
-                .iter()
-                .map(|row| row.exceeded)
-                .collect::<Vec<_>>()
+            Vec::from_iter(limits.rows(StatedBy::Profile, &spent).iter().map(|row| row.exceeded))
         };
         assert_eq!(exceeded(Some(5.0)), [false]);
         assert_eq!(exceeded(Some(5.1)), [true]);

@@ -1,7 +1,7 @@
 //! What a run's directory says besides its records and its history: how the run was done, and what
 //! the simulator counted.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use laconic_raft::{Micros, Tuning};
 use laconic_records::{KnobChange, changed_knobs};
@@ -57,27 +57,6 @@ pub struct RunInfo {
     pub verdict: Option<RunVerdict>,
     /// Version of the program that ran it.
     pub ran_by: String,
-}
-
-/// Why a run's directory cannot be analysed. Each prints as one line.
-#[derive(Debug, thiserror::Error)]
-pub enum FactsError {
-    /// A file cannot be read.
-    #[error("{path}: {source}")]
-    Io {
-        /// The file's path.
-        path: PathBuf,
-        /// The system's error.
-        source: std::io::Error,
-    },
-    /// A file does not say what it should.
-    #[error("{path}: {reason}")]
-    Malformed {
-        /// The file's path.
-        path: PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
 }
 
 /// The keys of `run.json` that the analysis needs.
@@ -263,17 +242,13 @@ impl RunInfo {
 /// The JSON document in `directory/run.json`.
 ///
 /// # Errors
-/// If it cannot be read.
-pub fn read_run(directory: &Path) -> Result<Value, FactsError> {
+/// One line that says why it cannot be read.
+pub fn read_run(directory: &Path) -> Result<Value, String> {
     let path = directory.join("run.json");
-    let text = read(&path)?;
-    serde_json::from_str(&text)
-        .map_err(|error| FactsError::Malformed { path, reason: text_file::json_reason(&error) })
-}
-
-fn read(path: &Path) -> Result<String, FactsError> {
-    text_file::read_up_to(path, text_file::MAX_SAVED_MB)
-        .map_err(|source| FactsError::Io { path: path.to_owned(), source })
+    let at_path = |reason: String| format!("{}: {reason}", path.display());
+    let text = text_file::read_up_to(&path, text_file::MAX_SAVED_MB);
+    let text = text.map_err(|error| at_path(error.to_string()))?;
+    serde_json::from_str(&text).map_err(|error| at_path(text_file::json_reason(&error)))
 }
 
 /// A knob whose value differs from that in the profile `course`.
@@ -343,7 +318,7 @@ mod tests {
                 verdict: None,
                 ran_by: String::new(),
             };
-            assert_eq!(info.changed_knobs(), []);
+            assert_eq!(ChangedKnob::all_of(&info.tuning), []);
             info.command()
         };
         let command = |engine, timing, profile| told(false, engine, timing, profile);

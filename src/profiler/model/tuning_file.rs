@@ -3,7 +3,6 @@
 
 mod explain;
 mod hint;
-mod keys;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,10 +19,13 @@ use toml::de::{DeTable, DeValue, Deserializer, ValueDeserializer};
 use crate::limits::Limits;
 use hint::hint;
 pub use hint::{in_unit_of, number_hint};
-use keys::{BASE, BUDGET_TABLE};
 
 pub use explain::{ExplainedKnob, ExplainedProfile};
 
+/// The key that names the base, whose values hold where a file has none.
+const BASE: &str = "base";
+/// The key of the table of limits.
+const BUDGET_TABLE: &str = "budget";
 const TIMEOUT_UNDER_LOAD: &str = "election_timeout_under_load_us";
 /// The embedded profiles, the default first.
 pub const EMBEDDED: [(&str, &str); 9] = [
@@ -136,14 +138,11 @@ pub fn parse(file: &str, text: &str) -> Result<Profile, TuningFileError> {
 struct Text {
     file: String,
     text: String,
-    /// The directory that paths in it are relative to.
-    directory: PathBuf,
 }
 
 impl Text {
     fn of(file: &str, text: &str) -> Text {
-        let directory = Path::new(file).parent().unwrap_or(Path::new(""));
-        Text { file: file.to_owned(), text: text.to_owned(), directory: directory.to_owned() }
+        Text { file: file.to_owned(), text: text.to_owned() }
     }
 
     /// An embedded profile, or a file whose path is relative to `directory`.
@@ -206,8 +205,8 @@ impl Layers {
         let Some(name) = base.get_ref().as_str() else {
             return Err(refused("must be the name of a profile or a path, in quotes"));
         };
-        let found =
-            Text::find(name, &text.directory).map_err(|error| refused(&error.to_string()))?;
+        let directory = Path::new(&text.file).parent().unwrap_or(Path::new(""));
+        let found = Text::find(name, directory).map_err(|error| refused(&error.to_string()))?;
         if self.0.iter().any(|(_, above)| above.is(&found)) {
             return Err(refused(&format!("{name:?} leads back to this profile, in a circle")));
         }

@@ -5,9 +5,8 @@ use laconic_budget::report::LimitRow;
 use laconic_history::budget_words::{amount, compliance_words, event_words};
 use laconic_history::counts::Observation;
 use laconic_history::{Event, Evidence, MemberHistory, Period, Slice, time_of_day};
-pub use laconic_mvcc::control::Resource;
 use laconic_mvcc::control::{
-    Budget, BudgetDecision, BudgetEvent, LimitCompliance, Obstacle, Shortfall,
+    Budget, BudgetDecision, BudgetEvent, LimitCompliance, Obstacle, Resource, Shortfall,
 };
 use laconic_raft::Micros;
 use laconic_util::blocks::{Block, heading, table};
@@ -57,11 +56,7 @@ fn remedy_for_wait(wait: Micros, settings: &Settings) -> &'static str {
 }
 
 /// What the operator can do about `obstacle`.
-fn advice_for_obstacle(
-    obstacle: Obstacle,
-    resource: Resource,
-    settings: &Settings,
-) -> &'static str {
+fn remedy(obstacle: Obstacle, resource: Resource, settings: &Settings) -> &'static str {
     match (obstacle, resource) {
         (Obstacle::LongestWait(wait), _) => remedy_for_wait(wait, settings),
         (Obstacle::SerialWrites, _) => {
@@ -257,10 +252,10 @@ fn steps(evidence: &Evidence, period: Period, limits: &[(Limit, Vec<Period>)]) -
         let until = known.from + Micros(length.saturating_mul(place + 1));
         let period = Period::new(from, until);
 
-        let mut spent = Vec::new();
-        for ((resource, _), periods) in limits {
-            spent.push(spending_within(evidence, period, periods, *resource));
-        }
+        let within = |(limit, periods): &(Limit, Vec<_>)| {
+            spending_within(evidence, period, periods, limit.0)
+        };
+        let spent = limits.iter().map(within).collect();
         steps.push(Step { period, spent, batch_wait_us: batch_wait_us(evidence, period) });
     }
     steps
@@ -353,10 +348,7 @@ impl Compliance {
                     words += &format!(" The {kind} {} spends {share}.", row.name);
                 }
             }
-            words += &format!(
-                " {}",
-                advice_for_obstacle(shortfall.obstacle, balance.resource, settings)
-            );
+            words += &format!(" {}", remedy(shortfall.obstacle, balance.resource, settings));
 
             findings.push(Finding::new("budget_not_met", words));
         }
@@ -380,14 +372,11 @@ impl Compliance {
     /// The row of `step` in the table over time.
     fn cells(&self, step: &Step) -> Vec<String> {
         let mut cells = vec![short_time(step.period.from)];
-        for (&LimitCompliance { resource, allowed, .. }, spent) in
-            self.limits.iter().zip(&step.spent)
-        {
-            let allowed = amount(resource, allowed);
-            cells.push(match *spent {
-                Some(spent) => format!("{} of {allowed}", amount(resource, spent)),
-                None => "-".into(),
-            });
+        for (limit, spent) in self.limits.iter().zip(&step.spent) {
+            let shown = |value| amount(limit.resource, value);
+            cells.push(
+                spent.map_or("-".into(), |it| format!("{} of {}", shown(it), shown(limit.allowed))),
+            );
         }
 
         let wait = step.batch_wait_us;

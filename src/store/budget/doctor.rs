@@ -1,10 +1,10 @@
 //! The answer of `laconic doctor`, as a document and as JSON.
 
 use laconic_doctor::{answer, background, overview};
-use laconic_util::blocks::Block;
+use laconic_util::blocks::{Block, list};
 use serde_json::{Value, json};
 
-use crate::document::{describe_finding, list};
+use crate::document::findings;
 use crate::report::Report;
 
 /// The figures of a member of etcd that only its metrics have.
@@ -24,10 +24,7 @@ pub fn doctor(report: &Report, is_full: bool) -> Vec<Block> {
     blocks.extend(background(diagnosis, is_full));
     blocks.extend(list("This diagnosis is incomplete", report.problems.clone()));
     if is_full {
-        blocks.extend(list(
-            "What could be saved",
-            report.findings.iter().map(describe_finding).collect(),
-        ));
+        blocks.extend(list("What could be saved", findings(report)));
         blocks.extend(overview(diagnosis));
     }
     blocks.extend(list("What the doctor could not see", diagnosis.unseen.clone()));

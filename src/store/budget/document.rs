@@ -1,20 +1,18 @@
 //! A report as headings, sentences, tables and charts.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
-use laconic_budget::{Chart, bar_chart, frontier_chart, limit_table};
+use laconic_budget::brief::{Room, fitted};
+use laconic_budget::{Chart, MessageCount, bar_chart, frontier_chart, limit_table, message_table};
 use laconic_doctor::{Diagnosis, Status, answer};
 use laconic_history::budget_words;
 use laconic_history::counts::part;
 use laconic_model::message_times;
-use laconic_util::blocks::{Block, heading, table};
+use laconic_mvcc::control::Resource;
+use laconic_util::blocks::{Block, heading, list, table};
 use laconic_util::words::{bytes, count, counted, limited, number, percent, size, spaced, time};
 
-use super::compliance::Resource;
 use super::etcd::EtcdCosts;
-use super::etcd_timers;
 use super::findings::Finding;
 use super::first_screen::{client_impact_sentence, headline, waterfall};
 use super::minimum::SURPLUSES;
@@ -29,8 +27,6 @@ pub const CHARTS: [&str; 6] =
 const MAX_NAME_CHARS: usize = 34;
 /// The most prefixes in the table of the quota.
 const STORAGE_ROWS: usize = 12;
-const INCOMPLETE_HEADING: &str = "This report is incomplete";
-const BY_TYPE_AND_CAUSE: &str = "Messages by type and cause";
 
 fn shorten_name(name: &str) -> String {
     let letters = Vec::from_iter(name.chars());
@@ -41,15 +37,11 @@ fn shorten_name(name: &str) -> String {
     letters[..MAX_NAME_CHARS / 3 - 1].iter().chain(&['…']).chain(end).collect()
 }
 
-fn format_amount(name: &str, value: u64) -> String {
-    if name.starts_with("bytes") { bytes(value) } else { count(value) }
-}
-
 fn cost_table(first: &'static str, rows: &[Cost], commits: u64) -> Block {
-    let row = |&Cost { name, spent, minimum }: &Cost| {
-        let ratio = if minimum > 0 { number(part(spent, minimum), 1) } else { "-".into() };
-        let each = if commits > 0 { number(part(spent, commits), 2) } else { "-".into() };
-        vec![name.to_owned(), format_amount(name, spent), format_amount(name, minimum), ratio, each]
+    let row = |cost: &Cost| {
+        let ratio = cost.ratio().map_or("-".into(), |ratio| number(ratio, 1));
+        let each = if commits > 0 { number(part(cost.spent, commits), 2) } else { "-".into() };
+        vec![cost.name.to_owned(), cost.amount(cost.spent), cost.amount(cost.minimum), ratio, each]
     };
     let rows = rows.iter().filter(|cost| cost.spent + cost.minimum > 0).map(row).collect();
     table(&[first, "spent", "minimum", "ratio", "per commit"], 1, rows)
@@ -66,11 +58,8 @@ fn share_table(first: &'static str, rows: &[Share]) -> Block {
         let counts = [shorten_name(&share.name), count(share.requests), count(share.events)];
         counts.into_iter().chain(parts).collect()
     };
-    table(
-        &[first, "reqs", "events", "commits", "bytes", "msgs", "syncs"],
-        1,
-        rows.iter().map(row).collect(),
-    )
+    let head = [first, "reqs", "events", "commits", "bytes", "msgs", "syncs"];
+    table(&head, 1, rows.iter().map(row).collect())
 }
 
 fn hot_keys(keys: &[HotKey]) -> Vec<Block> {
@@ -78,14 +67,8 @@ fn hot_keys(keys: &[HotKey]) -> Vec<Block> {
         return Vec::new();
     }
     let row = |key: &HotKey| {
-        let conflicts = if key.conflicts > 0 { count(key.conflicts) } else { "-".into() };
-        vec![
-            shorten_name(&key.name),
-            count(key.requests),
-            count(key.commits),
-            bytes(key.bytes),
-            conflicts,
-        ]
+        let [requests, commits, conflicts] = [key.requests, key.commits, key.conflicts].map(count);
+        vec![shorten_name(&key.name), requests, commits, bytes(key.bytes), conflicts]
     };
     let head = ["key", "requests", "commits", "bytes", "conflicts"];
     vec![heading("The busiest keys"), table(&head, 1, keys.iter().map(row).collect())]
@@ -105,7 +88,12 @@ pub fn busiest(report: &Report) -> Vec<Block> {
     tables.chain(hot_keys(&report.keys)).collect()
 }
 
-pub(crate) fn describe_finding(found: &Finding) -> String {
+/// Each finding in words.
+pub fn findings(report: &Report) -> Vec<String> {
+    report.findings.iter().map(describe_finding).collect()
+}
+
+fn describe_finding(found: &Finding) -> String {
     let saved = [(found.saved_messages, "messages"), (found.saved_syncs, "syncs")];
     let saved = saved.iter().filter(|(sum, _)| *sum >= 1.0);
     let saved = Vec::from_iter(saved.map(|(sum, unit)| format!("{} {unit}", number(*sum, 0))));
@@ -122,8 +110,7 @@ pub fn document(report: &Report) -> Vec<Block> {
         return of_etcd(report, costs, true);
     }
 
-    let mut blocks = opening_blocks(report);
-    blocks.extend(list(INCOMPLETE_HEADING, report.problems.clone()));
+    let mut blocks = opening(report, report.problems.clone());
     blocks.extend(advice(report));
     blocks.extend(spending(report));
     blocks.push(heading("Trouble"));
@@ -134,15 +121,15 @@ pub fn document(report: &Report) -> Vec<Block> {
 
 /// The report about etcd. With `is_full`, its table of timers has all timeouts.
 fn of_etcd(report: &Report, costs: &EtcdCosts, is_full: bool) -> Vec<Block> {
-    let mut blocks = Vec::from_iter(client_impact_sentence(report).map(Block::Paragraph));
-    blocks.extend(etcd_timers::document(costs.timers.as_ref(), is_full));
-    blocks.extend(costs.document());
-    blocks
+    let impact = client_impact_sentence(report).map(Block::Paragraph);
+    impact.into_iter().chain(costs.document(is_full)).collect()
 }
 
-fn opening_blocks(report: &Report) -> Vec<Block> {
+/// The verdict, and these `problems` of the report.
+fn opening(report: &Report, problems: Vec<String>) -> Vec<Block> {
     let words = format!("{} {}", headline(report), summary(report));
-    vec![heading("Message budget"), Block::Paragraph(words.trim_start().to_owned())]
+    let verdict = vec![heading("Message budget"), Block::Paragraph(words.trim_start().to_owned())];
+    [verdict, list("This report is incomplete", problems)].concat()
 }
 
 /// The part of the report that follows its verdict: the limits, and who causes the load.
@@ -162,36 +149,32 @@ pub fn details(report: &Report) -> Vec<Block> {
 pub fn brief(report: &Report, ending: &[Block]) -> Vec<Block> {
     match (&report.etcd, &report.replays) {
         (Some(costs), _) => [&of_etcd(report, costs, false), ending].concat(),
-        (None, Some(replays)) if replays.what_if.is_some() => {
-            let problems = list(INCOMPLETE_HEADING, report.problems.clone());
-            [&opening_blocks(report)[..], &problems, &price(replays), &links(replays), ending]
-                .concat()
-        }
+        (None, Some(replays)) if replays.what_if.is_some() => [
+            &opening(report, report.problems.clone())[..],
+            &price(replays),
+            &links(replays),
+            ending,
+        ]
+        .concat(),
         _ => fitted(|room| within(report, room), ending),
     }
 }
 
 fn within(report: &Report, room: Room) -> Vec<Block> {
-    let mut blocks = opening_blocks(report);
-    blocks.extend(list(INCOMPLETE_HEADING, room.shorten(report.problems.clone())));
+    let mut blocks = opening(report, room.shorten(report.problems.clone()));
     // Always keep the first suggested change, even if no other list has room, because it is the
     // report's main result.
     let changes = Room { items: room.items.max(1), ..room };
-    blocks.extend(what_to_change(
-        report,
-        changes.shorten(report.findings.iter().map(describe_finding).collect()),
-    ));
+    blocks.extend(what_to_change(report, changes.shorten(findings(report))));
     match report.replays.as_ref().filter(|_| room.items > 0) {
         Some(replays) if replays.advised.is_some() => blocks.extend(price(replays)),
         Some(replays) => blocks.extend(replays.accuracy.words().map(Block::Paragraph)),
         None => {}
     }
 
-    let counts = by_type_and_cause(report).into_iter().map(|(count, _)| count);
-    blocks.push(heading(BY_TYPE_AND_CAUSE));
-    blocks.push(message_table(counts.collect(), report.commits, room));
+    blocks.extend(message_table(by_type_and_cause(report), report.commits, Some(room)));
     for surplus in &SURPLUSES {
-        let reason = report.trade_offs.iter().find(|it| it.purpose == surplus.category.name);
+        let reason = report.trade_offs.iter().find(|it| it.purpose == surplus.name);
         blocks.extend(reason.map(trade_off).map(Block::Paragraph));
     }
     blocks.extend(all_costs(report));
@@ -209,11 +192,6 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
         blocks.push(Block::Paragraph("`laconic doctor` says what to do about this.".to_owned()));
     }
     blocks
-}
-
-/// A list under its `title`, or nothing if it is empty.
-pub(crate) fn list(title: &str, items: Vec<String>) -> Vec<Block> {
-    if items.is_empty() { Vec::new() } else { vec![heading(title), Block::List(items)] }
 }
 
 fn summary(report: &Report) -> String {
@@ -250,8 +228,7 @@ fn what_to_change(report: &Report, items: Vec<String>) -> [Block; 2] {
 
 /// What to change, and its price.
 pub fn advice(report: &Report) -> Vec<Block> {
-    let mut blocks =
-        what_to_change(report, report.findings.iter().map(describe_finding).collect()).to_vec();
+    let mut blocks = what_to_change(report, findings(report)).to_vec();
     blocks.extend(report.replays.iter().flat_map(price));
     blocks
 }
@@ -272,8 +249,8 @@ fn limits(report: &Report) -> Vec<Block> {
 const FEWER_COPIES_NOTE: &str = "To save messages and syncs, only a majority stores a write at \
      once. The other members have no copy on disk for up to 0.3 s.";
 
-/// The messages of each type and cause with their bytes, the most frequent first.
-fn by_type_and_cause(report: &Report) -> Vec<(MessageCount, u64)> {
+/// The messages of each type and cause with their bytes.
+fn by_type_and_cause(report: &Report) -> Vec<MessageCount> {
     // The members also count the messages by purpose, so rows with the same type and cause are
     // summed.
     let mut sums = BTreeMap::<_, (u64, u64)>::new();
@@ -282,22 +259,26 @@ fn by_type_and_cause(report: &Report) -> Vec<(MessageCount, u64)> {
         *messages += row.messages;
         *bytes += row.bytes;
     }
-    let row = |((kind, cause), (messages, bytes))| (MessageCount { kind, cause, messages }, bytes);
-    let mut rows = Vec::from_iter(sums.into_iter().map(row));
-    rows.sort_by_key(|(count, _)| Reverse(count.messages));
-    rows
+    let row = |((kind, cause), (messages, bytes))| MessageCount {
+        kind,
+        cause,
+        messages,
+        bytes: Some(bytes),
+    };
+    sums.into_iter().map(row).collect()
 }
 
 /// The messages, syncs and bytes beside their minimums, their rates, and the clients' latency.
 fn all_costs(report: &Report) -> [Block; 3] {
     let rate =
         |resource, cost: Cost| budget_words::amount(resource, cost.spent as f64 / report.seconds);
+    let written_by_each = part(report.costs.bytes_written.spent, report.members.len() as u64);
     let mut words = format!(
         "That is {} messages and {} syncs a second. At this rate, the average member writes {} a \
          day to its disk.",
         rate(Resource::Messages, report.costs.messages),
         rate(Resource::Syncs, report.costs.syncs),
-        size(report.bytes_written_per_day())
+        size((written_by_each / report.seconds * 86_400.0) as u64)
     );
     if let Some((median, tail)) = report.latency.p50_us.zip(report.latency.p99_us) {
         words +=
@@ -319,12 +300,7 @@ fn trade_off(TradeOff { purpose, messages, buys }: &TradeOff) -> String {
 
 /// The section on what the messages were sent for.
 pub fn spending(report: &Report) -> Vec<Block> {
-    let row = |(MessageCount { kind, cause, messages }, size)| {
-        vec![kind, cause, count(messages), bytes(size)]
-    };
-    let rows = by_type_and_cause(report).into_iter().map(row).collect();
-    let mut blocks =
-        vec![heading(BY_TYPE_AND_CAUSE), table(&["type", "cause", "messages", "bytes"], 2, rows)];
+    let mut blocks = message_table(by_type_and_cause(report), report.commits, None).to_vec();
     blocks.extend(all_costs(report));
     blocks.push(heading("Messages beside their minimum"));
     blocks.push(cost_table("sent for", &report.purposes, report.commits));
@@ -352,35 +328,25 @@ fn storage(report: &Report) -> Vec<Block> {
 /// The chart with one of the names in [`CHARTS`]; `None` if there is nothing to draw.
 pub fn chart(report: &Report, name: &str) -> Option<Chart> {
     let messages = report.costs.messages.spent;
-    let of_shares = |rows: &[Share]| {
-        let row = |share: &Share| {
-            let commits = part(share.commits, report.commits);
-            let sent = share.messages / messages as f64;
-            (share.name.clone(), format!("{} of commits", percent(commits)), sent)
-        };
-        Vec::from_iter(rows.iter().map(row).filter(|(_, _, sent)| *sent >= 0.005))
+    let title = |by: &str| format!("Share of the messages, by {by}");
+    let of_shares = |name, by, rows: &[Share]| {
+        let rows = rows.iter().map(|share| {
+            let commits = format!("{} of commits", percent(part(share.commits, report.commits)));
+            (share.name.clone(), commits, share.messages / messages as f64)
+        });
+        bar_chart(name, &title(by), rows.filter(|(_, _, sent)| *sent >= 0.005))
     };
+    let purposes = report.purposes.iter().filter(|cost| cost.spent > 0).map(|cost| {
+        let value = format!("{}, minimum {}", count(cost.spent), count(cost.minimum));
+        (cost.name.to_owned(), value, part(cost.spent, messages))
+    });
     match name {
         "timers" if report.etcd.is_some() => frontier_chart("timers", &report.frontier()?),
         _ if report.etcd.is_some() => None,
         "waterfall" => waterfall(report),
         "batch_wait" | "timers" => setting_chart(&report.frontier()?, name),
-        "prefixes" => {
-            bar_chart("prefixes", "Share of the messages, by prefix", of_shares(&report.prefixes))
-        }
-        "clients" => {
-            bar_chart("clients", "Share of the messages, by client", of_shares(&report.clients))
-        }
-        _ => {
-            let rows = report.purposes.iter().filter(|cost| cost.spent > 0).map(|cost| {
-                let value = format!("{}, minimum {}", count(cost.spent), count(cost.minimum));
-                (cost.name.to_owned(), value, part(cost.spent, messages))
-            });
-            bar_chart(
-                "purposes",
-                "Share of the messages, by what they were sent for",
-                rows.collect(),
-            )
-        }
+        "prefixes" => of_shares("prefixes", "prefix", &report.prefixes),
+        "clients" => of_shares("clients", "client", &report.clients),
+        _ => bar_chart("purposes", &title("what they were sent for"), purposes),
     }
 }

@@ -1,5 +1,6 @@
-//! The costs of etcd, as far as its metrics show them.
+//! The costs of etcd, as far as its metrics show them, and the advice on its timers.
 
+use laconic_advice::scorecard_table;
 use laconic_budget::report::SCHEMA;
 use laconic_doctor::timer_advice;
 use laconic_history::counts::part;
@@ -11,6 +12,10 @@ use serde::Serialize;
 
 const NO_MESSAGES: &str = "etcd has no counters for its messages by type. `laconic watch etcd` \
                            counts them in a packet capture.";
+const TIMER_FLAGS_HINT: &str =
+    "If the timers are others, give this command --heartbeat-interval and --election-timeout.";
+const NO_ADVICE: &str = "There is no advice, because no metrics here show a second voter. A single \
+                         member needs none. For a cluster, give the metrics of all voters.";
 
 /// The resources that one member of etcd has used.
 #[derive(Clone, Debug, Serialize)]
@@ -128,13 +133,18 @@ impl EtcdCosts {
         }
     }
 
-    /// The costs as headings and tables.
-    pub fn document(&self) -> Vec<Block> {
-        let mut blocks = vec![heading("Costs of etcd")];
+    /// The advice on the timers, and the costs. With `has_curve`, a table has all timeouts.
+    pub fn document(&self, has_curve: bool) -> Vec<Block> {
+        let mut blocks = vec![heading("Timers of etcd")];
+        match &self.timers {
+            Some(advice) => blocks.extend(timers(advice, has_curve)),
+            None => blocks.push(Block::Paragraph(NO_ADVICE.to_owned())),
+        }
+
+        blocks.push(heading("Costs of etcd"));
         if self.members.is_empty() {
-            blocks.push(Block::Paragraph(
-                "They are known only from the metrics of running members.".to_owned(),
-            ));
+            let words = "They are known only from the metrics of running members.";
+            blocks.push(Block::Paragraph(words.to_owned()));
             return blocks;
         }
         let head =
@@ -144,21 +154,30 @@ impl EtcdCosts {
             "Each commit of the database takes two more syncs. etcd does not count its bytes.";
         blocks.push(Block::Paragraph(words.to_owned()));
         if !self.calls.is_empty() {
-            let row = |it: &Calls| {
-                vec![
-                    it.operation.to_string(),
-                    count(it.count),
-                    count(it.at_followers),
-                    count(it.failed),
-                ]
-            };
+            let rows = self.calls.iter().map(|it| {
+                let [all, at_followers, failed] = [it.count, it.at_followers, it.failed].map(count);
+                vec![it.operation.to_string(), all, at_followers, failed]
+            });
             let head = ["method", "calls", "at followers", "failed"];
-            blocks.extend([
-                heading("Calls by method"),
-                table(&head, 1, self.calls.iter().map(row).collect()),
-            ]);
+            blocks.extend([heading("Calls by method"), table(&head, 1, rows.collect())]);
         }
         blocks.extend([heading("Messages by type"), Block::Paragraph(NO_MESSAGES.to_owned())]);
         blocks
     }
+}
+
+/// What to do about the timers, with the reason, the price, and how certain the advice is.
+fn timers(advice: &TimerAdvice, has_curve: bool) -> Vec<Block> {
+    let frontier = advice.frontier();
+    let marks = [("present", &frontier.present), ("advised", &frontier.recommended)];
+    let columns = marks.into_iter().filter_map(|(name, it)| Some((name, &it.as_ref()?.figures)));
+    let doubt = advice.doubt().map(|doubt| format!("{doubt} {TIMER_FLAGS_HINT}"));
+    let reasons = [Some(advice.reason()), advice.price(), Some(advice.certainty()), doubt];
+
+    let blocks = vec![
+        Block::Paragraph(advice.action()),
+        scorecard_table(&Vec::from_iter(columns)),
+        Block::List(reasons.into_iter().flatten().collect()),
+    ];
+    if has_curve { [blocks, frontier.tables()].concat() } else { blocks }
 }

@@ -21,7 +21,7 @@ const MIN_PATTERN_RATE: f64 = 1.0;
 const MIN_COMPACTABLE_BYTES: u64 = 1 << 20;
 
 /// A suggested change.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Finding {
     /// The name of the kind of finding.
     pub name: &'static str,
@@ -53,15 +53,7 @@ pub struct ReplayedCosts {
 
 impl Finding {
     pub(super) fn new(name: &'static str, words: String) -> Finding {
-        Finding {
-            name,
-            words,
-            change: String::new(),
-            saved_messages: 0.0,
-            saved_syncs: 0.0,
-            goals: None,
-            verified: None,
-        }
+        Finding { name, words, ..Finding::default() }
     }
 }
 

@@ -6,14 +6,12 @@ use laconic_budget::report::LimitRow;
 use laconic_budget::waterfall::{Step, StepGroup, Total, Waterfall};
 use laconic_budget::{Chart, frontier_chart};
 use laconic_doctor::{Diagnosis, Severity, Status};
-use laconic_history::counts::part;
-use laconic_raft::{Cause, Micros};
-use laconic_timers::{Prediction, TimerAdvice, Timers, Verdict};
+use laconic_raft::Cause;
+use laconic_timers::{TimerAdvice, Verdict};
 use laconic_util::words::{capital, number, rough, spaced};
 
-use crate::document::chart;
 use crate::findings::Finding;
-use crate::replays::{Figures, Replays};
+use crate::replays::Replays;
 use crate::report::{Cost, Report};
 
 /// The first sentence of the doctor's verdict and its cause, if clients have suffered.
@@ -44,31 +42,27 @@ pub fn headline(report: &Report) -> String {
     sentences.join(" ")
 }
 
-fn rate(per_second: f64) -> String {
-    number(per_second, if per_second < 100.0 { 1 } else { 0 })
-}
-
 fn figures(report: &Report) -> Vec<BigFigure> {
-    let of_cost = |title: &str, Cost { spent, minimum, .. }: Cost| {
-        let beside = match minimum {
-            0 => "the minimum is 0".to_owned(),
-            _ => format!("{} × the minimum at this latency", number(part(spent, minimum), 1)),
+    let of_cost = |figure: Measure, cost: Cost| {
+        let beside = match cost.ratio() {
+            Some(ratio) => format!("{} × the minimum at this latency", number(ratio, 1)),
+            None => "the minimum is 0".to_owned(),
         };
-        BigFigure::new(title, rate(spent as f64 / report.seconds), beside)
+        let rate = figure.format(cost.spent as f64 / report.seconds);
+        BigFigure::new(&capital(figure.title()), rate, beside)
     };
 
-    let latency = &report.latency;
     let goal = rough(report.settings.latency_goal.0 as f64);
-    let beside = match latency.p50_us {
+    let beside = match report.latency.p50_us {
         Some(median) => format!("the median is {}, and the goal {goal}", rough(median)),
         None => "no request was timed".to_owned(),
     };
     vec![
-        of_cost("Messages a second", report.costs.messages),
-        of_cost("Syncs a second", report.costs.syncs),
+        of_cost(Measure::MessagesPerSecond, report.costs.messages),
+        of_cost(Measure::SyncsPerSecond, report.costs.syncs),
         BigFigure::new(
             "p99 of a request",
-            latency.p99_us.map_or("unknown".to_owned(), rough),
+            Measure::P99LatencyUs.cell(report.latency.p99_us),
             beside,
         ),
     ]
@@ -121,108 +115,58 @@ pub fn waterfall(report: &Report) -> Option<Chart> {
 
     let name = if what_if.is_some() { "What if" } else { "With the advice" };
     let end = Total { name: name.to_owned(), by_cause: vec![("all causes", left)] };
+    let seconds = number(report.seconds, 1);
+    let minimum = report.costs.messages.minimum as f64;
     let waterfall = Waterfall {
-        title: format!(
-            "The messages in {} s, and what would change them",
-            number(report.seconds, 1)
-        ),
+        title: format!("The messages in {seconds} s, and what would change them"),
         start,
         end: (!steps.is_empty()).then_some(end),
         groups: vec![StepGroup { heading: None, steps }],
-        minimum: Some((
-            "Minimum at today's latency".to_owned(),
-            report.costs.messages.minimum as f64,
-        )),
+        minimum: Some(("Minimum at today's latency".to_owned(), minimum)),
     };
     Some(waterfall.chart())
 }
 
-fn prices(replays: &Replays) -> Vec<PriceTile> {
-    let (before, after) = (&replays.unchanged, replays.after().map(|(_, figures)| figures));
-    let of_time = |title: &str, time: fn(&Figures) -> Option<Micros>| {
-        let us = |figures: &Figures| time(figures).map(|it| it.0 as f64);
-        Some(PriceTile::of(title, us(before)?, after.and_then(us), rough))
-    };
-
-    let syncs = after.map(|figures| figures.syncs_per_second);
-    let tiles = [
-        of_time("median request", |it| it.p50_us),
-        of_time("p99 of a request", |it| it.p99_us),
-        of_time("failover after a silent leader", |it| it.failover_us),
-        Some(PriceTile::of("log syncs a second", before.syncs_per_second, syncs, rate)),
-    ];
-    tiles.into_iter().flatten().collect()
-}
-
 fn of_laconic(report: &Report, replays: &Replays) -> FirstScreen {
-    let has_change = replays.after().is_some();
+    let after = replays.after().map(|(_, figures)| figures.scorecard());
+    let tile =
+        |(figure, before)| PriceTile::of(figure, before, after.as_ref().map(|it| it[&figure]));
+    let pictures = [frontier_chart("frontier", &replays.frontier), waterfall(report)];
     FirstScreen {
         verdict: headline(report),
-        tone: if has_change || !report.findings.is_empty() { Tone::Fair } else { Tone::Neutral },
+        tone: if after.is_some() || !report.findings.is_empty() {
+            Tone::Fair
+        } else {
+            Tone::Neutral
+        },
         figures: figures(report),
-        pictures: frontier_chart("frontier", &replays.frontier)
-            .into_iter()
-            .chain(waterfall(report))
-            .collect(),
-        price_title: if has_change { "The price, before and after" } else { "In a replay" }
-            .to_owned(),
-        prices: prices(replays),
+        pictures: pictures.into_iter().flatten().collect(),
+        price_title: replays.title(),
+        prices: replays.unchanged.scorecard().into_iter().map(tile).collect(),
         notes: replays.accuracy.words().into_iter().collect(),
     }
 }
 
 fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
-    let present = advice.present;
-    let advised = (advice.verdict == Verdict::Lengthen).then_some(advice.advised);
-    let us = |time: Micros| time.0 as f64;
-    let pair = |title, value: fn(&Prediction) -> f64, words: fn(f64) -> String| {
-        let beside =
-            advised.map(|after| format!("{} with the advised timers", words(value(&after))));
-        BigFigure::new(
-            title,
-            words(value(&present)),
-            beside.unwrap_or("with the present timers".to_owned()),
-        )
+    let frontier = advice.frontier();
+    let big_figure = |(figure, value): (&Measure, &Option<f64>)| {
+        let beside = match &frontier.recommended {
+            Some(it) => format!("{} with the advised timers", figure.cell(it.figure(*figure))),
+            None => "with the present timers".to_owned(),
+        };
+        BigFigure::new(&capital(figure.title()), figure.cell(*value), beside)
     };
-    let of_timers = |title, time: fn(Timers) -> Micros| {
-        PriceTile::of(
-            title,
-            us(time(present.timers)),
-            advised.map(|after| us(time(after.timers))),
-            rough,
-        )
-    };
-
     FirstScreen {
         verdict: headline(report),
         tone: if advice.verdict == Verdict::Keep { Tone::Good } else { Tone::Fair },
-        figures: vec![
-            pair(
-                "Needless elections a day",
-                |it| it.elections_per_day,
-                |rate| Measure::NeedlessElectionsPerDay.format(rate),
-            ),
-            pair("Failover", |it| it.failover.0 as f64, rough),
-            pair("Idle messages a second", |it| it.idle_messages_per_second, rate),
-        ],
-        pictures: Vec::from_iter(chart(report, "timers")),
-        price_title: if advised.is_some() {
-            "The price, before and after"
-        } else {
-            "These timers set"
-        }
-        .to_owned(),
-        prices: vec![
-            PriceTile::of(
-                "failover",
-                us(present.failover),
-                advised.map(|it| us(it.failover)),
-                rough,
-            ),
-            of_timers("shortest lease", Timers::shortest_lease),
-            of_timers("timeout of a request", Timers::request_timeout),
-        ],
-        notes: [Some(advice.certainty()), advice.doubt()].into_iter().flatten().collect(),
+        figures: frontier.present.iter().flat_map(|it| &it.figures).rev().map(big_figure).collect(),
+        pictures: Vec::from_iter(frontier_chart("timers", &frontier)),
+        price_title: String::new(),
+        prices: Vec::new(),
+        notes: [advice.price(), Some(advice.certainty()), advice.doubt()]
+            .into_iter()
+            .flatten()
+            .collect(),
     }
 }
 

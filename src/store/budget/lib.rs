@@ -5,21 +5,19 @@
 //!   them among clients. `price` has the clients' latency. `findings` suggests changes to the
 //!   clients, and `replays` to the settings. `advice` writes those as a profile. `document` puts
 //!   it all into words, `first_screen` sums it up, and `observation` prepares it for a diff.
-//!   `curve` draws the effect of a setting.
-//! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and
-//!   [`etcd_timers`] the timers that suit etcd.
+//! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and the
+//!   timers that suit it.
 //! - `clocks` aligns the members' records for a trace.
-//! - [`compliance`] says how well the cluster kept to an operator's budget.
+//! - `compliance` says how well the cluster kept to an operator's budget.
 //! - [`console`] shows all that as a web page.
 
 mod advice;
 mod clocks;
-pub mod compliance;
+mod compliance;
 pub mod console;
 mod doctor;
 mod document;
 mod etcd;
-pub mod etcd_timers;
 mod findings;
 mod first_screen;
 mod in_force;
@@ -36,17 +34,6 @@ mod totals;
 pub use advice::advised_profile;
 pub use clocks::offsets;
 pub use doctor::{doctor, doctor_json};
-pub use document::{CHARTS, advice, brief, busiest, chart, details, document, spending};
-pub use etcd::{Calls, EtcdCosts, MemberCosts};
-pub use findings::{Finding, ReplayedCosts};
-pub use first_screen::first_screen;
-pub use in_force::BudgetsInForce;
-pub use minimum::{Coverage, min_messages};
-pub use price::{Latency, Settings, SlowestRequests};
-pub use replays::{
-    Accuracy, BatchWaitPoint, Change, FailoverPoint, Figures, LinkBytes, ReplayError,
-    ReplayOptions, Replays, WhatIf,
-};
-pub use report::{Cost, Costs, Report, TradeOff};
-pub use shares::{HotKey, Share};
-pub use totals::leader_of;
+pub use document::{CHARTS, brief, busiest, chart, document};
+pub use replays::ReplayOptions;
+pub use report::Report;

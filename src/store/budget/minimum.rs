@@ -81,32 +81,26 @@ pub const MESSAGE_CATEGORIES: [MessageCategory; 6] = [
 /// The messages of the first category that a leader has exchanged with more followers than its
 /// quorum needs.
 pub struct Surplus {
-    pub category: MessageCategory,
+    pub name: &'static str,
     pub spent: fn(&Spent) -> u64,
-}
-
-impl Surplus {
-    const fn new(name: &'static str, spent: fn(&Spent) -> u64, buys: &'static str) -> Surplus {
-        Surplus {
-            category: MessageCategory { name, purposes: &[], minimum: |_| 0, benefit: Some(buys) },
-            spent,
-        }
-    }
+    pub benefit: &'static str,
 }
 
 pub const SURPLUSES: [Surplus; 2] = [
-    Surplus::new(
-        "spare followers",
-        |spent| spent.spare_messages,
-        "Some answers were late, so the leader asked more followers than a quorum needs. A lost \
-         packet or a paused follower then delays no client. This ends after a calm period.",
-    ),
-    Surplus::new(
-        "third copies",
-        |spent| spent.third_copy_messages,
-        "The links are long, so a follower answers its clients before the leader has heard from \
-         it. Both followers get each batch, so that such a write survives the loss of one disk.",
-    ),
+    Surplus {
+        name: "spare followers",
+        spent: |spent| spent.spare_messages,
+        benefit: "Some answers were late, so the leader asked more followers than a quorum needs. A \
+                  lost packet or a paused follower then delays no client. This ends after a calm \
+                  period.",
+    },
+    Surplus {
+        name: "third copies",
+        spent: |spent| spent.third_copy_messages,
+        benefit: "The links are long, so a follower answers its clients before the leader has heard \
+                  from it. Both followers get each batch, so that such a write survives the loss of \
+                  one disk.",
+    },
 ];
 
 /// The minimum of all messages in `spent`.

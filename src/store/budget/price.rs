@@ -4,13 +4,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_history::counts::{Histogram, Observation, StageTimes, part};
+use laconic_history::counts::{Observation, StageTimes, part};
 use laconic_history::{Evidence, MemberHistory};
 use laconic_model::limits::Limits;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
-use laconic_util::words::rough;
-use laconic_util::words::{counted, percent};
+use laconic_util::words::{counted, percent, rough};
 use serde::Serialize;
 
 use super::totals::{Totals, leader_of};
@@ -80,12 +79,10 @@ impl SlowestRequests {
 }
 
 impl Latency {
-    pub(super) fn of(all: &[Observation], totals: &Totals) -> Latency {
+    pub(super) fn of(totals: &Totals) -> Latency {
         let timed = totals.operations.iter().filter(|(_, it)| it.busy_us > 0 && it.requests > 0);
         let means = timed.map(|(name, it)| (name.clone(), it.busy_us as f64 / it.requests as f64));
-        let mut latencies = Histogram::default();
-        all.iter().for_each(|one| latencies.merge(&one.latencies.clone().into()));
-        let quantile = |share| latencies.quantile_bound(share).map(|time| time.0 as f64);
+        let quantile = |share| totals.latencies.quantile_bound(share).map(|time| time.0 as f64);
         Latency {
             p50_us: quantile(0.5),
             p99_us: quantile(0.99),

@@ -15,18 +15,18 @@ use laconic_model::message_times::{MessageTime, TimeSamples};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_timers::TimerAdvice;
+use laconic_util::words::{bytes, count};
 use serde::Serialize;
 
 use super::compliance::Compliance;
 use super::etcd::EtcdCosts;
 use super::findings::{Finding, findings};
 use super::in_force::BudgetsInForce;
-use super::minimum::{MESSAGE_CATEGORIES, MessageCategory, SURPLUSES};
+use super::minimum::{MESSAGE_CATEGORIES, MessageCategory, SURPLUSES, min_messages};
 use super::price::{Latency, Settings};
-use super::replays::{ReplayError, ReplayOptions, Replays, ReportBaseline, timers_finding};
+use super::replays::{ReplayOptions, Replays, timers_finding};
 use super::shares::{HotKey, READ_PURPOSES, Share, WRITE_PURPOSES};
 use super::totals::{Totals, leader_of};
-use crate::minimum::min_messages;
 
 /// How many of the latest slow requests and decisions are listed.
 const MAX_LISTED_EVENTS: usize = 5;
@@ -94,6 +94,9 @@ pub struct Report {
     /// The figures that limits are about, for the whole period.
     #[serde(skip)]
     pub spent: Spent,
+    /// The share of the requests whose time has run out.
+    #[serde(skip)]
+    pub timeout_share: f64,
     /// How well the controller has kept to the limits.
     pub budget: Compliance,
     /// Why the report is incomplete.
@@ -112,6 +115,18 @@ pub struct Cost {
     pub spent: u64,
     /// How much could not be avoided.
     pub minimum: u64,
+}
+
+impl Cost {
+    /// How many times the minimum was spent; `None` if the minimum is 0.
+    pub(crate) fn ratio(self) -> Option<f64> {
+        (self.minimum > 0).then(|| part(self.spent, self.minimum))
+    }
+
+    /// A `value` in the unit of this cost.
+    pub(crate) fn amount(self, value: u64) -> String {
+        if self.name.starts_with("bytes") { bytes(value) } else { count(value) }
+    }
 }
 
 /// Messages that a cluster sends above their minimum, to answer sooner.
@@ -142,23 +157,17 @@ pub struct Costs {
 impl Costs {
     fn of(totals: &Totals, purposes: &[Cost]) -> Costs {
         let spent = &totals.spent;
+        let cost = |name, spent, minimum| Cost { name, spent, minimum };
+        let bytes_sent = totals.sent.iter().map(|row| row.bytes).sum();
         Costs {
-            messages: Cost {
-                name: "messages",
-                spent: purposes.iter().map(|purpose| purpose.spent).sum(),
-                minimum: min_messages(spent),
-            },
-            syncs: Cost { name: "syncs", spent: spent.syncs, minimum: spent.min_syncs },
-            bytes_sent: Cost {
-                name: "bytes sent",
-                spent: totals.sent.iter().map(|row| row.bytes).sum(),
-                minimum: spent.min_bytes_sent,
-            },
-            bytes_written: Cost {
-                name: "bytes written",
-                spent: spent.bytes_written,
-                minimum: spent.min_bytes_written,
-            },
+            messages: cost(
+                "messages",
+                purposes.iter().map(|it| it.spent).sum(),
+                min_messages(spent),
+            ),
+            syncs: cost("syncs", spent.syncs, spent.min_syncs),
+            bytes_sent: cost("bytes sent", bytes_sent, spent.min_bytes_sent),
+            bytes_written: cost("bytes written", spent.bytes_written, spent.min_bytes_written),
         }
     }
 
@@ -189,7 +198,7 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
         let spent = (surplus.spent)(&totals.spent).min(quorum.spent.saturating_sub(quorum.minimum));
         if spent > 0 {
             quorum.spent -= spent;
-            costs.push(Cost { spent, ..cost(&surplus.category) });
+            costs.push(Cost { name: surplus.name, spent, minimum: 0 });
         }
     }
     costs
@@ -199,14 +208,13 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
 /// a sentence.
 fn trade_offs(purposes: &[Cost]) -> Vec<TradeOff> {
     let all: u64 = purposes.iter().map(|cost| cost.spent).sum();
-    let trade_off = |need: &MessageCategory| {
-        let cost = purposes.iter().find(|cost| cost.name == need.name)?;
+    let trade_off = |(purpose, buys)| {
+        let cost = purposes.iter().find(|cost| cost.name == purpose)?;
         let messages = cost.spent.saturating_sub(cost.minimum);
-        let buys = need.benefit.filter(|_| part(messages, all) >= MIN_TRADE_OFF_SHARE)?;
-        Some(TradeOff { purpose: need.name, messages, buys })
+        (part(messages, all) >= MIN_TRADE_OFF_SHARE).then_some(TradeOff { purpose, messages, buys })
     };
-    let surpluses = SURPLUSES.iter().map(|surplus| &surplus.category);
-    MESSAGE_CATEGORIES.iter().chain(surpluses).filter_map(trade_off).collect()
+    let needs = MESSAGE_CATEGORIES.iter().filter_map(|need| Some((need.name, need.benefit?)));
+    needs.chain(SURPLUSES.iter().map(|it| (it.name, it.benefit))).filter_map(trade_off).collect()
 }
 
 fn controllers(totals: &Totals, recent: &Slice) -> Vec<Share> {
@@ -224,7 +232,7 @@ fn message_times(all: &[Observation], totals: &Totals) -> Vec<MessageTime> {
 }
 
 fn spent(all: &[Observation], totals: &Totals, evidence: &Evidence) -> Spent {
-    let latency = Latency::of(all, totals);
+    let latency = Latency::of(totals);
     let changes = leader_changes(all, |rank| evidence.name_of(rank));
 
     let per =
@@ -267,32 +275,18 @@ fn describe_latest_events(
         }));
     }
     lines.sort();
-    lines
-        .split_off(lines.len().saturating_sub(MAX_LISTED_EVENTS))
-        .into_iter()
-        .map(|(_, line)| line)
-        .collect()
+    let older = lines.len().saturating_sub(MAX_LISTED_EVENTS);
+    lines.into_iter().skip(older).map(|(_, line)| line).collect()
 }
 
 impl Report {
-    /// What the average member would write to its disk in a day like this period.
-    pub fn bytes_written_per_day(&self) -> u64 {
-        let each = self.costs.bytes_written.spent as f64 / self.members.len().max(1) as f64;
-        (each / self.seconds * 86_400.0) as u64
-    }
-
     /// Replays the requests in `all`, of which this report was made, and adds the findings about
     /// settings.
     ///
     /// # Errors
     /// If a change does not fit the cluster, or a replay fails.
-    pub fn replay(
-        &mut self,
-        all: &[Observation],
-        evidence: &Evidence,
-        question: &ReplayOptions,
-    ) -> Result<(), ReplayError> {
-        let (replays, findings) = Replays::of(all, &self.basis(evidence), question)?;
+    pub fn replay(&mut self, all: &[Observation], question: &ReplayOptions) -> Result<(), String> {
+        let (replays, findings) = Replays::of(all, self, question)?;
         self.findings.splice(..0, findings);
         self.replays = Some(replays);
         Ok(())
@@ -304,23 +298,7 @@ impl Report {
         if evidence.etcd.is_some() || !self.settings.goals.has_pinned_timers() {
             return None;
         }
-        let all = evidence.observations(self.diagnosis.verdict.period);
-        timers_finding(&all, &self.basis(evidence))
-    }
-
-    fn basis(&self, evidence: &Evidence) -> ReportBaseline {
-        let period = self.diagnosis.verdict.period;
-        let slices = evidence.members.iter().flat_map(|member| member.during(period));
-        let errors = slices.flat_map(|slice| &slice.errors);
-        let timeouts = errors.filter(|it| it.kind == ErrorKind::TimedOut).map(|it| it.count);
-        ReportBaseline {
-            settings: self.settings,
-            seconds: self.seconds,
-            messages: self.costs.messages.spent,
-            syncs: self.costs.syncs.spent,
-            min_messages: self.costs.messages.minimum,
-            timeout_share: part(timeouts.sum(), self.requests),
-        }
+        timers_finding(&evidence.observations(self.diagnosis.verdict.period), self)
     }
 
     /// The trade-off, if replays or the model of etcd's timers have measured it.
@@ -343,9 +321,11 @@ impl Report {
 
     /// The report for the members in `all`, with the diagnosis of the `period` that they cover.
     pub fn new(all: &[Observation], evidence: &Evidence, period: Period) -> Report {
-        let recent = Slice::sum(evidence.members.iter().flat_map(|member| member.during(period)));
+        let slices = evidence.members.iter().flat_map(|member| member.during(period));
+        let errors = slices.clone().flat_map(|slice| &slice.errors);
+        let timeouts = errors.filter(|it| it.kind == ErrorKind::TimedOut).map(|it| it.count).sum();
+        let recent = Slice::sum(slices);
         let totals = Totals::of(all);
-        let changes = leader_changes(all, |rank| evidence.name_of(rank));
         let purposes = purposes(&totals);
         let with_storage = all.iter().filter(|one| one.storage.is_some());
         let newest = with_storage.max_by_key(|one| one.started_us + one.until.0);
@@ -361,8 +341,6 @@ impl Report {
         if etcd.is_some() {
             found.clear();
         }
-        let latency = Latency::of(all, &totals);
-        let reported_limits = reported_limits(all, evidence, &in_force);
         Report {
             schema: SCHEMA,
             members: Vec::from_iter(BTreeSet::from_iter(all.iter().map(Observation::name))),
@@ -375,7 +353,7 @@ impl Report {
             // With a voter missing, the minimum is lowered. Some messages above it are then needed,
             // and are no trade-off.
             trade_offs: if totals.lacks_voter { Vec::new() } else { trade_offs(&purposes) },
-            latency,
+            latency: Latency::of(&totals),
             settings,
             purposes,
             clients,
@@ -397,11 +375,12 @@ impl Report {
                 }
                 _ => None,
             }),
-            limits: budget.limit_rows().chain(reported_limits).collect(),
+            limits: budget.limit_rows().chain(reported_limits(all, evidence, &in_force)).collect(),
             spent: spent(all, &totals, evidence),
+            timeout_share: part(timeouts, totals.tally.requests),
             budget,
             message_times: message_times(all, &totals),
-            leader_changes: changes,
+            leader_changes: leader_changes(all, |rank| evidence.name_of(rank)),
             messages: totals.sent,
             problems: evidence.problems.clone(),
             etcd,

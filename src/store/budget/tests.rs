@@ -15,10 +15,14 @@ use laconic_records::{Fact, Record};
 use crate::{Report, offsets};
 
 /// The report for the members in `all`, with what can be diagnosed without their histories.
-fn report_of(all: &[Observation]) -> Report {
+pub fn report_of(all: &[Observation]) -> Report {
     let mut evidence = Evidence::default();
     evidence.add_observations(all);
     Report::new(all, &evidence, Period::ALWAYS)
+}
+
+pub fn sent(purpose: Purpose, messages: u64) -> Sent {
+    Sent { purpose, kind: "append".into(), cause: String::new(), messages, bytes: 0 }
 }
 
 /// Counts a write that shared its batch with this many `others`.
@@ -76,13 +80,6 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
     let mut usage = Usage::default();
     write(&mut usage, "alone", "a/".into(), 0);
     (0..4).for_each(|_| write(&mut usage, "together", "b/".into(), 3));
-    let sent = |purpose, messages| Sent {
-        purpose,
-        kind: "append".into(),
-        cause: String::new(),
-        messages,
-        bytes: 0,
-    };
     let sent = vec![sent(Purpose::Write, 8), sent(Purpose::Heartbeat, 3)];
     let spent = Spent { commits: 5, log_syncs: 4, syncs: 5, ..Spent::default() };
     let report =
@@ -95,13 +92,7 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
 
 #[test]
 fn the_short_report_says_why_more_followers_than_a_quorum_were_asked() {
-    let sent = vec![Sent {
-        purpose: Purpose::Write,
-        kind: "append".into(),
-        cause: String::new(),
-        messages: 40,
-        bytes: 0,
-    }];
+    let sent = vec![sent(Purpose::Write, 40)];
     let spent = Spent { spare_messages: 20, third_copy_messages: 10, ..Spent::default() };
     let report = report_of(&[Observation { sent, spent, ..Observation::default() }]);
 
@@ -190,7 +181,7 @@ fn json_keeps_its_released_shape() {
     assert_eq!(names, ["messages", "syncs", "bytes sent", "bytes written"]);
 }
 
-fn seconds(from: u64, until: u64) -> Period {
+pub fn seconds(from: u64, until: u64) -> Period {
     Period::new(Micros::from_seconds(from), Micros::from_seconds(until))
 }
 

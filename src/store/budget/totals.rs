@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_history::counts::table::Rows;
-use laconic_history::counts::{MAX_ARRIVALS, Observation, Sent, Spent, StageTimes, Tally};
+use laconic_history::counts::{
+    Histogram, MAX_ARRIVALS, Observation, Sent, Spent, StageTimes, Tally,
+};
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
@@ -25,6 +27,8 @@ pub struct Totals {
     pub operations: BTreeMap<String, Tally>,
     /// The stage times of the requests, by the lower end of their latency bucket.
     pub stage_times: BTreeMap<u64, StageTimes>,
+    /// The times of all requests.
+    pub latencies: Histogram,
 }
 
 fn merged(all: &[Observation], rows: fn(&Observation) -> &Rows) -> BTreeMap<String, Tally> {
@@ -41,24 +45,23 @@ impl Totals {
         let mut tally = Tally::default();
         // A member that has restarted has several observations.
         let mut lengths = BTreeMap::<u8, f64>::new();
+        let mut sent = Vec::new();
+        let mut stage_times = BTreeMap::<u64, StageTimes>::new();
+        let mut latencies = Histogram::default();
         for one in all {
             spent.add(&one.spent);
             tally.add(&one.total);
             *lengths.entry(one.rank).or_default() += one.length().as_seconds();
+            one.sent.iter().for_each(|row| row.clone().add_to(&mut sent));
+            one.stage_times.iter().for_each(|(at, it)| stage_times.entry(*at).or_default().add(it));
+            latencies.merge(&one.latencies.clone().into());
         }
         let coverage = Coverage::of(leader_of(all), &lengths);
         coverage.limit(&mut spent);
-        let mut sent = Vec::new();
-        for row in all.iter().flat_map(|one| &one.sent) {
-            row.clone().add_to(&mut sent);
-        }
         sent.sort_by_key(|row| Reverse(row.messages));
-        let mut stage_times = BTreeMap::<u64, StageTimes>::new();
-        for (limit, times) in all.iter().flat_map(|one| &one.stage_times) {
-            stage_times.entry(*limit).or_default().add(times);
-        }
         Totals {
             stage_times,
+            latencies,
             // Rates divide by this, so it is never 0.
             seconds: lengths.into_values().fold(1e-6, f64::max),
             spent,

@@ -1,7 +1,7 @@
 //! What a setting does over a range of its values: the frontier, and a curve for each setting.
 
 use laconic_advice::{Curve, Evaluator, Frontier, Measure, Point, Price};
-use laconic_budget::{Chart, SettingChart, adjust};
+use laconic_budget::{Chart, adjust, curve_chart};
 use laconic_raft::Tuning;
 use laconic_util::words::{capital, counted, knob_value};
 use serde_json::Value;
@@ -213,9 +213,11 @@ pub fn setting_charts(
             (true, true) => format!("keep {from}"),
             (true, false) => format!("{from} → {to}"),
         };
-        let (present, advised) = (Some(&present), works.then_some(&advised));
-        let chart = SettingChart { curve: &curve, cost: Measure::Messages, present, advised };
-        charts.extend(chart.chart(axis.setting, &format!("{}: {advice}", capital(axis.title))));
+        let marked = [Some(&present), works.then_some(&advised)];
+        if let Some(mut chart) = curve_chart(axis.setting, &curve, Measure::Messages, marked) {
+            chart.title = format!("{}: {advice}", capital(axis.title));
+            charts.push(chart);
+        }
     }
     (charts, flat)
 }

@@ -7,7 +7,7 @@ const [reports, difference] = ["reports", "difference"].map((id) =>
 
 /** The menu that selects which numbers the matrix shows. */
 function choiceOfLinks(report, figure) {
-  const [cells, numbers, scale] = [".mark", ".aside", ".scale"].map((name) => [
+  const [cells, numbers, scale] = [".mark", ".aside", ".legend span"].map((name) => [
     ...figure.querySelectorAll(name),
   ]);
   const ofSimulator = report.run.engine === "external" ? [] : ["counted", "unread", "lost"];
@@ -19,15 +19,18 @@ function choiceOfLinks(report, figure) {
   function show() {
     const values = report.links.map((link) => link[choice.value]);
     const most = Math.max(1, ...values);
-    const shade = (value) => Math.ceil((5 * value) / most) / 5;
-    cells.forEach((cell, at) => cell.setAttribute("fill-opacity", shade(values[at])));
+    const tint = (value) => Math.ceil((scale.length * value) / most);
+    cells.forEach((cell, at) => {
+      const colour = values[at] > 0 ? `accent tint-${tint(values[at])}` : "soft";
+      cell.setAttribute("class", `mark fill-${colour}`);
+    });
     numbers.forEach((text, at) => {
       text.textContent = number(values[at]);
-      text.classList.toggle("fill-on-accent", shade(values[at]) > 0.6);
-      text.classList.toggle("fill-ink", shade(values[at]) <= 0.6);
+      text.classList.toggle("fill-on-accent", tint(values[at]) > 2);
+      text.classList.toggle("fill-ink", tint(values[at]) <= 2);
     });
-    scale.forEach((text, at) => {
-      text.textContent = number(Math.floor((most * (at + 1)) / scale.length));
+    scale.forEach((entry, at) => {
+      entry.lastChild.textContent = `up to ${number(Math.floor((most * (at + 1)) / scale.length))}`;
     });
   }
   return h("div", { class: "controls" }, h("label", {}, "show", choice));

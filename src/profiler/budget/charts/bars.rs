@@ -6,13 +6,18 @@ use laconic_util::words::{
 };
 use svg::node::element::TSpan;
 
-use super::super::report::{BudgetReport, Figure};
+use super::super::report::{BudgetReport, Figure, TableRow};
 use super::super::terms::outcome;
 use super::drawing::{Chart, Panel, bar, text, tip};
 use super::palette::cause_key;
 
+/// The heights of a row and of its bar, in pixels.
+pub(super) const ROW: f64 = 40.0;
+pub(super) const BAR: f64 = 13.0;
+
 /// One row.
-struct Row {
+#[derive(Default)]
+pub(super) struct Row {
     name: String,
     value: String,
     /// Text beside the value, where there is room.
@@ -22,65 +27,65 @@ struct Row {
 }
 
 /// One part of a bar.
-struct Part {
+pub(super) struct Part {
     class: String,
     /// The part's share of the whole width.
     share: f64,
-    /// How strong the colour is: 1 is full, less is paler.
-    density: f64,
     tooltip: String,
 }
 
-const ROW: f64 = 40.0;
-const BAR: f64 = 13.0;
-
-fn draw(name: &'static str, title: &str, rows: &[Row]) -> Option<Chart> {
-    if rows.is_empty() {
-        return None;
+impl Row {
+    pub fn new(name: String, value: String, more: String, parts: Vec<Part>) -> Row {
+        Row { name, value, more, parts, is_strong: false }
     }
-    let mut panel = Panel::new(0.0, rows.len() as f64 * ROW - 4.0);
-    for (place, row) in rows.iter().enumerate() {
-        let y = place as f64 * ROW;
-        let weight = if row.is_strong { "strong " } else { "" };
-        let named = text("0", y + 13.0, &row.name).set("class", format!("{weight}fill-ink"));
-        panel.add(named);
-        let mut value = text("100%", y + 13.0, &row.value);
-        if !row.more.is_empty() {
-            let more = TSpan::new(format!(" · {}", row.more)).set("class", "roomy fill-quiet");
+
+    /// Draws the row below the height `y`. Returns the top of its bar.
+    pub fn draw(&self, panel: &mut Panel, y: f64) -> f64 {
+        let weight = if self.is_strong { "strong " } else { "" };
+        panel.write(0.0, y + 13.0, &self.name, &format!("{weight}fill-ink"));
+        let mut value = text("100%", y + 13.0, &self.value);
+        if !self.more.is_empty() {
+            let more = TSpan::new(format!(" · {}", self.more)).set("class", "roomy fill-quiet");
             value = value.add(more);
         }
         panel.add(value.set("class", format!("{weight}end fill-ink")));
-        let rail = bar(0.0, 1.0, y + 19.0, BAR);
-        panel.add(rail.set("class", "fill-soft"));
-        let mut from = 0.0;
-        for part in &row.parts {
-            let mut mark = bar(from, from + part.share, y + 19.0, BAR);
-            if part.density < 1.0 {
-                mark = mark.set("fill-opacity", part.density);
-            }
-            panel.add(mark.set("class", part.class.as_str()).add(tip(part.tooltip.as_str())));
-            from += part.share;
+
+        let (mut from, top) = (0.0, y + 19.0);
+        panel.add(bar(0.0, 1.0, top, BAR).set("class", "fill-soft"));
+        for Part { class, share, tooltip } in &self.parts {
+            let mark = bar(from, from + share, top, BAR);
+            panel.add(mark.set("class", class.as_str()).add(tip(tooltip)));
+            from += share;
         }
+        top
     }
-    Some(Chart::new(name, title, vec![panel]))
+}
+
+/// A chart of these `rows`; `None` if there are none.
+fn draw(name: &'static str, title: &str, rows: impl Iterator<Item = Row>) -> Option<Chart> {
+    let rows = Vec::from_iter(rows);
+    let mut panel = Panel::new(0.0, rows.len() as f64 * ROW - 4.0);
+    for (place, row) in rows.iter().enumerate() {
+        row.draw(&mut panel, place as f64 * ROW);
+    }
+    (!rows.is_empty()).then(|| Chart::new(name, title, vec![panel]))
 }
 
 /// A part in `colour` that stands for a number of the report.
 fn mark(colour: &str, share: f64, tooltip: String) -> Part {
-    Part { class: format!("mark fill-{colour}"), share, density: 1.0, tooltip }
+    Part { class: format!("mark fill-{colour}"), share, tooltip }
 }
 
 /// A chart of shares. Each row has its name, a remark, and its share of 1.
 pub fn bar_chart(
     name: &'static str,
     title: &str,
-    rows: Vec<(String, String, f64)>,
+    rows: impl Iterator<Item = (String, String, f64)>,
 ) -> Option<Chart> {
     let row = |(name, more, share)| {
-        let parts = vec![mark("accent", share, percent(share))];
-        Row { name, value: percent(share), more, parts, is_strong: false }
+        Row::new(name, percent(share), more, vec![mark("accent", share, percent(share))])
     };
-    draw(name, title, &Vec::from_iter(rows.into_iter().map(row)))
+    draw(name, title, rows.map(row))
 }
 
 /// A part for each cause that has messages.
@@ -95,14 +100,12 @@ fn by_cause(report: &BudgetReport, counts: &[u64], most: u64) -> Vec<Part> {
 
 /// Each figure: its floor, and its excess by cause.
 pub fn figures(report: &BudgetReport) -> Option<Chart> {
-    let rows: Vec<Row> = report.figures.iter().filter_map(figure).collect();
-    let seen = |(cause, _): &(String, String)| {
-        let shares = report.figures.iter().flat_map(|figure| &figure.excess);
-        shares.filter(|share| share.value > 0.0).any(|share| share.cause == cause)
-    };
-    let key = [("floor".to_owned(), "minimum".to_owned())];
-    let key = key.into_iter().chain(cause_key(report).into_iter().filter(seen));
-    draw("figures", "Measured values and their minimums", &rows).map(|chart| chart.colours(key))
+    let excess = report.figures.iter().flat_map(|figure| &figure.excess);
+    let mut key = cause_key(report);
+    key.retain(|(cause, _)| excess.clone().any(|it| it.cause == *cause && it.value > 0.0));
+    let rows = report.figures.iter().filter_map(figure);
+    let chart = draw("figures", "Measured values and their minimums", rows)?;
+    Some(chart.colours([("floor", "minimum".to_owned())]).colours(key))
 }
 
 fn figure(figure: &Figure) -> Option<Row> {
@@ -114,8 +117,7 @@ fn figure(figure: &Figure) -> Option<Row> {
     let mut parts = Vec::new();
     if floor > 0.0 {
         let tooltip = format!("minimum: {}", number(floor, 2));
-        let share = floor / whole;
-        parts.push(Part { class: "fill-floor".to_owned(), share, density: 1.0, tooltip });
+        parts.push(Part { class: "fill-floor".to_owned(), share: floor / whole, tooltip });
     }
     parts.extend(excess().map(|share| {
         let tooltip =
@@ -123,151 +125,106 @@ fn figure(figure: &Figure) -> Option<Row> {
         mark(share.cause, share.value / whole, tooltip)
     }));
     let ratio = figure.ratio.map(|ratio| format!("{} × the minimum", number(ratio, 2)));
-    Some(Row {
-        name: figure.title.to_owned(),
-        value: format!("{}, minimum {}", number(value, 2), number(floor, 2)),
-        more: ratio.unwrap_or_default(),
-        parts,
-        is_strong: false,
-    })
+    let value = format!("{}, minimum {}", number(value, 2), number(floor, 2));
+    Some(Row::new(figure.title.to_owned(), value, ratio.unwrap_or_default(), parts))
+}
+
+/// `words`, followed by these `messages` for each put of the run, if it had any.
+fn with_per_put(words: String, messages: f64, report: &BudgetReport) -> String {
+    match report.run.puts {
+        0 => words,
+        puts => format!("{words} · {} per put", number(messages / puts as f64, 2)),
+    }
 }
 
 /// What the same puts would have cost, with the run among them, least first.
 pub fn references(report: &BudgetReport) -> Option<Chart> {
-    let run = &report.run;
-    let per_put = (run.puts > 0).then(|| run.messages as f64 / run.puts as f64);
-    let mut all = vec![("This run", run.messages as f64, per_put, None)];
-    let others = report.references.iter();
-    all.extend(others.map(|r| (r.title.as_str(), r.messages, r.per_put, r.ratio)));
+    const RUN: &str = "This run";
+    let mut all = vec![(RUN, report.run.messages as f64, None)];
+    all.extend(report.references.iter().map(|it| (it.title.as_str(), it.messages, it.ratio)));
     all.sort_by(|one, other| one.1.total_cmp(&other.1));
-    let most = all.last().map_or(1.0, |row| row.1.max(1.0));
-    let row = |(title, messages, per_put, ratio): (&str, f64, Option<f64>, Option<f64>)| {
-        let is_run = ratio.is_none() && title == "This run";
-        let per_put = per_put.map(|per_put| format!("{} per put", number(per_put, 2)));
-        let value = [Some(number(messages, 0)), per_put].into_iter().flatten();
+    let most = all.last()?.1.max(1.0);
+
+    let rows = all.into_iter().map(|(title, messages, ratio)| {
+        let value = with_per_put(number(messages, 0), messages, report);
         let ratio = ratio.map(|ratio| format!("the run sent {} × as many", number(ratio, 2)));
-        let name = capital(title);
-        let tooltip = [Some(name.clone()), Some(counted(messages as u64, "message", "messages"))];
-        let tooltip = tooltip.into_iter().chain([ratio.clone()]).flatten().collect::<Vec<_>>();
-        Row {
-            name,
-            value: value.collect::<Vec<_>>().join(" · "),
-            more: ratio.unwrap_or_default(),
-            parts: vec![mark(
-                if is_run { "accent" } else { "reference" },
-                messages / most,
-                tooltip.join("\n"),
-            )],
-            is_strong: is_run,
-        }
-    };
-    let rows: Vec<Row> = all.into_iter().map(row).collect();
-    draw("references", "What the same puts would have cost, in messages", &rows)
+        let (name, more) = (capital(title), ratio.unwrap_or_default());
+        let colour = if title == RUN { "accent" } else { "reference" };
+        let parts = vec![mark(colour, messages / most, format!("{name}\n{value}\n{more}"))];
+        Row { name, value, more, parts, is_strong: title == RUN }
+    });
+    draw("references", "What the same puts would have cost, in messages", rows)
 }
 
 /// Limits, and what the run spent.
 pub fn limits(report: &BudgetReport) -> Option<Chart> {
     let rows = report.limits.iter().map(|limit| {
         let ratio = limit.spent.unwrap_or_default() / limit.allowed;
-        let share = if limit.allowed > 0.0 { ratio } else { 1.0 };
-        let spent = limit.spent.map(|spent| limited(limit.name, spent));
-        let spent = spent.unwrap_or_else(|| "unknown".to_owned());
-        let value = format!("{spent} of {}", limited(limit.name, limit.allowed));
-        let over = if limit.exceeded { ", exceeded" } else { "" };
-        Row {
-            name: format!("{} ({})", capital(&limit_in_words(limit.name)), limit.stated_by),
-            value: format!("{value}{over}"),
-            more: String::new(),
-            parts: vec![mark(
-                if limit.exceeded { "bad" } else { "accent" },
-                share.clamp(0.0, 1.0),
-                value,
-            )],
-            is_strong: limit.exceeded,
-        }
+        let share = if limit.allowed > 0.0 { ratio.min(1.0) } else { 1.0 };
+        let spent = limit.spent.map_or("unknown".to_owned(), |spent| limited(limit.name, spent));
+        let (colour, over) = if limit.exceeded { ("bad", ", exceeded") } else { ("accent", "") };
+        let value = format!("{spent} of {}{over}", limited(limit.name, limit.allowed));
+        let name = format!("{} ({})", capital(&limit_in_words(limit.name)), limit.stated_by);
+        let parts = vec![mark(colour, share, value.clone())];
+        Row { name, value, parts, is_strong: limit.exceeded, ..Row::default() }
     });
-    draw("limits", "Limits, and what was spent", &rows.collect::<Vec<_>>())
+    draw("limits", "Limits, and what was spent", rows)
 }
 
 /// How strong a cause's colour is, by the form of its messages. An answer has the colour of what it
 /// answers, but paler.
-const DENSITIES: [(Form, f64, &str); Form::COUNT] = [
-    (Form::Own, 1.0, "dark: requests"),
-    (Form::Relay, 0.75, "lighter: relays"),
-    (Form::Ack, 0.5, "pale: acknowledgements"),
-    (Form::Reject, 0.25, "palest: rejections"),
+const TINTS: [(Form, &str, &str); Form::COUNT] = [
+    (Form::Own, "", "dark: requests"),
+    (Form::Relay, " tint-3", "lighter: relays"),
+    (Form::Ack, " tint-2", "pale: acknowledgements"),
+    (Form::Reject, " tint-1", "palest: rejections"),
 ];
 
 /// Messages by the cause that they are charged to, in parts by form.
 pub fn causes(report: &BudgetReport) -> Option<Chart> {
-    let of_cause = |cause: &str| {
-        let rows = report.table.iter().filter(|row| row.cause == cause);
-        rows.collect::<Vec<_>>()
+    let by_cause = report.observation().by_cause;
+    let most = by_cause.iter().map(|(_, messages)| *messages).fold(1.0, f64::max);
+    let part = |row: &TableRow| {
+        let messages = counted(row.count, "message", "messages");
+        let tooltip =
+            format!("{}: {}\n{messages}, {}", spaced(row.kind), row.words, bytes(row.bytes));
+        let tint = TINTS.iter().find(|(form, ..)| form.name() == row.form).map_or("", |it| it.1);
+        mark(&format!("{}{tint}", row.cause), row.count as f64 / most, tooltip)
     };
-    let sum = |cause: &str| of_cause(cause).iter().map(|row| row.count).sum::<u64>();
-    let most = report.causes.iter().map(|cause| sum(cause)).max().unwrap_or_default().max(1) as f64;
-    let seen = report.causes.iter().filter(|cause| sum(cause) > 0);
-    let rows = seen.map(|cause| {
-        let count_of_all = sum(cause);
-        let share = of_cause(cause).iter().map(|row| row.share).sum();
-        let per_put =
-            of_cause(cause).iter().filter_map(|row| row.per_put).reduce(|one, other| one + other);
-        let per_put = per_put.map(|per_put| format!("{} per put", number(per_put, 2)));
-        let size = bytes(of_cause(cause).iter().map(|row| row.bytes).sum());
-        let parts = of_cause(cause).into_iter().map(|row| {
-            let messages = counted(row.count, "message", "messages");
-            let tooltip =
-                format!("{}: {}\n{messages}, {}", spaced(row.kind), row.words, bytes(row.bytes));
-            let density = DENSITIES.iter().find(|(form, ..)| form.name() == row.form);
-            let density = density.map_or(1.0, |(_, density, _)| *density);
-            Part { density, ..mark(cause, row.count as f64 / most, tooltip) }
-        });
-        Row {
-            name: spaced(cause),
-            value: format!("{} · {}", count(count_of_all), percent(share)),
-            more: [Some(size), per_put].into_iter().flatten().collect::<Vec<_>>().join(" · "),
-            parts: parts.collect(),
-            is_strong: false,
-        }
+    let rows = by_cause.iter().filter(|(_, messages)| *messages > 0.0).map(|&(cause, messages)| {
+        let own = report.table.iter().filter(|row| row.cause == cause);
+        let share = own.clone().map(|row| row.share).sum();
+        let size = bytes(own.clone().map(|row| row.bytes).sum());
+        let value = format!("{} · {}", number(messages, 0), percent(share));
+        let more = with_per_put(size, messages, report);
+        Row::new(spaced(cause), value, more, own.map(part).collect())
     });
-    let rows: Vec<Row> = rows.collect();
-    let chart = draw("causes", "Messages by cause, with their relays and replies", &rows)?;
-    let used = |form: &Form| report.table.iter().any(|row| row.form == form.name());
-    let shades = DENSITIES.into_iter().filter(|(form, ..)| used(form));
-    Some(chart.shades(shades.map(|(_, density, words)| (density, words.to_owned()))))
+
+    let used = TINTS.iter().filter(|it| report.table.iter().any(|row| row.form == it.0.name()));
+    let key = used.map(|(_, tint, words)| (format!("accent{tint}"), (*words).to_owned()));
+    Some(draw("causes", "Messages by cause, with their relays and replies", rows)?.colours(key))
 }
 
 /// Messages by their fate.
 pub fn fates(report: &BudgetReport) -> Option<Chart> {
-    let met = || report.fates.iter().filter(|row| row.count > 0);
-    let most = met().map(|row| row.count).max()?;
-    let rows = met().map(|row| Row {
-        name: outcome(row.fate),
-        value: count(row.count),
-        more: bytes(row.bytes),
-        parts: by_cause(report, &row.by_cause, most),
-        is_strong: false,
+    let most = report.fates.iter().map(|row| row.count).max()?;
+    let rows = report.fates.iter().filter(|row| row.count > 0).map(|row| {
+        let parts = by_cause(report, &row.by_cause, most);
+        Row::new(outcome(row.fate), count(row.count), bytes(row.bytes), parts)
     });
-    draw("fates", "Message outcomes, by cause", &rows.collect::<Vec<_>>())
-        .map(|chart| chart.colours(cause_key(report)))
+    Some(draw("fates", "Message outcomes, by cause", rows)?.colours(cause_key(report)))
 }
 
 /// Messages by the phase in which they were sent.
 pub fn phases(report: &BudgetReport) -> Option<Chart> {
     let most = report.phases.iter().map(|row| row.messages).max()?;
     let rows = report.phases.iter().map(|row| {
-        let seconds = row.duration_us as f64 / 1e6;
-        let rate = row.messages as f64 / seconds;
-        let rate =
-            if seconds > 0.0 { format!("{} per second", number(rate, 1)) } else { String::new() };
-        Row {
-            name: format!("{}, {}", row.phase, time(row.duration_us as f64)),
-            value: count(row.messages),
-            more: rate,
-            parts: by_cause(report, &row.by_cause, most),
-            is_strong: false,
-        }
+        let name = format!("{}, {}", row.phase, time(row.duration_us as f64));
+        let rate = match row.duration_us {
+            0 => String::new(),
+            us => format!("{} per second", number(row.messages as f64 * 1e6 / us as f64, 1)),
+        };
+        Row::new(name, count(row.messages), rate, by_cause(report, &row.by_cause, most))
     });
-    draw("phases", "When the messages were sent, by cause", &rows.collect::<Vec<_>>())
-        .map(|chart| chart.colours(cause_key(report)))
+    Some(draw("phases", "When the messages were sent, by cause", rows)?.colours(cause_key(report)))
 }

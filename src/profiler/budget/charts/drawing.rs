@@ -2,12 +2,15 @@
 //! and beside it an area whose horizontal coordinates are percent. So the same drawing fits every
 //! width, and no text is scaled. All text goes into text nodes, never into attributes.
 
+use std::fmt::Display;
+
 use laconic_util::words::wrap;
 use svg::Node;
 use svg::node::element::{Circle, Group, Line, Path, Rectangle, SVG, Text, Title};
 
 use super::palette;
-use super::scale::{coordinate, percent};
+use super::scale::{Scale, coordinate, percent};
+use crate::markup::{Html, tag};
 
 /// A chart.
 #[derive(Clone, Debug)]
@@ -16,17 +19,9 @@ pub struct Chart {
     pub name: &'static str,
     /// The chart's title.
     pub title: String,
-    /// The legend of its colours and symbols.
-    key: Vec<KeyEntry>,
+    /// Its legend: each symbol with its class and its words.
+    key: Vec<(Symbol, String, String)>,
     panels: Vec<Panel>,
-}
-
-#[derive(Clone, Debug)]
-struct KeyEntry {
-    symbol: Symbol,
-    class: String,
-    density: f64,
-    text: String,
 }
 
 /// A symbol at a point.
@@ -44,8 +39,6 @@ pub enum Symbol {
     Diamond,
     /// A cross.
     Cross,
-    /// A bar across all rows.
-    Across,
     /// A disc.
     Disc,
 }
@@ -78,64 +71,44 @@ impl Chart {
         Chart { name, title: title.into(), key: Vec::new(), panels }
     }
 
-    /// Adds a legend of colours: class and text.
-    pub fn colours(mut self, entries: impl IntoIterator<Item = (String, String)>) -> Chart {
-        let entry = |(colour, text)| (Symbol::Square, format!("fill-{colour}"), text);
-        self = self.signs(entries.into_iter().map(entry));
-        self
+    /// Adds a legend of colours: the name of each, and its words.
+    pub fn colours(self, entries: impl IntoIterator<Item = (impl Display, String)>) -> Chart {
+        let entry = |(colour, words)| (Symbol::Square, format!("fill-{colour}"), words);
+        self.signs(entries.into_iter().map(entry))
     }
 
-    /// Adds a legend of symbols: symbol, class and text.
-    pub fn signs(mut self, entries: impl IntoIterator<Item = (Symbol, String, String)>) -> Chart {
-        let entry = |(symbol, class, text)| KeyEntry { symbol, class, density: 1.0, text };
-        self.key.extend(entries.into_iter().map(entry));
-        self
-    }
-
-    /// Adds a legend of shades, which any colour can have: density and text.
-    pub fn shades(mut self, entries: impl IntoIterator<Item = (f64, String)>) -> Chart {
-        let class = || "fill-accent".to_owned();
-        let entry =
-            |(density, text)| KeyEntry { symbol: Symbol::Square, class: class(), density, text };
-        self.key.extend(entries.into_iter().map(entry));
+    /// Adds a legend of symbols: each with its class and its words.
+    pub fn signs<S: Into<String>>(
+        mut self,
+        entries: impl IntoIterator<Item = (Symbol, S, S)>,
+    ) -> Chart {
+        for (symbol, class, words) in entries {
+            self.key.push((symbol, class.into(), words.into()));
+        }
         self
     }
 
     /// The chart for a page that has the style already. It takes the page's width.
-    pub fn html(&self) -> String {
-        let key: String = self
-            .key
-            .iter()
-            .map(|entry| {
-                let mut picture = bare(Group::new());
-                picture.append(entry.drawn(0.0, 12.0));
-                let picture = picture.set("width", 18).set("height", 14);
-                let text = svg::node::Text::new(entry.text.as_str());
-                format!("<span>{picture}{text}</span>")
-            })
-            .collect();
-        let key = if key.is_empty() { key } else { format!("<div class=\"legend\">{key}</div>") };
-        let panels: String = self
-            .panels
-            .iter()
-            .map(|panel| {
-                let height = coordinate(panel.height);
-                let room = bare(panel.room.clone()).set("height", height.as_str());
-                let room = room.set("class", "room");
-                let axis = bare(panel.axis.clone()).set("height", height.as_str());
-                let axis = axis.set("width", coordinate(panel.margin));
-                format!("<div class=\"panel\">{axis}{room}</div>")
-            })
-            .collect();
-        format!("<figure data-chart=\"{}\">{key}{panels}</figure>", self.name)
+    pub fn html(&self) -> Html {
+        let key = self.key.iter().map(|(symbol, class, words)| {
+            let picture = bare(symbol.in_key(0.0, 12.0, class)).set("width", 18).set("height", 14);
+            tag("span").with(Html::trusted(picture)).with(words)
+        });
+        let panels = self.panels.iter().map(|Panel { margin, height, axis, room }| {
+            let axis = bare(axis.clone()).set("width", coordinate(*margin));
+            let room = bare(room.clone()).set("class", "room");
+            let parts = [axis, room].map(|it| Html::trusted(it.set("height", coordinate(*height))));
+            tag("div").class("panel").with_all(parts)
+        });
+        let legend = (!self.key.is_empty()).then(|| tag("div").class("legend").with_all(key));
+        tag("figure").set("data-chart", self.name).with_all(legend).with_all(panels)
     }
 
     /// The chart as a standalone picture, with its title and its colours.
     pub fn picture(&self) -> String {
         let width = WIDTH - 2.0 * PADDING;
         let mut drawing = Group::new();
-        let title = text("0", 14.0, &self.title).set("class", "title fill-ink");
-        drawing.append(title);
+        drawing.append(text("0", 14.0, &self.title).set("class", "title fill-ink"));
         let mut y = 30.0;
         for panel in &self.panels {
             let room = (width - panel.margin - OVERHANG).max(0.0);
@@ -168,14 +141,14 @@ impl Chart {
     /// Draws the legend at the height `y`. Returns its height.
     fn draw_key(&self, drawing: &mut Group, y: f64, width: f64) -> f64 {
         let (mut x, mut line) = (0.0, 0.0);
-        for entry in &self.key {
-            let room = 22.0 + LETTER * entry.text.chars().count() as f64 + 14.0;
+        for (symbol, class, words) in &self.key {
+            let room = 22.0 + LETTER * words.chars().count() as f64 + 14.0;
             if x > 0.0 && x + room > width {
                 (x, line) = (0.0, line + 1.0);
             }
             let height = y + line * KEY_LINE;
-            drawing.append(entry.drawn(x, height + 12.0));
-            let lines = wrap(&entry.text, ((width - 22.0) / LETTER) as usize, "", "");
+            drawing.append(symbol.in_key(x, height + 12.0, class));
+            let lines = wrap(words, ((width - 22.0) / LETTER) as usize, "", "");
             for (place, words) in lines.lines().enumerate() {
                 let baseline = height + 12.0 + place as f64 * KEY_LINE;
                 let words = text(&coordinate(x + 22.0), baseline, words);
@@ -193,15 +166,6 @@ const ALONE: &str = ".background { fill: #ffffff; }
 @media (prefers-color-scheme: dark) { .background { fill: #181c22; } }
 ";
 
-impl KeyEntry {
-    fn drawn(&self, x: f64, baseline: f64) -> Group {
-        let sign = self.symbol.drawn(&self.class);
-        let place = format!("translate({} {})", coordinate(x + 8.0), coordinate(baseline - 4.0));
-        let drawn = Group::new().set("transform", place).add(sign);
-        if self.density < 1.0 { drawn.set("fill-opacity", self.density) } else { drawn }
-    }
-}
-
 impl Symbol {
     /// The symbol, drawn around the origin.
     fn drawn(self, class: &str) -> Path {
@@ -212,10 +176,15 @@ impl Symbol {
             Symbol::Triangle => "M0-6L5.5 4.5H-5.5z",
             Symbol::Diamond => "M0-6L5 0L0 6L-5 0z",
             Symbol::Cross => "M-4.5-4.5L4.5 4.5M-4.5 4.5L4.5-4.5",
-            Symbol::Across => "M0-7V7",
             Symbol::Disc => "M-5.5 0a5.5 5.5 0 1 0 11 0a5.5 5.5 0 1 0-11 0",
         };
         Path::new().set("d", path).set("class", format!("sign {class}"))
+    }
+
+    /// The symbol in a legend, before words on this `baseline`.
+    fn in_key(self, x: f64, baseline: f64, class: &str) -> Group {
+        let place = format!("translate({} {})", coordinate(x + 8.0), coordinate(baseline - 4.0));
+        Group::new().set("transform", place).add(self.drawn(class))
     }
 
     /// The symbol at the share `x` of the width.
@@ -241,29 +210,104 @@ impl Panel {
         self.room.append(node);
     }
 
+    /// Writes `words` at the left edge of the axis.
+    pub fn title(&mut self, baseline: f64, words: &str, class: &str) {
+        self.axis.append(text("0", baseline, words).set("class", class));
+    }
+
+    /// Writes `words` at the share `x` of the area.
+    pub fn write(&mut self, x: f64, baseline: f64, words: &str, class: &str) {
+        self.room.append(text(&percent(x), baseline, words).set("class", class));
+    }
+
+    /// Writes `words` behind a bar that ends at the share `x`.
+    pub fn write_behind(&mut self, x: f64, baseline: f64, words: &str, class: &str) {
+        self.room.append(text(&percent(x), baseline, words).set("dx", 6).set("class", class));
+    }
+
     /// A label of the axis for the height `y`.
     pub fn label(&mut self, y: f64, words: &str) {
         let x = coordinate(self.margin - 8.0);
         self.axis.append(text(&x, y + 4.0, words).set("class", "end fill-quiet"));
     }
 
-    /// A line across the area at the height `y`.
-    pub fn rule(&mut self, y: f64) {
-        let line = line(("0", y), ("100%", y)).set("class", "stroke-line");
-        self.room.append(line);
-    }
-
     /// Ticks below the height `y`, each at a share of the width, with words. Where there is little
     /// room, every second one is hidden.
     pub fn ticks_below(&mut self, y: f64, ticks: &[(f64, String)]) {
         for (place, (x, words)) in ticks.iter().enumerate() {
-            let x = percent(*x);
-            let tick = line((x.as_str(), y), (x.as_str(), y + 4.0)).set("class", "stroke-line");
-            self.room.append(tick);
+            self.add(segment((*x, y), (*x, y + 4.0), "stroke-line"));
             let class = if place % 2 == 1 && ticks.len() > 4 { " roomy" } else { "" };
-            let words = text(&x, y + 16.0, words);
-            self.room.append(words.set("class", format!("middle fill-quiet{class}")));
+            self.write(*x, y + 16.0, words, &format!("middle fill-quiet{class}"));
         }
+    }
+}
+
+/// A panel with a scale across and a scale upwards. Its methods take values of these scales.
+pub struct Plane {
+    /// The panel, for all other marks.
+    pub panel: Panel,
+    x: Scale,
+    y: Scale,
+    /// Where the scale upwards ends and begins, in pixels from the panel's top.
+    top: f64,
+    bottom: f64,
+}
+
+impl Plane {
+    /// A plane of this `height`, with room `above` and `below` it, in pixels.
+    pub fn new(margin: f64, [above, height, below]: [f64; 3], x: Scale, y: Scale) -> Plane {
+        let bottom = above + height;
+        Plane { panel: Panel::new(margin, bottom + below), x, y, top: above, bottom }
+    }
+
+    /// The height of `value`, in pixels from the panel's top.
+    pub fn height(&self, value: f64) -> f64 {
+        self.bottom - (self.bottom - self.top) * self.y.share(value).clamp(0.0, 1.0)
+    }
+
+    fn place(&self, (x, y): (f64, f64)) -> (f64, f64) {
+        (self.x.share(x), self.height(y))
+    }
+
+    /// Names both axes.
+    pub fn name_axes(&mut self, across: &str, upwards: &str) {
+        self.panel.title(12.0, &format!("↑ {upwards}"), "fill-quiet");
+        self.panel.write(1.0, self.bottom + 34.0, &format!("{across} →"), "end fill-quiet");
+    }
+
+    /// The ticks of the scale upwards, each with a line across.
+    pub fn ticks_left(&mut self, ticks: &[f64], label: impl Fn(f64) -> String) {
+        for tick in ticks {
+            let y = self.height(*tick);
+            self.panel.label(y, &label(*tick));
+            self.panel.add(segment((0.0, y), (1.0, y), "stroke-line"));
+        }
+    }
+
+    /// The ticks of the scale across.
+    pub fn ticks_below(&mut self, ticks: &[f64], label: impl Fn(f64) -> String) {
+        let ticks = Vec::from_iter(ticks.iter().map(|tick| (self.x.share(*tick), label(*tick))));
+        self.panel.ticks_below(self.bottom, &ticks);
+    }
+
+    /// Straight lines through `points`.
+    pub fn curve(&mut self, points: &[(f64, f64)], class: &str) {
+        for pair in points.windows(2).filter(|pair| pair[0] != pair[1]) {
+            self.panel.add(segment(self.place(pair[0]), self.place(pair[1]), class));
+        }
+    }
+
+    /// A line that keeps the height of each of `points` until the next one.
+    pub fn steps(&mut self, points: &[(f64, f64)], class: &str) {
+        for pair in points.windows(2) {
+            self.curve(&[pair[0], (pair[1].0, pair[0].1), pair[1]], class);
+        }
+    }
+
+    /// A disc with a tooltip.
+    pub fn mark(&mut self, point: (f64, f64), radius: f64, class: &str, tooltip: String) {
+        let (x, y) = self.place(point);
+        self.panel.add(disc(x, y, radius).set("class", class).add(tip(tooltip)));
     }
 }
 
@@ -287,13 +331,10 @@ pub fn bar(from: f64, to: f64, y: f64, height: f64) -> Rectangle {
         .set("height", coordinate(height.max(0.5)))
 }
 
-/// A line between points. Their first coordinates are attributes: percent, or pixels.
-pub fn line(from: (&str, f64), to: (&str, f64)) -> Line {
-    Line::new()
-        .set("x1", from.0)
-        .set("y1", coordinate(from.1))
-        .set("x2", to.0)
-        .set("y2", coordinate(to.1))
+/// A line between two points. Each is a share of the width, and pixels from the top.
+pub fn segment(from: (f64, f64), to: (f64, f64), class: &str) -> Line {
+    let begun = Line::new().set("x1", percent(from.0)).set("y1", coordinate(from.1));
+    begun.set("x2", percent(to.0)).set("y2", coordinate(to.1)).set("class", class)
 }
 
 /// A disc.

@@ -2,9 +2,10 @@
 
 use laconic_advice::{Curve, Frontier, Measure, Point};
 use laconic_util::words::{capital, percent as in_percent};
+use serde_json::Value;
 
-use super::drawing::{Chart, Panel, Symbol, bar, disc, line, text, tip};
-use super::scale::{Scale, Spacing, percent};
+use super::drawing::{Chart, Panel, Symbol, bar, disc, segment, tip};
+use super::scale::{Scale, Spacing};
 
 /// The room for the labels at the left, above and below, and the height of a plot, in pixels.
 const MARGIN: f64 = 54.0;
@@ -27,8 +28,7 @@ pub fn frontier_chart(name: &'static str, frontier: &Frontier) -> Option<Chart> 
     let upwards = scale(points.map(|(_, cost)| cost).chain(minimum), 0.08)?;
 
     let mut panel = Panel::new(MARGIN, ABOVE + HEIGHT + BELOW);
-    let axis = format!("↑ {}", frontier.cost.title());
-    panel.add_to_axis(text("0", 12.0, &axis).set("class", "fill-quiet"));
+    panel.title(12.0, &format!("↑ {}", frontier.cost.title()), "fill-quiet");
     for tick in ticks(upwards, 8) {
         panel.label(height(upwards, tick), &frontier.cost.format(tick));
     }
@@ -43,6 +43,36 @@ pub fn frontier_chart(name: &'static str, frontier: &Frontier) -> Option<Chart> 
     let against = Vec::from_iter(prices.iter().map(|price| format!("the {}", price.title())));
     let title = format!("{} against {}", capital(frontier.cost.title()), against.join(" and "));
     Some(Chart::new(name, title, vec![panel]).signs(legend(frontier)))
+}
+
+/// The chart of one `curve`, on which the `present` and the `advised` value of its setting are marked.
+pub fn curve_chart(
+    name: &'static str,
+    curve: &Curve,
+    cost: Measure,
+    [present, advised]: [Option<&Value>; 2],
+) -> Option<Chart> {
+    let point_of = |value| curve.points.iter().find(|it| it.settings.get(&curve.setting) == value);
+    let recommended = point_of(advised).filter(|_| advised != present);
+    let change = |point: &Point| format!("{} {}", curve.title, point.setting(&curve.setting));
+    let frontier = Frontier {
+        cost,
+        prices: curve.prices.clone(),
+        present: point_of(present).cloned(),
+        recommended: recommended.cloned(),
+        changes: Vec::from_iter(recommended.map(change)),
+        minimum: None,
+        curves: vec![curve.clone()],
+    };
+    frontier_chart(name, &frontier)
+}
+
+/// The settings and the figures of `point`, a line each.
+fn described(point: &Point) -> String {
+    let settings = point.settings.keys().map(|name| format!("{name} = {}", point.setting(name)));
+    let figures =
+        point.figures.iter().map(|(it, value)| format!("{}: {}", it.title(), it.cell(*value)));
+    Vec::from_iter(settings.chain(figures).chain(point.failure.clone())).join("\n")
 }
 
 fn curves_with(frontier: &Frontier, price: Measure) -> impl Iterator<Item = (usize, &Curve)> {
@@ -187,8 +217,7 @@ impl Plot<'_> {
         }
         let way = [&frontier.present, &frontier.recommended].map(|it| self.place(it.as_ref()?));
         if let [Some(from), Some(to)] = way {
-            let way = line((&percent(from.0), from.1), (&percent(to.0), to.1));
-            panel.add(way.set("class", "dashed stroke-good"));
+            panel.add(segment(from, to, "dashed stroke-good"));
         }
         let marks = [
             (&frontier.recommended, "recommended", Symbol::Disc, "good"),
@@ -197,7 +226,7 @@ impl Plot<'_> {
         for (point, name, symbol, colour) in marks {
             let Some(point) = point else { continue };
             let Some((x, y)) = self.place(point) else { continue };
-            panel.add(symbol.at(x, y, &format!("fill-{colour}")).add(self.tooltip(point)));
+            panel.add(symbol.at(x, y, &format!("fill-{colour}")).add(tip(described(point))));
             let own = curves_with(frontier, self.price).map(|(_, it)| point.setting(&it.setting));
             let words = format!("{name}: {}", String::from_iter(own));
             self.label(panel, (x, y), &words, &format!("strong fill-{colour}"));
@@ -209,14 +238,13 @@ impl Plot<'_> {
 
     fn draw_axes(&self, panel: &mut Panel) {
         let right = self.left + self.width;
-        let rule = |y| line((&percent(self.left), y), (&percent(right), y));
+        let rule = |y, class| segment((self.left, y), (right, y), class);
         panel.add(bar(self.left, right, ABOVE, HEIGHT).set("class", "faint fill-soft"));
         for tick in ticks(self.upwards, 8) {
-            panel.add(rule(height(self.upwards, tick)).set("class", "stroke-line"));
+            panel.add(rule(height(self.upwards, tick), "stroke-line"));
         }
         if let Some((minimum, _)) = self.frontier.minimum {
-            panel
-                .add(rule(height(self.upwards, minimum)).set("class", "thick dashed stroke-floor"));
+            panel.add(rule(height(self.upwards, minimum), "thick dashed stroke-floor"));
         }
 
         let tick = |price: f64| (self.x(price), self.price.format(price));
@@ -224,12 +252,10 @@ impl Plot<'_> {
             ABOVE + HEIGHT,
             &Vec::from_iter(ticks(self.across, 5).into_iter().map(tick)),
         );
-        let axis =
-            text(&percent(right), ABOVE + HEIGHT + 34.0, &format!("{} →", self.price.title()));
-        panel.add(axis.set("class", "end fill-quiet"));
+        let axis = format!("{} →", self.price.title());
+        panel.write(right, ABOVE + HEIGHT + 34.0, &axis, "end fill-quiet");
         if let [(_, only)] = Vec::from_iter(curves_with(self.frontier, self.price))[..] {
-            let heading = text(&percent(self.left), ABOVE - 8.0, &format!("By {}", only.title));
-            panel.add(heading.set("class", "strong fill-ink"));
+            panel.write(self.left, ABOVE - 8.0, &format!("By {}", only.title), "strong fill-ink");
         }
     }
 
@@ -237,23 +263,20 @@ impl Plot<'_> {
         let points =
             Vec::from_iter(curve.points.iter().filter_map(|it| Some((it, self.place(it)?))));
         for pair in points.windows(2) {
-            let [from, to] = [pair[0].1, pair[1].1].map(|(x, y)| (percent(x), y));
-            let segment = line((&from.0, from.1), (&to.0, to.1));
-            panel.add(segment.set("class", format!("thick stroke-{colour}")));
+            panel.add(segment(pair[0].1, pair[1].1, &format!("thick stroke-{colour}")));
         }
 
         for (point, (x, y)) in points {
             if let Some(spread) = point.spread.get(&self.frontier.cost) {
                 let [low, high] = [spread.p10, spread.p90].map(|cost| height(self.upwards, cost));
-                let whisker =
-                    line((&percent(x), low.min(ABOVE + HEIGHT)), (&percent(x), high.max(ABOVE)));
-                panel.add(whisker.set("class", format!("stroke-{colour}")));
+                let (low, high) = (low.min(ABOVE + HEIGHT), high.max(ABOVE));
+                panel.add(segment((x, low), (x, high), &format!("stroke-{colour}")));
             }
             if point.failure.is_some() {
-                panel.add(Symbol::Cross.at(x, y, "stroke-bad").add(self.tooltip(point)));
+                panel.add(Symbol::Cross.at(x, y, "stroke-bad").add(tip(described(point))));
             } else {
                 let mark = disc(x, y, 3.5).set("class", format!("mark fill-{colour}"));
-                panel.add(mark.add(self.tooltip(point)));
+                panel.add(mark.add(tip(described(point))));
             }
         }
     }
@@ -293,11 +316,7 @@ impl Plot<'_> {
         };
         if let Some((x, y)) = shifts.into_iter().find(is_free) {
             self.taken.push(((x, y), width));
-            panel.add(text(&percent(x), y + 4.0, words).set("class", format!("middle {class}")));
+            panel.write(x, y + 4.0, words, &format!("middle {class}"));
         }
-    }
-
-    fn tooltip(&self, point: &Point) -> svg::node::element::Title {
-        tip(super::setting::described(point))
     }
 }

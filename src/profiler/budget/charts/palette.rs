@@ -1,9 +1,12 @@
 //! Colours by name, each for a light and a dark page. The page gets them as variables that a theme
 //! switches, a standalone picture as plain rules.
 
+use std::collections::BTreeSet;
+
 use laconic_util::words::spaced;
 
 use super::super::report::BudgetReport;
+
 /// Name, light colour, dark colour.
 const PALETTE: [(&str, &str, &str); 32] = [
     ("page", "#f6f7f9", "#101317"),
@@ -50,25 +53,17 @@ pub fn has(name: &str) -> bool {
 
 /// The variables and rules of a page, whose theme may change.
 pub fn of_page() -> String {
-    let variables: String = PALETTE
-        .iter()
-        .map(|(name, light, dark)| format!("  --{name}: light-dark({light}, {dark});\n"))
-        .collect();
-    let rules: String =
-        PALETTE.iter().map(|(name, _, _)| rules(name, &format!("var(--{name})"))).collect();
-    format!(":root {{\n{variables}}}\n{rules}")
+    let variables =
+        PALETTE.map(|(name, light, dark)| format!("  --{name}: light-dark({light}, {dark});\n"));
+    let rules = PALETTE.map(|(name, ..)| rules(name, &format!("var(--{name})")));
+    format!(":root {{\n{}}}\n{}", variables.concat(), rules.concat())
 }
 
 /// The rules for the classes that `drawing` uses: light, unless the viewer prefers dark.
 pub fn of_picture(drawing: &str) -> String {
-    let used = |name: &str| {
-        ["fill", "stroke"].iter().any(|what| {
-            let class = format!("{what}-{name}");
-            let ends = |rest: &str| rest.starts_with([' ', '"']);
-            drawing.match_indices(&class).any(|(at, _)| ends(&drawing[at + class.len()..]))
-        })
-    };
-    let shown = || PALETTE.iter().filter(|(name, _, _)| used(name));
+    let words = BTreeSet::from_iter(drawing.split([' ', '"']));
+    let used = |name| ["fill", "stroke"].iter().any(|it| words.contains(&*format!("{it}-{name}")));
+    let shown = || PALETTE.iter().filter(|(name, _, _)| used(*name));
     let light: String = shown().map(|(name, light, _)| rules(name, light)).collect();
     let dark: String = shown().map(|(name, _, dark)| rules(name, dark)).collect();
     format!("{light}@media (prefers-color-scheme: dark) {{\n{dark}}}\n")
@@ -96,10 +91,10 @@ pub fn stage(name: &str) -> &'static str {
 }
 
 /// The legend of the causes that the run's messages are charged to.
-pub fn cause_key(report: &BudgetReport) -> Vec<(String, String)> {
+pub fn cause_key(report: &BudgetReport) -> Vec<(&'static str, String)> {
     let seen = |cause: &&&str| report.table.iter().any(|row| row.cause == **cause);
     let causes = report.causes.iter().filter(seen);
-    causes.map(|cause| ((*cause).to_owned(), spaced(cause))).collect()
+    causes.map(|cause| (*cause, spaced(cause))).collect()
 }
 
 #[cfg(test)]
@@ -121,7 +116,7 @@ mod tests {
             "answered",
         ];
         let mut colours = stages.map(stage);
-        assert!(colours.iter().all(|name| PALETTE.iter().any(|(known, ..)| known == name)));
+        assert!(colours.iter().all(|name| has(name)));
         assert_eq!([stage("hop 3"), stage("hop 12")], [stage("hop 1"), stage("hop 2")]);
         colours.sort_unstable();
         assert!(colours.windows(2).all(|pair| pair[0] != pair[1]), "{colours:?}");

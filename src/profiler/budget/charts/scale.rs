@@ -28,6 +28,11 @@ impl Scale {
         Scale { least, most: if most > least { most } else { least + 1.0 }, spacing }
     }
 
+    /// An even scale from 0 to `most`.
+    pub fn up_to(most: f64) -> Scale {
+        Scale::new(Spacing::Linear, 0.0, most)
+    }
+
     /// The place of `value`, from 0 to 1.
     pub fn share(&self, value: f64) -> f64 {
         let spacing = |value: f64| match self.spacing {
@@ -36,11 +41,6 @@ impl Scale {
             Spacing::Logarithm => value.max(f64::MIN_POSITIVE).ln(),
         };
         (spacing(value) - spacing(self.least)) / (spacing(self.most) - spacing(self.least))
-    }
-
-    /// The place of `value` in percent, for an attribute.
-    pub fn percent(&self, value: f64) -> String {
-        percent(self.share(value))
     }
 
     /// About `wanted` round values on the scale, in steps of 1, 2 or 5 times a power of ten.

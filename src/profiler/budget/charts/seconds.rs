@@ -5,54 +5,45 @@ use laconic_raft::Member;
 use laconic_util::words::{count, counted, moment, spaced};
 
 use super::super::report::{BudgetReport, EventRow};
-use super::drawing::{Chart, Panel, Symbol, bar, line, tip};
+use super::drawing::{Chart, Panel, Plane, Symbol, bar, segment, tip};
 use super::palette::cause_key;
-use super::scale::{Scale, Spacing};
+use super::scale::Scale;
 
 const MARGIN: f64 = 46.0;
 const COLUMNS: f64 = 200.0;
 /// Height below a panel for the labels of its axis, in pixels.
 const BELOW: f64 = 24.0;
 
+/// The symbol of each kind of event, its class, and its words in the legend.
+const SIGNS: [(&str, Symbol, &str, &str); 9] = [
+    ("leader", Symbol::Triangle, "fill-surface stroke-ink", "elected"),
+    ("stepped_down", Symbol::Diamond, "fill-surface stroke-bad", "stepped down"),
+    ("silent", Symbol::Cross, "stroke-bad no-fill", "fell silent"),
+    ("killed", Symbol::Cross, "stroke-bad no-fill", "killed"),
+    ("ended", Symbol::Cross, "stroke-ink no-fill", "exited"),
+    ("paused", Symbol::Square, "fill-resend", "paused"),
+    ("fault", Symbol::Diamond, "fill-resend", "other fault"),
+    ("began", Symbol::Diamond, "fill-accent faint", "restarted"),
+    ("partitioned", Symbol::Square, "fill-cut", "partitioned"),
+];
+
 /// The chart.
 pub fn seconds(report: &BudgetReport) -> Option<Chart> {
-    if report.seconds.is_empty() {
-        return None;
-    }
-    let end = (report.run.duration_us as f64 / 1e6).max(last_second(report));
-    let x = Scale::new(Spacing::Linear, 0.0, end);
-    let panels = vec![cluster(report, x), columns(report, x)];
-    let mut signs = vec![
-        (Symbol::Bar, "fill-accent faint", "leads"),
-        (Symbol::Triangle, "fill-surface stroke-ink", "elected"),
-    ];
-    let other = [
-        ("stepped_down", Symbol::Diamond, "fill-surface stroke-bad", "stepped down"),
-        ("silent", Symbol::Cross, "stroke-bad no-fill", "fell silent"),
-        ("killed", Symbol::Cross, "stroke-bad no-fill", "killed"),
-        ("ended", Symbol::Cross, "stroke-ink no-fill", "exited"),
-        ("paused", Symbol::Square, "fill-resend", "paused"),
-        ("fault", Symbol::Diamond, "fill-resend", "other fault"),
-        ("began", Symbol::Diamond, "fill-accent faint", "restarted"),
-        ("partitioned", Symbol::Square, "fill-cut", "partitioned"),
-    ];
-    let seen = |kind| report.events.iter().any(|event| event.kind == kind);
-    signs.extend(
-        other
-            .into_iter()
-            .filter(|(kind, ..)| seen(*kind))
-            .map(|(_, symbol, class, words)| (symbol, class, words)),
-    );
-    let signs = signs
-        .into_iter()
-        .map(|(symbol, class, words)| (symbol, class.to_owned(), words.to_owned()));
+    report.seconds.first()?;
+    let x = time_scale(report);
     let title = "Messages per second by cause, with each replica's timeline";
-    Some(Chart::new("seconds", title, panels).signs(signs).colours(cause_key(report)))
+    let chart = Chart::new("seconds", title, vec![cluster(report, x), columns(report, x)]);
+
+    let seen = SIGNS.into_iter().filter(|sign| report.events.iter().any(|it| it.kind == sign.0));
+    let signs = seen.map(|(_, symbol, class, words)| (symbol, class, words));
+    let leads = (Symbol::Bar, "fill-accent faint", "leads");
+    Some(chart.signs([leads]).signs(signs).colours(cause_key(report)))
 }
 
-/// Where the last row of messages ends, in seconds.
-pub(super) fn last_second(report: &BudgetReport) -> f64 {
-    (report.seconds.len() as u64 * report.seconds_each) as f64
+/// The seconds of the run, up to where its last row of messages ends.
+pub(super) fn time_scale(report: &BudgetReport) -> Scale {
+    let last_second = report.seconds.len() as u64 * report.seconds_each;
+    Scale::up_to(at(report.run.duration_us).max(last_second as f64))
 }
 
 /// Most columns: more cannot be told apart.
@@ -73,10 +64,9 @@ pub(super) fn at(us: u64) -> f64 {
     us as f64 / 1e6
 }
 
-/// The ticks of an axis of seconds.
-pub(super) fn ticks(x: Scale) -> Vec<(f64, String)> {
-    let label = |second: f64| (x.share(second), format!("{second} s"));
-    x.ticks(8).into_iter().map(label).collect()
+/// The label of a tick on the scale of time.
+pub(super) fn in_seconds(second: f64) -> String {
+    format!("{second} s")
 }
 
 /// The time of the first event after `from` that `is_end` accepts, or else the run's end.
@@ -124,7 +114,7 @@ fn cluster(report: &BudgetReport, x: Scale) -> Panel {
     let row = if replicas > 9 { 12.0 } else { 19.0 };
     let height = replicas as f64 * row;
     let middle = |member: u8| (f64::from(member) + 0.5) * row + 4.0;
-    let mut panel = Panel::new(MARGIN, height + 8.0 + BELOW);
+    let mut panel = Panel::new(MARGIN, height + 8.0);
     for cut in report.events.iter().filter(|event| event.kind == "partitioned") {
         let end = until(report, cut.at_us, |event| matches!(event.kind, "partitioned" | "healed"));
         let shade = bar(x.share(at(cut.at_us)), x.share(at(end)), 2.0, height + 4.0);
@@ -134,9 +124,8 @@ fn cluster(report: &BudgetReport, x: Scale) -> Panel {
         if replicas <= 9 || member % 5 == 0 {
             panel.label(middle(member), &Member(member).to_string());
         }
-        let end = x.percent(at(life_end(report, member)));
-        let y = middle(member);
-        panel.add(line(("0", y), (end.as_str(), y)).set("class", "life thick stroke-line"));
+        let (end, y) = (x.share(at(life_end(report, member))), middle(member));
+        panel.add(segment((0.0, y), (end, y), "life thick stroke-line"));
     }
     for Led { member, from, to, text } in leaderships(report) {
         let led = bar(x.share(at(from)), x.share(at(to)), middle(member) - 4.0, 8.0);
@@ -144,64 +133,43 @@ fn cluster(report: &BudgetReport, x: Scale) -> Panel {
         panel.add(led.set("class", "leadership fill-accent faint").add(tip(tooltip)));
     }
     for event in &report.events {
-        add_event(&mut panel, event, x.share(at(event.at_us)), height, middle);
+        let (x, tooltip) =
+            (x.share(at(event.at_us)), format!("{}\n{}", moment(event.at_us), event.text));
+        let sign = SIGNS.iter().find(|(kind, ..)| *kind == event.kind);
+        if let Some((member, (_, symbol, class, _))) = event.member.zip(sign) {
+            panel.add(symbol.at(x, middle(member), class).set("class", "event").add(tip(tooltip)));
+        } else {
+            let edge = segment((x, 2.0), (x, height + 6.0), "event dashed stroke-resend");
+            panel.add(edge.add(tip(tooltip)));
+        }
     }
-    panel.ticks_below(height + 8.0, &ticks(x));
     panel
-}
-
-fn add_event(panel: &mut Panel, event: &EventRow, x: f64, height: f64, y: impl Fn(u8) -> f64) {
-    let tooltip = tip(format!("{}\n{}", moment(event.at_us), event.text));
-    let Some(member) = event.member else {
-        let x = super::scale::percent(x);
-        let edge = line((x.as_str(), 2.0), (x.as_str(), height + 6.0));
-        panel.add(edge.set("class", "event dashed stroke-resend").add(tooltip));
-        return;
-    };
-    let (symbol, class) = match event.kind {
-        "leader" => (Symbol::Triangle, "fill-surface stroke-ink"),
-        "stepped_down" => (Symbol::Diamond, "fill-surface stroke-bad"),
-        "silent" | "killed" => (Symbol::Cross, "stroke-bad no-fill"),
-        "paused" => (Symbol::Square, "fill-resend"),
-        "fault" => (Symbol::Diamond, "fill-resend"),
-        "began" => (Symbol::Diamond, "fill-accent faint"),
-        _ => (Symbol::Cross, "stroke-ink no-fill"),
-    };
-    panel.add(symbol.at(x, y(member), class).set("class", "event").add(tooltip));
 }
 
 fn columns(report: &BudgetReport, x: Scale) -> Panel {
     let (all, each) = column_counts(report);
-    let sums: Vec<u64> = all.iter().map(|counts| counts.iter().sum()).collect();
-    let most = sums.iter().copied().max().unwrap_or_default().max(1);
-    let scale = Scale::new(Spacing::Linear, 0.0, most as f64 * 1.04);
-    let y = |messages: f64| 10.0 + COLUMNS * (1.0 - scale.share(messages));
-    let mut panel = Panel::new(MARGIN, COLUMNS + 10.0 + BELOW);
-    for tick in scale.ticks(4) {
-        panel.label(y(tick), &count(tick as u64));
-        panel.rule(y(tick));
-    }
+    let most = all.iter().map(|counts| counts.iter().sum()).fold(1, u64::max);
+    let y = Scale::up_to(most as f64 * 1.04);
+    let mut plane = Plane::new(MARGIN, [10.0, COLUMNS, BELOW], x, y);
+    plane.ticks_left(&y.ticks(4), |messages| count(messages as u64));
+    plane.ticks_below(&x.ticks(8), in_seconds);
+
     for (column, counts) in all.iter().enumerate() {
         let second = column as u64 * each;
         let (from, to) = (x.share(second as f64), x.share(second as f64 + 0.92 * each as f64));
         let mut below = 0;
         for (cause, messages) in report.causes.iter().zip(counts).filter(|(_, count)| **count > 0) {
-            let top = y((below + messages) as f64);
-            let part = bar(from, to, top, y(below as f64) - top);
-            panel.add(part.set("class", format!("mark fill-{cause}")));
+            let [bottom, top] = [below, below + messages].map(|sum| plane.height(sum as f64));
+            let part = bar(from, to, top, bottom - top);
+            plane.panel.add(part.set("class", format!("mark fill-{cause}")));
             below += messages;
         }
         if below > 0 {
-            panel.add(bar(from, to, 10.0, COLUMNS).set("class", "over").add(tip(tooltip(
-                &report.causes,
-                counts,
-                second,
-                each,
-            ))));
+            let tooltip = tip(tooltip(&report.causes, counts, second, each));
+            plane.panel.add(bar(from, to, 10.0, COLUMNS).set("class", "over").add(tooltip));
         }
     }
-    panel.ticks_below(10.0 + COLUMNS, &ticks(x));
-    panel
+    plane.panel
 }
 
 fn tooltip(causes: &[&str], counts: &[u64], second: u64, each: u64) -> String {

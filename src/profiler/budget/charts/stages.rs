@@ -1,11 +1,11 @@
 //! Stages of requests. Each has a row of its own, which begins where the one above ends.
 
-use laconic_util::words::{count, counted, time};
+use laconic_util::words::{counted, time};
 
 use super::super::report::BudgetReport;
-use super::drawing::{Chart, Panel, bar, text, tip};
+use super::drawing::{Chart, Panel, bar, tip};
 use super::palette;
-use super::scale::{Scale, Spacing, percent};
+use super::scale::Scale;
 
 const MARGIN: f64 = 86.0;
 const ROW: f64 = 19.0;
@@ -14,76 +14,50 @@ const BELOW: f64 = 26.0;
 /// The share of the area that bars may take. The time of the last stage is written beside its bar.
 const FULL: f64 = 0.78;
 
-struct Stage {
-    name: String,
-    lasted_us: f64,
-    tooltip: String,
-}
-
-/// A panel with the rows of `stages` below its title, if it has one.
-fn panel(title: Option<&str>, stages: &[Stage], class: &str) -> Panel {
-    let whole: f64 = stages.iter().map(|stage| stage.lasted_us).sum();
-    let above = if title.is_some() { ABOVE } else { 0.0 };
-    let bottom = above + ROW * stages.len() as f64;
+/// A panel below its `title`. Each of the `stages` has its name, its length in microseconds, and a
+/// remark for its tooltip.
+fn panel(title: &str, stages: &[(&str, f64, String)]) -> Panel {
+    let bottom = ABOVE + ROW * stages.len() as f64;
     let mut panel = Panel::new(MARGIN, bottom + BELOW);
-    if let Some(title) = title {
-        panel.add_to_axis(text("0", 14.0, title).set("class", "strong fill-ink"));
-    }
-    let scale = Scale::new(Spacing::Linear, 0.0, whole.max(1.0));
-    let ticks = scale.ticks(3).into_iter().map(|tick| (scale.share(tick) * FULL, time(tick)));
-    panel.ticks_below(bottom, &ticks.collect::<Vec<_>>());
+    panel.title(14.0, title, "strong fill-ink");
+    let scale = Scale::up_to(stages.iter().map(|stage| stage.1).sum());
+    let x = |us: f64| scale.share(us) * FULL;
+    panel.ticks_below(bottom, &Vec::from_iter(scale.ticks(3).iter().map(|it| (x(*it), time(*it)))));
+
     let mut reached = 0.0;
-    for (place, stage) in stages.iter().enumerate() {
-        let y = above + ROW * place as f64;
-        panel.label(y + ROW / 2.0, &stage.name);
-        let from = scale.share(reached) * FULL;
-        reached += stage.lasted_us;
-        let to = scale.share(reached) * FULL;
-        if stage.lasted_us > 0.0 {
-            let colour = palette::stage(&stage.name);
-            let mark = bar(from, to, y + 2.0, ROW - 4.0).add(tip(stage.tooltip.as_str()));
-            panel.add(mark.set("class", format!("{class} fill-{colour}")));
+    for (place, (name, lasted_us, remark)) in stages.iter().enumerate() {
+        let y = ABOVE + ROW * place as f64;
+        let (from, to) = (x(reached), x(reached + lasted_us));
+        reached += lasted_us;
+        panel.label(y + ROW / 2.0, name);
+        panel.write_behind(to, y + ROW / 2.0 + 4.0, &time(*lasted_us), "fill-ink");
+        if *lasted_us > 0.0 {
+            let mark = bar(from, to, y + 2.0, ROW - 4.0).add(tip(format!("{name}: {remark}")));
+            panel.add(mark.set("class", format!("mark fill-{}", palette::stage(name))));
         }
-        let words =
-            text(&percent(to.max(from + 0.002)), y + ROW / 2.0 + 4.0, &time(stage.lasted_us));
-        panel.add(words.set("dx", 5).set("class", "fill-ink"));
     }
     panel
 }
 
 /// The mean time of answered requests, for each kind.
 pub fn latency(report: &BudgetReport) -> Option<Chart> {
+    report.latency.first()?;
     let panels = report.latency.iter().map(|row| {
-        let mean = time(row.total.mean_us);
-        let requests = counted(row.count, "request", "requests");
-        let stages = row.stages.iter().map(|stage| Stage {
-            name: stage.stage.clone(),
-            lasted_us: stage.time.mean_us,
-            tooltip: format!(
-                "{}: mean {}, p99 {}",
-                stage.stage,
-                time(stage.time.mean_us),
-                time(stage.time.p99_us as f64)
-            ),
+        let stages = row.stages.iter().map(|it| {
+            (it.stage.as_str(), it.time.mean_us, format!("p99 {}", time(it.time.p99_us as f64)))
         });
-        let title = format!("{} · {requests} · mean {mean}", row.kind);
-        panel(Some(&title), &stages.collect::<Vec<_>>(), "mark")
+        let requests = counted(row.count, "request", "requests");
+        let title = format!("{} · {requests} · mean {}", row.kind, time(row.total.mean_us));
+        panel(&title, &Vec::from_iter(stages))
     });
-    let panels: Vec<Panel> = panels.collect();
-    let title = "Mean time of answered requests, stage by stage";
-    (!panels.is_empty()).then(|| Chart::new("latency", title, panels))
+    Some(Chart::new("latency", "Mean time of answered requests, stage by stage", panels.collect()))
 }
 
 /// The request at the 99th percentile.
 pub fn story(report: &BudgetReport) -> Option<Chart> {
     let story = report.story.as_ref()?;
-    let stages = story.stages.iter().filter(|(_, lasted)| *lasted != 0);
-    let stages = stages.map(|(name, lasted)| Stage {
-        name: name.clone(),
-        lasted_us: *lasted as f64,
-        tooltip: format!("{name}: {} µs", count(*lasted as u64)),
-    });
-    let title = format!("The request at the 99th percentile: {}", time(story.latency_us as f64));
-    let stages: Vec<Stage> = stages.collect();
-    Some(Chart::new("story", title, vec![panel(None, &stages, "mark")]))
+    let stages = story.stages.iter().filter(|(_, us)| *us != 0);
+    let stages = stages.map(|(name, us)| (name.as_str(), *us as f64, format!("{us} µs")));
+    let panel = panel(&time(story.latency_us as f64), &Vec::from_iter(stages));
+    Some(Chart::new("story", "The request at the 99th percentile", vec![panel]))
 }

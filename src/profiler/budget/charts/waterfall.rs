@@ -3,8 +3,7 @@
 use laconic_model::observation::Observation;
 use laconic_util::words::{number, percent as share_in_words, spaced};
 
-use super::drawing::{Chart, Panel, bar, line, text, tip};
-use super::scale::percent;
+use super::drawing::{Chart, Panel, bar, segment, text, tip};
 
 /// The width of the rows' names, and the heights of a row and of its bar, in pixels.
 const MARGIN: f64 = 196.0;
@@ -97,7 +96,8 @@ impl Waterfall {
         let mut level = start;
         for group in &self.groups {
             if let Some(heading) = &group.heading {
-                drawing.heading(heading);
+                drawing.panel.title(drawing.baseline(), heading, "strong fill-quiet");
+                drawing.y += ROW;
             }
             for step in &group.steps {
                 drawing.step(step, level);
@@ -111,7 +111,7 @@ impl Waterfall {
             drawing.minimum(label, *messages);
         }
 
-        let key = self.causes().into_iter().map(|cause| (colour(cause).to_owned(), spaced(cause)));
+        let key = self.causes().into_iter().map(|cause| (colour(cause), spaced(cause)));
         Chart::new("waterfall", &self.title, vec![drawing.panel]).colours(key)
     }
 
@@ -159,18 +159,14 @@ impl Drawing {
         self.y + 12.0
     }
 
-    fn name(&mut self, indent: &str, words: &str, class: &str) {
-        self.panel.add_to_axis(text(indent, self.baseline(), words).set("class", class));
-    }
-
-    /// Writes `words` behind a bar that ends at `messages`.
-    fn value(&mut self, messages: f64, words: &str, class: &str) {
-        let label = text(&percent(self.x(messages)), self.baseline(), words);
-        self.panel.add(label.set("dx", 6).set("class", class));
+    /// Writes the `name` of a row, and its `messages` where a bar of them ends.
+    fn name_and_count(&mut self, name: &str, messages: f64, class: &str) {
+        let count = number(messages, usize::from(messages < 100.0));
+        self.panel.title(self.baseline(), name, class);
+        self.panel.write_behind(self.x(messages), self.baseline(), &count, class);
     }
 
     fn total(&mut self, total: &Total) {
-        self.name("0", &total.name, "strong fill-ink");
         let mut from = 0.0;
         for (cause, messages) in total.by_cause.iter().filter(|(_, messages)| *messages > 0.0) {
             let tooltip = tip(format!("{}: {}", spaced(cause), number(*messages, 0)));
@@ -179,17 +175,13 @@ impl Drawing {
             from += messages;
         }
 
-        self.value(from, &number(from, if from < 100.0 { 1 } else { 0 }), "strong fill-ink");
-        self.y += ROW;
-    }
-
-    fn heading(&mut self, words: &str) {
-        self.name("0", words, "strong fill-quiet");
+        self.name_and_count(&total.name, from, "strong fill-ink");
         self.y += ROW;
     }
 
     fn step(&mut self, step: &Step, level: f64) {
-        self.name("10", &step.name, "fill-ink");
+        let baseline = self.baseline();
+        self.panel.add_to_axis(text("10", baseline, &step.name).set("class", "fill-ink"));
         let (low, high) = (level.min(level + step.change), level.max(level + step.change));
         let mark = bar(self.x(low), self.x(high), self.y, BAR);
         let class = format!("step fill-{}", colour(step.cause));
@@ -198,19 +190,15 @@ impl Drawing {
 
         let sign = if step.change < 0.0 { '−' } else { '+' };
         let share = share_in_words(step.change.abs() / self.start.max(1.0));
-        self.value(high, &format!("{sign}{share}"), "fill-ink");
-        let detail = text(&percent(DETAILS), self.baseline(), &step.detail);
-        self.panel.add(detail.set("class", "spacious fill-quiet"));
+        self.panel.write_behind(self.x(high), baseline, &format!("{sign}{share}"), "fill-ink");
+        self.panel.write(DETAILS, baseline, &step.detail, "spacious fill-quiet");
         self.y += ROW;
     }
 
     fn minimum(&mut self, label: &str, messages: f64) {
-        let x = percent(self.x(messages));
-        let rule = line((&x, -3.0), (&x, self.y + BAR));
-        self.panel.add(rule.set("class", "thick dashed stroke-floor"));
-
-        self.name("0", label, "fill-quiet");
-        self.value(messages, &number(messages, if messages < 100.0 { 1 } else { 0 }), "fill-quiet");
+        let x = self.x(messages);
+        self.panel.add(segment((x, -3.0), (x, self.y + BAR), "thick dashed stroke-floor"));
+        self.name_and_count(label, messages, "fill-quiet");
     }
 }
 
@@ -227,7 +215,7 @@ fn each_step_begins_where_the_previous_bar_has_ended() {
         minimum: Some(("minimum".into(), 100.0)),
     };
 
-    let drawn = waterfall.chart().html();
+    let drawn = waterfall.chart().html().to_string();
     for part in [r#"width="10%" x="40%""#, r#"width="30%" x="20%""#, r#"x1="5%""#, "+25 %", "−75 %"]
     {
         assert!(drawn.contains(part), "{part} in {drawn}");

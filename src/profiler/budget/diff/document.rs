@@ -57,12 +57,9 @@ impl Difference {
 
         if !self.settings.is_empty() {
             let row = |it: &ValueChange| [&[it.setting.clone()][..], &it.shown].concat();
+            let rows = self.settings.iter().map(row).collect();
             blocks.push(heading("Settings that differ"));
-            blocks.push(table(
-                &["setting", "before", "after"],
-                1,
-                self.settings.iter().map(row).collect(),
-            ));
+            blocks.push(table(&["setting", "before", "after"], 1, rows));
             blocks.extend(caveat(&self.settings).map(|words| Block::Paragraph(words.to_owned())));
         }
         for (what, rows) in self.rates.iter().filter(|(_, rows)| !rows.is_empty()) {
@@ -79,10 +76,6 @@ impl Difference {
             let shown = |side| of(side).map_or("unknown".to_owned(), |value| number(value, 2));
             BigFigure::new(title, shown(after), format!("before: {}", shown(before)))
         });
-        let waits = before.waits().into_iter().zip(after.waits());
-        let prices = waits.filter_map(|((title, old), (_, new))| {
-            Some(PriceTile::of(title, old?, Some(new?), time))
-        });
 
         let mut verdict = Vec::from_iter(conditions(&self.conditions));
         verdict.push(self.verdict.clone());
@@ -95,7 +88,7 @@ impl Difference {
             figures: figures.collect(),
             pictures: vec![self.waterfall().chart()],
             price_title: "The price, before and after".to_owned(),
-            prices: prices.collect(),
+            prices: PriceTile::of_waits(before, Some(after)).into(),
             notes,
         }
     }

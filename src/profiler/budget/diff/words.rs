@@ -1,10 +1,11 @@
 //! A difference in sentences.
 
+use laconic_advice::{Measure, Price};
 use laconic_model::observation::Observation;
 use laconic_util::words::{failed_check, limit, number, percent, spaced, time};
 
 use super::difference::{Difference, DifferenceRow, Gate, ValueChange, changed_load};
-use crate::first_screen::Tone;
+use crate::first_screen::{PriceTile, Tone};
 
 /// A sentence shows a changed list, such as a scenario's faults, only up to this length.
 const MAX_VALUE_CHARS: usize = 32;
@@ -49,10 +50,8 @@ pub(super) fn verdict(difference: &Difference) -> (String, Tone) {
         words += " The change in failover is unknown.";
     }
     let is_measured = medians.is_some() && !hides_failover && difference.conditions.is_empty();
-    (
-        words,
-        if is_measured && rise.is_some_and(|rise| rise < 0.0) { Tone::Good } else { Tone::Neutral },
-    )
+    let is_saving = is_measured && rise.is_some_and(|rise| rise < 0.0);
+    (words, if is_saving { Tone::Good } else { Tone::Neutral })
 }
 
 /// The change in words, and as a share. Totals say nothing if the loads differ, so the messages are
@@ -87,16 +86,13 @@ fn change_in_messages(before: &Observation, after: &Observation) -> (String, Opt
 
 /// The first thing that gets noticeably worse for clients.
 fn cost(before: &Observation, after: &Observation) -> Option<String> {
-    for ((name, old), (_, new)) in before.waits().into_iter().zip(after.waits()) {
-        if let Some((old, new)) = old.zip(new)
-            && Tone::of_cost(old, new) == Tone::Bad
-        {
-            return Some(format!("{name} rises from {} to {}", time(old), time(new)));
-        }
+    let mut waits = PriceTile::of_waits(before, Some(after)).into_iter();
+    if let Some(wait) = waits.find(|wait| wait.tone == Tone::Bad) {
+        return Some(format!("{} rises from {} to {}", wait.title, wait.before, wait.after?));
     }
     let (old, new) = before.answers_per_second.zip(after.answers_per_second)?;
-    let has_fallen = Tone::of_cost(new, old) == Tone::Bad;
-    has_fallen.then(|| format!("throughput falls by {}", percent(1.0 - new / old)))
+    Price::of(Measure::AnswersPerSecond, old, new)?;
+    Some(format!("throughput falls by {}", percent(1.0 - new / old)))
 }
 
 /// The details that follow the verdict.
@@ -121,7 +117,7 @@ pub(super) fn changes(difference: &Difference) -> Vec<String> {
     if let Some((old, new)) = before.answers_per_second.zip(after.answers_per_second)
         && old != new
     {
-        let [old, new] = [old, new].map(|rate| number(rate, if rate < 100.0 { 1 } else { 0 }));
+        let [old, new] = [old, new].map(|rate| Measure::AnswersPerSecond.format(rate));
         words.push(format!("The throughput goes from {old} to {new} answers a second."));
     }
     words
@@ -135,10 +131,8 @@ fn count_change(row: &DifferenceRow) -> String {
 
 /// What the clients have paid for the change: their latency, and the time without a leader.
 fn price(before: &Observation, after: &Observation) -> String {
-    let [median, p99, leaderless] = [0, 1, 2].map(|place| {
-        let shown = |side: &Observation| side.waits()[place].1.map_or("unknown".to_owned(), time);
-        format!("{} to {}", shown(before), shown(after))
-    });
+    let [median, p99, leaderless] = PriceTile::of_waits(before, Some(after))
+        .map(|wait| format!("{} to {}", wait.before, wait.after.unwrap_or_default()));
     let mut words = format!(
         "For clients, the median latency goes from {median}, its 99th percentile from {p99}, and \
          the time without a leader from {leaderless}."

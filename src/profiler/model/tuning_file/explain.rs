@@ -4,7 +4,7 @@ use serde::Serialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::keys::{BASE, BUDGET_TABLE};
+use super::{BASE, BUDGET_TABLE};
 
 /// A value of a profile, and why it is that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,26 +1,22 @@
 //! The charts of a budget: the spending beside each limit, the batch wait, and the decisions.
 
-use crate::BudgetsInForce;
-use crate::compliance::{Resource, batch_wait_us, budget_events, spending};
-use laconic_budget::drawing::{Panel, bar, text};
+use crate::compliance::{batch_wait_us, budget_events, spending};
+use laconic_budget::drawing::{Panel, bar};
 use laconic_history::budget_words::event_words;
 use laconic_history::{Evidence, Period};
+use laconic_mvcc::control::Resource;
 use laconic_raft::Micros;
 
 use crate::console::grid::Grid;
-use crate::console::plot::{Curve, MARGIN, Plot, Readout, Style};
+use crate::console::plot::{MARGIN, Plot, Readout, area, line};
 use crate::console::series::{Series, Unit};
+use crate::in_force::BudgetsInForce;
 
 /// The height of the lane of decisions, in pixels.
 const LANE_HEIGHT: f64 = 18.0;
 
-fn column(grid: Grid, place: usize) -> Period {
-    let from = grid.period().from + Micros(grid.step.0 * place as u64);
-    Period::new(from, from + grid.step)
-}
-
 fn series(grid: Grid, value: impl Fn(Period) -> Option<f64>) -> Series {
-    (0..grid.count).map(|place| value(column(grid, place))).collect()
+    (0..grid.count).map(|place| value(grid.column(place))).collect()
 }
 
 /// The chart of `resource`, if it had a limit at some time.
@@ -41,16 +37,13 @@ fn limit(
         Resource::Bytes => ("Bytes a day", ["busiest disk", "bytes allowed"], Unit::BytesPerDay),
     };
     let spent = series(grid, |period| spending(evidence, period, resource));
-    let curves = vec![
-        Curve { name: names[0], colour: "heartbeat", style: Style::Area, series: spent },
-        Curve { name: names[1], colour: "bad", style: Style::Line, series: allowed },
-    ];
+    let curves = vec![area(names[0], "heartbeat", spent), line(names[1], "bad", allowed)];
     Some(Plot { title, unit, curves })
 }
 
 fn batch_wait(evidence: &Evidence, grid: Grid) -> Plot {
     let series = series(grid, |it| Some(batch_wait_us(evidence, it) as f64).filter(|us| *us > 0.0));
-    let curve = Curve { name: "longest wait", colour: "replicate", style: Style::Area, series };
+    let curve = area("longest wait", "replicate", series);
     Plot { title: "Batch wait", unit: Unit::Micros, curves: vec![curve] }
 }
 
@@ -64,9 +57,9 @@ fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
         }
     }
     let mut panel = Panel::new(MARGIN, LANE_HEIGHT);
-    panel.add_to_axis(text("0", 13.0, "Decisions").set("class", "strong fill-ink"));
+    panel.title(13.0, "Decisions", "strong fill-ink");
     for place in (0..grid.count).filter(|place| !values[*place].is_empty()) {
-        let Period { from, until } = column(grid, place);
+        let Period { from, until } = grid.column(place);
         panel.add(bar(grid.share(from), grid.share(until), 4.0, 10.0).set("class", "fill-accent"));
     }
     (panel, Readout { name: "decision".to_owned(), values })
@@ -74,11 +67,8 @@ fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
 
 /// The panels of the cluster's budget, or none if the cluster has no budget.
 pub fn panels(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Vec<Panel> {
-    let in_force = BudgetsInForce::of(
-        evidence,
-        grid.period(),
-        evidence.authoritative_member().map(|it| &it.state),
-    );
+    let present = evidence.authoritative_member().map(|it| &it.state);
+    let in_force = BudgetsInForce::of(evidence, grid.period(), present);
     let limits = Resource::ALL.into_iter().filter_map(|it| limit(evidence, grid, it, &in_force));
     let mut plots = Vec::from_iter(limits);
     if plots.is_empty() {

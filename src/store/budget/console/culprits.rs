@@ -4,7 +4,7 @@ use laconic_history::counts::Tally;
 use laconic_history::{Evidence, Period, Slice, UsageRow};
 use laconic_util::words::percent;
 
-use crate::console::markup::{Element, progress_bar, tag};
+use crate::console::markup::{Html, progress_bar, tag};
 use crate::console::series::{Unit, slices, total};
 
 const MAX_ROWS: usize = 4;
@@ -21,7 +21,7 @@ fn shares(source: &UsageRow, sum: &Slice) -> [f64; 2] {
     [part(|tally| tally.requests).min(1.0), part(bytes).min(1.0)]
 }
 
-fn row(place: usize, source: &UsageRow, sum: &Slice) -> Element {
+fn row(place: usize, source: &UsageRow, sum: &Slice) -> Html {
     let is_its_only_key = |key: &&UsageRow| {
         let is_own = key.who == source.who && key.what.starts_with(&source.what);
         is_own && key.tally.commits > 0 && key.tally.commits >= source.tally.commits
@@ -46,7 +46,7 @@ fn row(place: usize, source: &UsageRow, sum: &Slice) -> Element {
 }
 
 /// The busiest controllers or clients in `period`; `None` if there was no request.
-pub fn culprits(evidence: &Evidence, period: Period) -> Option<Element> {
+pub fn culprits(evidence: &Evidence, period: Period) -> Option<Html> {
     let sum = Slice::sum(slices(evidence, period));
     // Saved observations count only by client.
     let sources = if sum.sources.is_empty() { &sum.clients } else { &sum.sources };

@@ -1,8 +1,6 @@
 //! The time axis that all charts share: equal columns that begin at round times.
 
-use std::time::{Duration, SystemTime};
-
-use laconic_history::Period;
+use laconic_history::{Period, time_of_day};
 use laconic_raft::Micros;
 
 /// Round lengths of time, in seconds.
@@ -33,30 +31,20 @@ fn step_for(length: Micros, most: u64) -> Micros {
     Micros::from_seconds(round.unwrap_or(needed.next_multiple_of(DAY)))
 }
 
-/// `time` as `2027-01-31T12:00:00Z`.
-fn format_timestamp(time: Micros) -> String {
-    let seconds = Duration::from_secs((time.0 / 1_000_000).min(MAX_UNIX_SECONDS));
-    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + seconds).to_string()
-}
-
 /// The time of day in UTC.
 pub fn format_time_of_day(time: Micros) -> String {
-    format_timestamp(time)[11..19].to_owned()
+    time_of_day(time)[11..19].to_owned()
 }
 
 fn date(time: Micros) -> String {
-    format_timestamp(time)[..10].to_owned()
+    time_of_day(time)[..10].to_owned()
 }
 
 /// A period with its date, in UTC.
 pub fn period_words(Period { from, until }: Period) -> String {
     let other_day = if date(from) == date(until) { String::new() } else { date(until) + " " };
-    format!(
-        "{} {} to {other_day}{} UTC",
-        date(from),
-        format_time_of_day(from),
-        format_time_of_day(until)
-    )
+    let [began, ended] = [from, until].map(format_time_of_day);
+    format!("{} {began} to {other_day}{ended} UTC", date(from))
 }
 
 impl Grid {

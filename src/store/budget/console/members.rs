@@ -4,9 +4,9 @@ use laconic_doctor::{Diagnosis, LinkRow, MemberRow, Resource};
 use laconic_history::Evidence;
 use laconic_util::words::{bytes, counted, number, percent, size, time};
 
-use crate::console::markup::{Element, tag};
+use crate::console::markup::{Html, section, tag};
 use crate::console::series::{Unit, ranks};
-use crate::console::verdict::css_class_of_severity;
+use crate::console::verdict::blame;
 
 /// A figure in the table of members, with the details for its tooltip.
 struct Chip {
@@ -26,14 +26,9 @@ fn disk_chip(row: &MemberRow) -> Chip {
         time(row.longest_sync_us as f64),
         size(row.bytes_written_per_day),
     );
-    let is_idle = row.longest_sync_us == 0;
-    Chip {
-        figure: if is_idle {
-            "idle".to_owned()
-        } else {
-            format_short_duration(row.longest_sync_us)
-        },
-        details,
+    match row.longest_sync_us {
+        0 => Chip { figure: "idle".to_owned(), details },
+        longest => Chip { figure: format_short_duration(longest), details },
     }
 }
 
@@ -86,12 +81,10 @@ struct Table<'a> {
 impl Table<'_> {
     /// The CSS class for the worst trouble that blames a resource for which `is_own` holds.
     fn blame(&self, is_own: impl Fn(&Resource) -> bool) -> Option<&'static str> {
-        let troubles = self.diagnosis.troubles.iter();
-        let blaming = troubles.filter(|trouble| trouble.resources.iter().any(&is_own));
-        blaming.map(|trouble| trouble.severity).max().map(css_class_of_severity)
+        blame(self.diagnosis, |trouble| trouble.resources.iter().any(&is_own))
     }
 
-    fn cell(key: String, chip: Chip, blame: Option<&str>) -> Element {
+    fn cell(key: String, chip: Chip, blame: Option<&str>) -> Html {
         // A sign marks the cell too, because colour alone must not carry the information.
         let (class, sign) =
             blame.map_or(("chip".to_owned(), ""), |it| (format!("chip blamed {it}"), "▲ "));
@@ -99,7 +92,7 @@ impl Table<'_> {
         tag("td").with(element.with(format!("{sign}{}", chip.figure)))
     }
 
-    fn link_cell(&self, row: &MemberRow, from: u8, to: u8) -> Element {
+    fn link_cell(&self, row: &MemberRow, from: u8, to: u8) -> Html {
         let name = self.evidence.name_of(to);
         let Some(found) = row.links.iter().find(|link| link.to == name) else { return tag("td") };
         let pair = (from.min(to), from.max(to));
@@ -107,16 +100,14 @@ impl Table<'_> {
         Table::cell(format!("link-{from}-{to}"), link(&row.name, found), blame)
     }
 
-    fn row(&self, rank: u8, row: &MemberRow) -> Element {
+    fn row(&self, rank: u8, row: &MemberRow) -> Html {
         let process = self.blame(|it| *it == Resource::Process(rank));
-        let role = match process {
-            Some(tone) => {
-                tag("span").class(format!("role blamed {tone}")).with(format!("▲ {}", row.role))
-            }
-            None => tag("span")
-                .class(if row.role == "leader" { "role leads" } else { "role" })
-                .with(row.role),
+        let (class, sign) = match process {
+            Some(tone) => (format!("role blamed {tone}"), "▲ "),
+            None if row.role == "leader" => ("role leads".to_owned(), ""),
+            None => ("role".to_owned(), ""),
         };
+        let role = tag("span").class(class).with(sign).with(row.role);
         let name = tag("th").class("text").set("scope", "row").with(&*row.name).with(role);
         let line = tag("tr").with(name);
         let period = self.diagnosis.verdict.period;
@@ -142,7 +133,7 @@ impl Table<'_> {
 }
 
 /// The table of members.
-pub fn members(evidence: &Evidence, diagnosis: &Diagnosis) -> Element {
+pub fn members(evidence: &Evidence, diagnosis: &Diagnosis) -> Html {
     let table = Table { evidence, diagnosis, ranks: ranks(evidence) };
     let links = diagnosis.member_states.iter().map(|row| format!("→ {}", row.name));
     let titles = ["disk".to_owned(), "CPU".to_owned()].into_iter().chain(links);
@@ -150,11 +141,7 @@ pub fn members(evidence: &Evidence, diagnosis: &Diagnosis) -> Element {
     let head = tag("tr").with(tag("th").class("text").with("member")).with_all(titles);
     let rows = table.ranks.iter().zip(&diagnosis.member_states);
     let rows = tag("tbody").with_all(rows.map(|(rank, row)| table.row(*rank, row)));
-    let hint = tag("span").class("quiet").with("the longest sync and round trips");
-    tag("section")
-        .class("members")
-        .with(tag("div").class("head").with(tag("h2").with("Members")).with(hint))
-        .with(
-            tag("div").class("scroll").with(tag("table").with(tag("thead").with(head)).with(rows)),
-        )
+    let table = tag("table").with(tag("thead").with(head)).with(rows);
+    let section = section("Members", "the longest sync and round trips").class("members");
+    section.with(tag("div").class("scroll").with(table))
 }

@@ -4,13 +4,12 @@
 //! - `grid` divides the shown time into columns. `series` and `heat` fill them from the members'
 //!   slices, and `timeline` draws them with the report's `plot`s.
 //! - `verdict`, `members`, `levels`, `culprits` and `budget` show the selected period. `markup`
-//!   builds their elements, and keeps every name as text.
+//!   has the elements that they share.
 //! - `view` puts these parts together, and `page` adds the style and the script.
 //! - `site` serves the page for each `query`, and `following` keeps its evidence fresh. `timers`
 //!   caches the finding that is slowest to compute. A report is the same page, for a fixed period.
 
 mod budget;
-mod changes;
 mod compliance;
 mod culprits;
 mod following;

@@ -3,11 +3,11 @@
 use crate::Report;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use laconic_budget::html;
+use laconic_budget::{fill, html};
 use laconic_history::Evidence;
 use ring::digest::{SHA256, digest};
 
-use crate::console::markup::{Element, Html, tag};
+use crate::console::markup::{Html, button, tag};
 use crate::console::view::{empty, fixed};
 
 const PAGE: &str = include_str!("assets/console.html");
@@ -27,43 +27,40 @@ const WINDOWS: [(&str, u32); 6] = [
 ];
 
 /// `mode` tells the script what the page can do: `live`, `saved` or `report`.
-fn page(mode: &str, controls: Element, views: impl IntoIterator<Item = Html>) -> String {
+fn page(mode: &str, controls: Vec<Html>, views: Html) -> String {
     let script = SCRIPTS.join("\n");
     // Only this script may run, whatever else finds its way into the page.
     let hash = BASE64_STANDARD.encode(digest(&SHA256, script.as_bytes()));
     let connect = if mode == "report" { "'none'" } else { "'self'" };
     let title = if mode == "report" { "Message budget of a served cluster" } else { "Laconic" };
-    let frame = PAGE
-        .replace("{{title}}", title)
-        .replace("{{mode}}", mode)
-        .replace("{{hash}}", &hash)
-        .replace("{{connect}}", connect)
-        .replace("{{controls}}", &Html::from(controls).to_string())
-        .replace("{{version}}", env!("CARGO_PKG_VERSION"))
-        .replace("{{style}}", &(html::style() + STYLE))
-        .replace("{{script}}", &script);
-    // The views are inserted last, because a name in them may look like a placeholder.
-    frame.replace("{{views}}", &String::from_iter(views.into_iter().map(|it| it.to_string())))
+    fill(
+        PAGE,
+        &[
+            ("title", &title),
+            ("mode", &mode),
+            ("hash", &hash),
+            ("connect", &connect),
+            ("controls", &tag("div").set("id", "controls").with_all(controls)),
+            ("version", &env!("CARGO_PKG_VERSION")),
+            ("style", &(html::style() + STYLE)),
+            ("script", &script),
+            ("views", &views),
+        ],
+    )
 }
 
 /// The page that asks its server for other periods. It has no `view` while no member answers.
 pub fn console_page(view: Option<Html>, is_live: bool) -> String {
-    let button = |label| tag("button").set("type", "button").with(label);
     let windows = WINDOWS.map(|(label, seconds)| button(label).set("data-last", seconds));
     let windows = tag("span").class("joined").set("role", "group").with_all(windows);
-    let controls = tag("div")
-        .set("id", "controls")
-        .with(windows.set("aria-label", "The time shown"))
-        .with(if is_live {
-            button("Pause").set("id", "pause")
-        } else {
-            button("All").set("id", "all")
-        });
-    page(if is_live { "live" } else { "saved" }, controls, [view.unwrap_or_else(empty)])
+    let (mode, label, id) =
+        if is_live { ("live", "Pause", "pause") } else { ("saved", "All", "all") };
+    let controls = vec![windows.set("aria-label", "The time shown"), button(label).set("id", id)];
+    page(mode, controls, view.unwrap_or_else(empty))
 }
 
 /// One file that shows each of `reports` with its evidence, and loads nothing.
 pub fn report_page<'a>(reports: impl IntoIterator<Item = (&'a Report, &'a Evidence)>) -> String {
     let views = reports.into_iter().map(|(report, evidence)| fixed(evidence, report));
-    page("report", tag("div").set("id", "controls"), views)
+    page("report", Vec::new(), views.collect())
 }

@@ -1,8 +1,6 @@
 //! Draws series over the time axis, with the report's panels and scales.
 
-use std::fmt::Write;
-
-use laconic_budget::drawing::{Panel, Symbol, text};
+use laconic_budget::drawing::{Panel, Plane, Symbol, text};
 use laconic_budget::scale::{Scale, Spacing, coordinate};
 use serde::Serialize;
 use svg::node::element::{Path, SVG};
@@ -39,19 +37,22 @@ impl Readout {
     }
 }
 
-/// How a series is drawn.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Style {
-    Area,
-    Line,
-}
-
 /// A series with its name and its colour.
 pub struct Curve {
-    pub name: &'static str,
-    pub colour: &'static str,
-    pub style: Style,
-    pub series: Series,
+    name: &'static str,
+    colour: &'static str,
+    is_area: bool,
+    series: Series,
+}
+
+/// A series that is drawn as an area.
+pub const fn area(name: &'static str, colour: &'static str, series: Series) -> Curve {
+    Curve { name, colour, is_area: true, series }
+}
+
+/// A series that is drawn as a line.
+pub const fn line(name: &'static str, colour: &'static str, series: Series) -> Curve {
+    Curve { name, colour, is_area: false, series }
 }
 
 /// Curves that share a scale.
@@ -70,20 +71,16 @@ fn canvas(columns: usize, height: f64) -> SVG {
 }
 
 /// The SVG path of a step chart of `series`. A gap in the values is a gap in the path.
-fn step_chart_path(series: &Series, y: impl Fn(f64) -> f64, style: Style) -> String {
+fn step_chart_path(series: &Series, plane: &Plane, is_area: bool) -> String {
     let mut path = String::new();
     let mut first = 0;
     for run in series.chunk_by(|one, next| one.is_some() == next.is_some()) {
         if let Some(value) = run[0] {
-            let start = if style == Style::Area { TOP_MARGIN + HEIGHT } else { y(value) };
-            // Writing to a string does not fail.
-            let _ = write!(path, "M{first} {}", coordinate(start));
-            for value in run.iter().flatten() {
-                let _ = write!(path, "V{}h1", coordinate(y(*value)));
-            }
-            if style == Style::Area {
-                let _ = write!(path, "V{start}z");
-            }
+            let y = |value: f64| coordinate(plane.height(value));
+            let steps = String::from_iter(run.iter().flatten().map(|it| format!("V{}h1", y(*it))));
+            let (start, end) =
+                if is_area { (y(0.0), format!("V{}z", y(0.0))) } else { (y(value), String::new()) };
+            path += &format!("M{first} {start}{steps}{end}");
         }
         first += run.len();
     }
@@ -96,7 +93,7 @@ impl Plot {
     fn scale(&self) -> (Scale, Vec<f64>) {
         let most = self.curves.iter().map(|curve| peak(&curve.series)).fold(1.0, f64::max);
         if self.unit != Unit::Micros {
-            let scale = Scale::new(Spacing::Linear, 0.0, most * 1.05);
+            let scale = Scale::up_to(most * 1.05);
             return (scale, scale.ticks(3));
         }
         let values = self.curves.iter().flat_map(|curve| curve.series.iter().flatten());
@@ -110,27 +107,24 @@ impl Plot {
     /// The panel, with its title and its legend at the left.
     pub fn panel(&self) -> Panel {
         let (scale, ticks) = self.scale();
-        let y = |value: f64| TOP_MARGIN + HEIGHT * (1.0 - scale.share(value).clamp(0.0, 1.0));
-        let mut panel = Panel::new(MARGIN, TOP_MARGIN + HEIGHT + 4.0);
-        panel.add_to_axis(text("0", TOP_MARGIN + 8.0, self.title).set("class", "strong fill-ink"));
-        for tick in ticks {
-            panel.label(y(tick), &self.unit.words(tick));
-            panel.rule(y(tick));
-        }
+        let mut plane = Plane::new(MARGIN, [TOP_MARGIN, HEIGHT, 4.0], Scale::up_to(1.0), scale);
+        plane.panel.title(TOP_MARGIN + 8.0, self.title, "strong fill-ink");
+        plane.ticks_left(&ticks, |tick| self.unit.words(tick));
+
         let mut canvas = canvas(self.curves[0].series.len(), TOP_MARGIN + HEIGHT);
-        for (place, Curve { name, colour, style, series }) in self.curves.iter().enumerate() {
-            let (symbol, class) = match style {
-                Style::Area => (Symbol::Square, format!("area fill-{colour}")),
-                Style::Line => (Symbol::Line, format!("curve no-fill stroke-{colour}")),
+        for (place, Curve { name, colour, is_area, series }) in self.curves.iter().enumerate() {
+            let (symbol, class) = match is_area {
+                true => (Symbol::Square, format!("area fill-{colour}")),
+                false => (Symbol::Line, format!("curve no-fill stroke-{colour}")),
             };
             let line = TOP_MARGIN + 23.0 + 14.0 * place as f64;
-            panel.add_to_axis(symbol.at(8.0 / MARGIN, line - 4.0, &class));
-            panel.add_to_axis(text("21", line, name).set("class", "fill-quiet"));
-            let path = Path::new().set("d", step_chart_path(series, y, *style));
+            plane.panel.add_to_axis(symbol.at(8.0 / MARGIN, line - 4.0, &class));
+            plane.panel.add_to_axis(text("21", line, name).set("class", "fill-quiet"));
+            let path = Path::new().set("d", step_chart_path(series, &plane, *is_area));
             canvas = canvas.add(path.set("class", class));
         }
-        panel.add(canvas);
-        panel
+        plane.panel.add(canvas);
+        plane.panel
     }
 
     pub fn readouts(&self) -> impl Iterator<Item = Readout> {
@@ -158,7 +152,7 @@ pub fn heat_map(rows: &[Row], columns: usize, most: f64) -> Panel {
     let mut paths = vec![String::new(); SHADES as usize + 1];
     for (place, row) in rows.iter().enumerate() {
         let y = ROW_HEIGHT * place as f64;
-        panel.add_to_axis(text("0", y + 12.0, &label(&row.prefix)).set("class", "fill-ink"));
+        panel.title(y + 12.0, &label(&row.prefix), "fill-ink");
         let shade_of = |rate: f64| if rate > 0.0 { shade(rate, most) } else { 0 };
         let shades = Vec::from_iter(row.rates.iter().map(|rate| rate.map(shade_of)));
         let mut first = 0;

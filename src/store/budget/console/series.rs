@@ -1,6 +1,6 @@
 //! The cluster's figures in each column of the time axis.
 
-use crate::{Coverage, min_messages};
+use crate::minimum::{Coverage, min_messages};
 use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 use laconic_util::words::{bytes, number, size, time};
@@ -118,9 +118,6 @@ pub fn peak(series: &Series) -> f64 {
 
 /// The ranks of the current members, also of those without a history.
 pub fn ranks(evidence: &Evidence) -> Vec<u8> {
-    evidence
-        .authoritative_member()
-        .into_iter()
-        .flat_map(|it| it.state.members.keys().copied())
-        .collect()
+    let members = evidence.authoritative_member().map(|it| &it.state.members);
+    members.into_iter().flat_map(|members| members.keys().copied()).collect()
 }

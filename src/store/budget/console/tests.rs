@@ -13,10 +13,7 @@ use crate::console::query::Query;
 use crate::console::series::rates;
 use crate::console::timers::TimerCheck;
 use crate::console::view::explore;
-
-fn seconds(from: u64, until: u64) -> Period {
-    Period::new(Micros::from_seconds(from), Micros::from_seconds(until))
-}
+use crate::tests::seconds;
 
 /// A slice with these requests under each prefix. The first prefix has all of them.
 fn slice(period: Period, prefixes: &[(&str, u64)]) -> Slice {
@@ -27,13 +24,8 @@ fn slice(period: Period, prefixes: &[(&str, u64)]) -> Slice {
         ..UsageRow::default()
     };
     let rows = Vec::from_iter(prefixes.iter().map(row));
-    Slice {
-        period,
-        total: rows[0].tally,
-        sources: rows.clone(),
-        prefixes: rows,
-        ..Slice::default()
-    }
+    let (total, sources) = (rows[0].tally, rows.clone());
+    Slice { period, total, sources, prefixes: rows, ..Slice::default() }
 }
 
 fn evidence(members: Vec<Vec<Slice>>) -> Evidence {

@@ -1,7 +1,7 @@
 //! The charts on the shared time axis: incidents, members, the cluster's figures and the heat map.
 
 use laconic_budget::Chart;
-use laconic_budget::drawing::{Panel, bar, text};
+use laconic_budget::drawing::{Panel, bar};
 use laconic_doctor::{Severity, Trouble};
 use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use serde::Serialize;
@@ -9,8 +9,8 @@ use serde::Serialize;
 use crate::console::compliance;
 use crate::console::grid::{Grid, format_time_of_day};
 use crate::console::heat::{MEASURES, Measure};
-use crate::console::markup::{Element, Html, muted_text, tag};
-use crate::console::plot::{self, Curve, MARGIN, Plot, Readout, SHADES, Style};
+use crate::console::markup::{Html, button, muted_text, tag};
+use crate::console::plot::{self, MARGIN, Plot, Readout, SHADES, area, line};
 use crate::console::series::{
     Unit, latencies, minimum_messages, overdue, peak, ranks, rates, total,
 };
@@ -36,8 +36,6 @@ struct Axis {
 }
 
 fn plots(evidence: &Evidence, grid: Grid) -> [Plot; 4] {
-    let area = |name, colour, series| Curve { name, colour, style: Style::Area, series };
-    let line = |name, colour, series| Curve { name, colour, style: Style::Line, series };
     let rate = |amount: fn(&Slice) -> u64| rates(evidence, grid, amount);
     let goal = evidence.authoritative_member().map(|member| member.latency_goal);
     let goal = goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
@@ -100,7 +98,7 @@ fn member_role_lanes(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout
         }
         readouts.push(Readout { name, values });
     }
-    panel.add_to_axis(text("0", 9.0, "Leader").set("class", "strong fill-ink"));
+    panel.title(9.0, "Leader", "strong fill-ink");
     panel
 }
 
@@ -111,7 +109,7 @@ fn whole_seconds(period: Period) -> (u64, u64) {
 }
 
 /// The lane of a trouble, with a button for each time, and their shades behind all charts.
-fn trouble_lane(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Element>) {
+fn trouble_lane(row: usize, trouble: &Trouble, grid: Grid) -> (Html, Vec<Html>) {
     let tone = css_class_of_severity(trouble.severity);
     let title = title(trouble);
     let mut buttons = Vec::new();
@@ -123,7 +121,7 @@ fn trouble_lane(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Elem
         let (from, to) = whole_seconds(*period);
         let [began, ended] = [period.from, period.until].map(format_time_of_day);
         let label = format!("{title}, {began} to {ended}\n{}", trouble.culprit);
-        let button = tag("button").set("type", "button").set("style", &place);
+        let button = button("").set("style", &place);
         let button = button.set("data-from", from).set("data-to", to).set("aria-label", &label);
         buttons.push(button.with_tooltip(format!("mark-{row}-{from}"), &label));
         shades.push(tag("div").class(format!("shade {tone}")).set("style", place));
@@ -132,14 +130,12 @@ fn trouble_lane(row: usize, trouble: &Trouble, grid: Grid) -> (Element, Vec<Elem
     (lane.with(tag("div").class("marks").with_all(buttons)), shades)
 }
 
-fn heat_map(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Element, Vec<Readout>) {
+fn heat_map(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Html, Vec<Readout>) {
     let rows = measure.rows(evidence, grid);
     let map = tag("div").class("heat");
     if rows.is_empty() {
-        return (
-            map.with(muted_text(format!("No prefix had {} in this time.", measure.name))),
-            vec![],
-        );
+        let words = format!("No prefix had {} in this time.", measure.name);
+        return (map.with(muted_text(words)), Vec::new());
     }
     let most = rows.iter().map(|row| peak(&row.rates)).fold(0.0, f64::max);
     let chart = Chart::new("heat", measure.name, vec![plot::heat_map(&rows, grid.count, most)]);
@@ -147,11 +143,11 @@ fn heat_map(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Element, Vec
     let least = most / 3f64.powi(SHADES as i32 - 1);
     let key = tag("div").class("key").with(measure.unit.words(least)).with_all(swatches);
     let readouts = rows.iter().map(|row| Readout::of(&row.prefix, &row.rates, measure.unit));
-    (map.with(key.with(measure.unit.words(most))).with(Html::of_chart(&chart)), readouts.collect())
+    (map.with(key.with(measure.unit.words(most))).with(chart.html()), readouts.collect())
 }
 
 /// A note on the members that have only totals and no history, as in saved observations.
-fn caveat(evidence: &Evidence) -> Option<Element> {
+fn caveat(evidence: &Evidence) -> Option<Html> {
     let without_history = evidence.members.iter().filter(|member| member.version.is_empty());
     let names = Vec::from_iter(without_history.map(|member| member.state.name())).join(", ");
     let words =
@@ -160,7 +156,7 @@ fn caveat(evidence: &Evidence) -> Option<Element> {
 }
 
 /// All charts for `window`, which has these `troubles`.
-pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> Element {
+pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> Html {
     let grid = Grid::of(window);
     let plots = plots(evidence, grid);
     let mut curves = Vec::from_iter(plots.iter().flat_map(Plot::readouts));
@@ -177,8 +173,7 @@ pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> El
         incidents.map(|(row, trouble)| trouble_lane(row, trouble, grid)).unzip();
     let (maps, heat): (Vec<_>, _) = MEASURES.iter().map(|it| heat_map(it, evidence, grid)).unzip();
     let choices = MEASURES.iter().enumerate().map(|(place, measure)| {
-        let button = tag("button").set("type", "button").set("data-measure", place);
-        button.set("data-key", format!("measure-{place}")).with(measure.name)
+        button(measure.name).set("data-measure", place).set("data-key", format!("measure-{place}"))
     });
     let choices = tag("span").class("joined").with_all(choices);
     let (from, _) = whole_seconds(grid.period());
@@ -186,9 +181,9 @@ pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> El
     tag("div")
         .with(tag("div").class("shades").with_all(shades.into_iter().flatten()))
         .with_all(incidents)
-        .with(Html::of_chart(&Chart::new("timeline", "The cluster over time", panels)))
+        .with(Chart::new("timeline", "The cluster over time", panels).html())
         .with(tag("div").class("beside").with(tag("b").with("Prefixes")).with(choices))
         .with_all(maps)
         .with_all(caveat(evidence))
-        .with(Html::of_data(&axis))
+        .with(Html::data(&axis).expect("it has no maps"))
 }

@@ -1,8 +1,10 @@
 //! Caches the finding about pinned timers from one view to the next, because computing it needs
 //! replays.
 
-use crate::{Finding, Report, Settings};
+use crate::findings::Finding;
+use crate::report::Report;
 use laconic_history::{Evidence, Period};
+use laconic_mvcc::control::Goals;
 
 /// A cached finding is used until an end of the period has moved by the period's length divided by
 /// this number.
@@ -11,7 +13,7 @@ const MAX_MOVE_DIVISOR: u64 = 10;
 /// The latest finding, and the report for which it was made.
 struct CachedFinding {
     period: Period,
-    settings: Settings,
+    goals: Goals,
     finding: Option<Finding>,
 }
 
@@ -19,8 +21,7 @@ impl CachedFinding {
     fn fits(&self, report: &Report) -> bool {
         let (old, new) = (self.period, report.diagnosis.verdict.period);
         let moved_us = old.from.0.abs_diff(new.from.0).max(old.until.0.abs_diff(new.until.0));
-        self.settings.goals == report.settings.goals
-            && moved_us <= old.length().0 / MAX_MOVE_DIVISOR
+        self.goals == report.settings.goals && moved_us <= old.length().0 / MAX_MOVE_DIVISOR
     }
 }
 
@@ -34,7 +35,7 @@ impl TimerCheck {
         self.0.take_if(|checked| !checked.fits(report));
         let checked = self.0.get_or_insert_with(|| CachedFinding {
             period: report.diagnosis.verdict.period,
-            settings: report.settings,
+            goals: report.settings.goals,
             finding: report.pinned_timers(evidence),
         });
         report.findings.splice(..0, checked.finding.clone());

@@ -1,31 +1,21 @@
 //! Puts the parts of the page together. The script replaces each part by its `data-part`.
 
 use crate::Report;
-use laconic_doctor::Diagnosis;
+use laconic_doctor::{Diagnosis, no_changes};
 use laconic_history::{Evidence, Period};
 
 use crate::console::budget::{answer, load, messages};
-use crate::console::changes::changes;
 use crate::console::culprits::culprits;
 use crate::console::levels::levels;
-use crate::console::markup::{Element, Html, tag};
+use crate::console::markup::{Html, muted_text, section, tag};
 use crate::console::members::members;
 use crate::console::timeline::timeline;
 use crate::console::timers::TimerCheck;
-use crate::console::verdict::{PeriodChoice, verdict};
+use crate::console::verdict::verdict;
 
 const REPORT_KEYBOARD_HINT: &str = "The cluster over time. The arrow keys read its values.";
 const CONSOLE_KEYBOARD_HINT: &str = "Drag to diagnose a period. Keys: ← → read the values, Shift \
                                selects, and Esc clears.";
-
-/// The purpose of a page, which decides what comes first.
-#[derive(Clone, Copy)]
-enum Layout {
-    /// The console begins with the cluster's health.
-    Console,
-    /// The report of `laconic budget` begins with the messages.
-    Report,
-}
 
 /// The content of each part.
 #[derive(Default)]
@@ -38,29 +28,35 @@ struct Parts {
     load: Html,
 }
 
+/// The figures that differ most from before.
+fn changes(diagnosis: &Diagnosis) -> Html {
+    let content = match &diagnosis.changes[..] {
+        [] => muted_text(no_changes(diagnosis)),
+        changes => tag("ul").with_all(changes.iter().map(|change| tag("li").with(&change.words))),
+    };
+    section("What changed", "means, against the time before").class("changes").with(content)
+}
+
 impl Parts {
-    fn new(evidence: &Evidence, report: &Report, choice: PeriodChoice, timeline: Html) -> Parts {
+    fn new(evidence: &Evidence, report: &Report, is_selection: bool, timeline: Html) -> Parts {
         let diagnosis = &report.diagnosis;
-        let optional = |section: Option<Element>| section.map(Html::from).unwrap_or_default();
         Parts {
-            verdict: verdict(report, choice).into(),
+            verdict: verdict(report, is_selection),
             timeline,
             side_panels: [
-                members(evidence, diagnosis).into(),
-                changes(diagnosis).into(),
-                optional(culprits(evidence, diagnosis.verdict.period)),
-                optional(levels(diagnosis)),
+                members(evidence, diagnosis),
+                changes(diagnosis),
+                culprits(evidence, diagnosis.verdict.period).unwrap_or_default(),
+                levels(diagnosis).unwrap_or_default(),
             ],
-            messages: messages(report).into(),
-            load: load(report).into(),
+            messages: messages(report),
+            load: load(report),
         }
     }
 
-    fn arrange(self, layout: Layout) -> Html {
-        let keys = match layout {
-            Layout::Console => CONSOLE_KEYBOARD_HINT,
-            Layout::Report => REPORT_KEYBOARD_HINT,
-        };
+    /// The console begins with the cluster's health, and a report with the messages.
+    fn arrange(self, is_report: bool) -> Html {
+        let keys = if is_report { REPORT_KEYBOARD_HINT } else { CONSOLE_KEYBOARD_HINT };
         let part = |name: &str, content: Html| tag("div").set("data-part", name).with(content);
         let layers = ["selection", "cursor"].map(|name| tag("div").class(name).set("hidden", ""));
         let plot = tag("div").class("plot").set("tabindex", 0).set("role", "application");
@@ -74,17 +70,15 @@ impl Parts {
         let verdict = part("verdict", self.verdict);
         let columns = tag("div").class("columns").with(charts).with(side);
         let messages = part("budget", self.messages);
-        let parts = match layout {
-            Layout::Console => [verdict, columns, messages],
-            Layout::Report => [messages, verdict, columns],
-        };
-        tag("article").class("view").with_all(parts).with(part("load", self.load)).into()
+        let parts =
+            if is_report { [messages, verdict, columns] } else { [verdict, columns, messages] };
+        tag("article").class("view").with_all(parts).with(part("load", self.load))
     }
 }
 
 /// The view of a console that has no evidence yet.
 pub fn empty() -> Html {
-    Parts::default().arrange(Layout::Console)
+    Parts::default().arrange(false)
 }
 
 /// The charts of `window`, and the report of the `selection` or else of that window.
@@ -97,18 +91,17 @@ pub fn explore(
     let mut report = Report::of_period(evidence, selection.unwrap_or(window));
     timers.complete(&mut report, evidence);
 
-    let (choice, troubles) = match selection {
-        Some(_) => (PeriodChoice::Selected, Diagnosis::troubles(evidence, window)),
-        None => (PeriodChoice::Whole, report.diagnosis.troubles.clone()),
+    let troubles = match selection {
+        Some(_) => &Diagnosis::troubles(evidence, window),
+        None => &report.diagnosis.troubles,
     };
-    let timeline = timeline(evidence, window, &troubles).into();
-    Parts::new(evidence, &report, choice, timeline).arrange(Layout::Console)
+    let timeline = timeline(evidence, window, troubles);
+    Parts::new(evidence, &report, selection.is_some(), timeline).arrange(false)
 }
 
 /// The view of a `report` that was made of `evidence`.
 pub fn fixed(evidence: &Evidence, report: &Report) -> Html {
     let Diagnosis { verdict, troubles, .. } = &report.diagnosis;
-    let timeline = timeline(evidence, verdict.period, troubles).into();
-    let rest = Parts::new(evidence, report, PeriodChoice::Whole, timeline).arrange(Layout::Report);
-    answer(report).with(rest).into()
+    let timeline = timeline(evidence, verdict.period, troubles);
+    answer(report).with(Parts::new(evidence, report, false, timeline).arrange(true))
 }

@@ -5,14 +5,15 @@ use laconic_history::counts::Observation;
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use super::choice::{Chooser, ReportBaseline};
-use super::curves::{BatchWaitPoint, FailoverPoint, failover_curve, frontier};
+use super::choice::Chooser;
+use super::curves::{BatchWaitPoint, failover_curve, frontier};
 use super::figures::Figures;
-use super::measure::{Accuracy, Calibration};
+use super::measure::Accuracy;
 use super::observed::ObservedCluster;
-use super::replayer::{Replayer, Trial};
+use super::replayer::{Idle, Replayer};
 use super::what_if::{self, Change, WhatIf};
 use crate::findings::Finding;
+use crate::report::Report;
 
 /// What the user wants to know beyond the usual.
 #[derive(Clone, Debug, Default)]
@@ -40,21 +41,12 @@ pub struct Replays {
     /// The replays with each batch wait. It is empty if there were too few writes.
     pub batch_wait_curve: Vec<BatchWaitPoint>,
     /// The idle cluster with each failover goal. It is empty if the cluster survives no failure.
-    pub failover_curve: Vec<FailoverPoint>,
+    pub failover_curve: Vec<Idle>,
     /// Both curves under the observed load. The JSON has this at the report's top level.
     #[serde(skip)]
     pub frontier: Frontier,
     /// The answer to [`ReplayOptions::changes`].
     pub what_if: Option<WhatIf>,
-}
-
-/// Why a report has no replays.
-#[derive(Clone, Debug)]
-pub enum ReplayError {
-    /// The changes do not fit the cluster.
-    BadChange(String),
-    /// The simulator cannot run the cluster.
-    Failed(String),
 }
 
 impl ReplayOptions {
@@ -75,56 +67,37 @@ impl Replays {
     /// If a change does not fit the cluster, or a replay fails.
     pub(crate) fn of(
         all: &[Observation],
-        basis: &ReportBaseline,
+        report: &Report,
         question: &ReplayOptions,
-    ) -> Result<(Replays, Vec<Finding>), ReplayError> {
-        let Some(observed) = ObservedCluster::of(all, basis.settings.latency_goal) else {
-            return Err(ReplayError::Failed("no member knows the cluster's voters".to_owned()));
-        };
-        let changed = what_if::with_changes(&observed.replay, &question.changes);
-        let changed = changed.map_err(ReplayError::BadChange)?;
+    ) -> Result<(Replays, Vec<Finding>), String> {
+        let ReplayOptions { may_relax_goals, ref changes } = *question;
+        let replayer = &Replayer::of(all, report.settings.latency_goal)?;
+        let choice = Chooser { report, replayer, may_relax_goals }.choose()?;
 
-        let replayed = observed.replay.run().map_err(ReplayError::Failed)?;
-        let (measure, accuracy) = Calibration::compare(&observed, &replayed);
-        let what_if = (!question.changes.is_empty())
-            .then(|| WhatIf::of(&changed, &question.changes, &observed, measure))
-            .transpose()
-            .map_err(ReplayError::Failed)?;
-
-        let replayer = &Replayer::new(observed.replay.clone(), replayed, measure);
-        let may_relax_goals = question.may_relax_goals;
-        let chooser = Chooser { observed: &observed, basis, may_relax_goals, replayer };
-        let choice = chooser.choose().map_err(ReplayError::Failed)?;
-
-        let of_wait = |trial: &Trial| BatchWaitPoint {
+        let batch_wait_curve = choice.waits.iter().map(|trial| BatchWaitPoint {
             batch_wait_us: trial.setup.goals.batch_wait,
             figures: replayer.figures(trial),
-        };
+        });
         let failover_curve = failover_curve(replayer, choice.advised.setup);
-        let minimum = basis.min_messages as f64 / basis.seconds;
-        let frontier = frontier(replayer, &choice, &failover_curve, minimum);
+        let minimum = report.costs.messages.minimum as f64 / report.seconds;
         let replays = Replays {
-            observed: observed.figures,
+            observed: replayer.observed.figures.clone(),
             unchanged: replayer.figures(&replayer.present),
-            accuracy,
+            accuracy: replayer.accuracy,
             advised: (!choice.findings.is_empty()).then(|| replayer.figures(&choice.advised)),
             latency_goal: choice.latency_goal,
-            batch_wait_curve: choice.waits.iter().map(|trial| of_wait(trial)).collect(),
+            batch_wait_curve: batch_wait_curve.collect(),
+            frontier: frontier(replayer, &choice, &failover_curve, minimum)?,
             failover_curve,
-            frontier: frontier.map_err(ReplayError::Failed)?,
-            what_if,
+            what_if: (!changes.is_empty()).then(|| WhatIf::of(changes, replayer)).transpose()?,
         };
         Ok((replays, choice.findings))
     }
 }
 
 /// The finding about the timers of the members in `all`. It needs only two replays.
-pub(crate) fn timers_finding(all: &[Observation], basis: &ReportBaseline) -> Option<Finding> {
-    let observed = ObservedCluster::of(all, basis.settings.latency_goal)?;
-    let replayed = observed.replay.run().ok()?;
-    let (measure, _) = Calibration::compare(&observed, &replayed);
-
-    let replayer = &Replayer::new(observed.replay.clone(), replayed, measure);
-    let chooser = Chooser { observed: &observed, basis, may_relax_goals: false, replayer };
+pub(crate) fn timers_finding(all: &[Observation], report: &Report) -> Option<Finding> {
+    let replayer = &Replayer::of(all, report.settings.latency_goal).ok()?;
+    let chooser = Chooser { report, replayer, may_relax_goals: false };
     chooser.timers(&replayer.present).ok()?.map(|(finding, _)| finding)
 }

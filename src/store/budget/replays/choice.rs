@@ -8,15 +8,14 @@ use laconic_history::counts::part;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
-use laconic_store_sim::{ReplayResult, Request};
+use laconic_store_sim::Request;
 use laconic_util::percentile::of_sorted;
 use laconic_util::words::{count, number, percent, rough};
 
 use super::figures::median_range;
-use super::observed::ObservedCluster;
 use super::replayer::{Replayer, Setup, Trial};
 use crate::findings::{Finding, MIN_SAVING_SHARE, ReplayedCosts};
-use crate::price::Settings;
+use crate::report::Report;
 
 /// The batch waits that are tried, in milliseconds.
 const BATCH_WAITS_MS: [u64; 7] = [0, 5, 10, 20, 30, 50, 100];
@@ -55,16 +54,12 @@ impl Trial {
         self.setup.goals
     }
 
-    fn rate(&self, count: fn(&ReplayResult) -> u64) -> f64 {
-        count(&self.result) as f64 / self.result.length.as_seconds()
-    }
-
     fn messages(&self) -> f64 {
-        self.rate(|it| it.messages)
+        self.figures.messages_per_second
     }
 
     fn syncs(&self) -> f64 {
-        self.rate(|it| it.syncs)
+        self.figures.syncs_per_second
     }
 
     fn latency(&self, share: f64) -> Micros {
@@ -82,38 +77,13 @@ impl Trial {
     }
 }
 
-fn format_duration(length: Micros) -> String {
+fn shown(length: Micros) -> String {
     rough(length.0 as f64)
-}
-
-/// The step from `before` to `after` in a few words.
-fn change_words(before: &Trial, after: &Trial) -> String {
-    let (old, new) = (before.goals(), after.goals());
-    if before.replay.leader != after.replay.leader {
-        format!("make {} the leader", after.replay.machines[after.replay.leader].name)
-    } else if old.batch_wait != new.batch_wait {
-        format!("--batch-wait={}ms", new.batch_wait.0 / 1_000)
-    } else {
-        let goal = format_duration(new.failover.unwrap_or_default());
-        format!("let the leader choose the timers, for a failover within {goal}")
-    }
-}
-
-/// The figures of a report that its findings refer to.
-pub struct ReportBaseline {
-    pub settings: Settings,
-    pub seconds: f64,
-    pub messages: u64,
-    pub syncs: u64,
-    pub min_messages: u64,
-    /// The share of the requests whose time has run out.
-    pub timeout_share: f64,
 }
 
 /// The policy of a served cluster: the cheapest settings that meet its goals.
 pub struct Chooser<'a> {
-    pub observed: &'a ObservedCluster,
-    pub basis: &'a ReportBaseline,
+    pub report: &'a Report,
     pub may_relax_goals: bool,
     pub replayer: &'a Replayer,
 }
@@ -133,7 +103,7 @@ impl Chooser<'_> {
         }
 
         let waits = self.batch_waits(&advised)?;
-        let mut latency_goal = self.basis.settings.latency_goal;
+        let mut latency_goal = self.report.settings.latency_goal;
         if let Some(((finding, next), goal)) = self.try_batch_wait(&advised, &waits) {
             findings.push(finding);
             (advised, latency_goal) = (next, goal);
@@ -141,9 +111,11 @@ impl Chooser<'_> {
         Ok(Choice { findings, advised, latency_goal, waits })
     }
 
-    /// The finding for the step from `before` to `after`. Its counts are for the report's period.
-    fn finding(&self, name: &'static str, words: String, before: &Trial, after: &Trial) -> Finding {
-        let both = |of: fn(&Trial) -> f64| [before, after].map(|it| of(it) * self.basis.seconds);
+    /// The step from `before` to `after`, which makes this `change`. The counts of its finding are
+    /// for the report's period.
+    fn step(&self, finding: Finding, change: String, before: &Trial, after: &Arc<Trial>) -> Step {
+        let (next, after) = (after.clone(), &**after);
+        let both = |of: fn(&Trial) -> f64| [before, after].map(|it| of(it) * self.report.seconds);
         let (messages, syncs) = (both(Trial::messages), both(Trial::syncs));
         let mean_us = |trial: &Trial| {
             let times = &trial.result.latencies;
@@ -157,23 +129,24 @@ impl Chooser<'_> {
         let saved = |[before, after]: [f64; 2], spent: u64| {
             (before - after).max(0.0) * (spent as f64 / before).min(1.0)
         };
-        Finding {
-            change: change_words(before, after),
-            saved_messages: saved(messages, self.basis.messages),
-            saved_syncs: saved(syncs, self.basis.syncs),
+        let finding = Finding {
+            change,
+            saved_messages: saved(messages, self.report.costs.messages.spent),
+            saved_syncs: saved(syncs, self.report.costs.syncs.spent),
             goals: (after.goals() != before.goals()).then_some(after.goals()),
             verified: Some(ReplayedCosts {
                 messages: messages.map(|count| count.round() as u64),
                 syncs: syncs.map(|count| count.round() as u64),
                 latency_us: [before, after].map(mean_us),
             }),
-            ..Finding::new(name, words)
-        }
+            ..finding
+        };
+        (finding, next)
     }
 
     /// The messages for elections, if they outnumber those for requests while all voters run.
     fn election_storm(&self) -> Option<u64> {
-        let totals = &self.observed.totals;
+        let totals = &self.replayer.observed.totals;
         let elections = totals.messages(&[Purpose::Election]);
         let for_requests = totals.messages(&[Purpose::Write, Purpose::Confirm]);
         (elections > for_requests.max(MIN_STORM_MESSAGES) && !totals.lacks_voter)
@@ -183,7 +156,7 @@ impl Chooser<'_> {
     /// Lets the leader choose the timers, for the operator's goal or else for the default one.
     pub fn timers(&self, present: &Arc<Trial>) -> Result<Option<Step>, String> {
         let goals = present.goals();
-        let stated = self.observed.configured_failover_goal.unwrap_or(Goals::FAILOVER);
+        let stated = self.replayer.observed.configured_failover_goal.unwrap_or(Goals::FAILOVER);
         let with_goal = |goal| self.replayer.trial(present.setup.with_failover_goal(goal));
         let saves = |from: &Arc<Trial>, to: &Arc<Trial>| {
             to.messages() < from.messages() * (1.0 - MIN_SAVING_SHARE)
@@ -198,24 +171,22 @@ impl Chooser<'_> {
         // Elections are blamed on a pinned timeout only if it is clearly too short: shorter even
         // than the advised heartbeat interval.
         let is_short = goals.failover.is_none()
-            && self.basis.settings.election_timeout < best.result.heartbeat;
+            && self.report.settings.election_timeout < best.result.heartbeat;
         let storm = self.election_storm().filter(|_| is_short);
         if best.result.failed > present.result.failed || (storm.is_none() && !saves(present, &best))
         {
             return Ok(None);
         }
 
-        let (heartbeat, interval) = (
-            format_duration(self.basis.settings.heartbeat),
-            format_duration(best.result.heartbeat),
-        );
+        let [heartbeat, interval] =
+            [self.report.settings.heartbeat, best.result.heartbeat].map(shown);
         let mut words = match storm {
             Some(messages) => format!(
                 "The cluster keeps holding elections, which took {} messages. --election-timeout \
                  pins the timeout to only {}. Remove that flag and --heartbeat-interval from all \
                  members, so that the leader chooses timers that suit these links and disks.",
                 count(messages),
-                format_duration(self.basis.settings.election_timeout),
+                shown(self.report.settings.election_timeout),
             ),
             None if is_pinned => format!(
                 "Flags pin the heartbeat interval to {heartbeat}. Without --heartbeat-interval and \
@@ -230,29 +201,29 @@ impl Chooser<'_> {
             );
         }
         if let Some(failover) = self.replayer.figures(&best).failover_us {
-            words += &format!(
-                " A silent leader would be replaced within {}.",
-                format_duration(failover)
-            );
+            words += &format!(" A silent leader would be replaced within {}.", shown(failover));
         }
 
         let name = if is_pinned { "pinned_timers" } else { "failover_goal" };
-        Ok(Some((self.finding(name, words, present, &best), best)))
+        let goal = shown(best.goals().failover.unwrap_or_default());
+        let change = format!("let the leader choose the timers, for a failover within {goal}");
+        Ok(Some(self.step(Finding::new(name, words), change, present, &best)))
     }
 
     /// Moves leadership to the member that serves the clients fastest, unless the slowest ones
     /// lose.
     fn leader(&self, present: &Arc<Trial>) -> Result<Option<Step>, String> {
         let (share, least) = MIN_LEADER_GAIN;
-        let links = present.replay.round_trips.values();
+        let observed = &self.replayer.observed;
+        let links = observed.replay.round_trips.values();
         let has_far_link = links.map(|trips| trips.median()).any(|trip| trip >= least);
-        let is_known = self.observed.has_all_links && !self.observed.totals.lacks_voter;
-        if !has_far_link || !is_known || present.replay.arrivals.len() < MIN_REQUESTS {
+        let is_known = observed.has_all_links && !observed.totals.lacks_voter;
+        if !has_far_link || !is_known || observed.replay.arrivals.len() < MIN_REQUESTS {
             return Ok(None);
         }
 
-        let old = present.replay.leader;
-        let others = (0..present.replay.machines.len()).filter(|place| *place != old);
+        let old = present.setup.leader;
+        let others = (0..observed.replay.machines.len()).filter(|place| *place != old);
         let trials =
             self.replayer.trials(others.map(|leader| Setup { leader, ..present.setup }))?;
         let median = present.latency(0.5);
@@ -270,25 +241,27 @@ impl Chooser<'_> {
             return Ok(None);
         }
 
-        let new = best.replay.leader;
-        let [from, to] = [old, new].map(|place| &present.replay.machines[place].name);
+        let new = best.setup.leader;
+        let [from, to] = [old, new].map(|place| &observed.replay.machines[place].name);
         let words = format!(
             "The leader {from} is badly placed for these clients, links and disks. With {to} as \
              the leader, the median request would be about {} faster. Send `etcdctl move-leader \
              {:x}` to {from}.",
-            format_duration(median.since(best.latency(0.5))),
-            self.observed.ids[new],
+            shown(median.since(best.latency(0.5))),
+            observed.ids[new],
         );
-        Ok(Some((self.finding("far_leader", words, present, &best), best)))
+        let change = format!("make {to} the leader");
+        Ok(Some(self.step(Finding::new("far_leader", words), change, present, &best)))
     }
 
     /// The replays with each batch wait, if the requests say enough about that.
     fn batch_waits(&self, present: &Trial) -> Result<Vec<Arc<Trial>>, String> {
         let goals = present.goals();
-        let arrivals = present.replay.arrivals.iter();
+        let arrivals = self.replayer.observed.replay.arrivals.iter();
         let writes = arrivals.filter(|it| matches!(it.request, Request::Write { .. })).count();
         // Under a budget, the leader chooses the wait itself.
-        if writes < MIN_REQUESTS || !self.observed.has_arrivals || !goals.budget.is_empty() {
+        if writes < MIN_REQUESTS || !self.replayer.observed.has_arrivals || !goals.budget.is_empty()
+        {
             return Ok(Vec::new());
         }
 
@@ -302,7 +275,7 @@ impl Chooser<'_> {
     /// The mean time of an observed write, if its clients do not wait for each other's answers. A
     /// replay sends each request at its observed time, which only such clients would do.
     fn time_of_independent_write(&self) -> Option<f64> {
-        let totals = &self.observed.totals;
+        let totals = &self.replayer.observed.totals;
         let spent = &totals.spent;
         let writes = totals.operations.values().filter(|row| row.commits > 0 && row.reads == 0);
         let busy_us: u64 = writes.map(|row| row.busy_us).sum();
@@ -327,7 +300,7 @@ impl Chooser<'_> {
     ) -> Option<&'a Arc<Trial>> {
         // The part of the observed p99 latency that the replay does not reproduce would remain with
         // any batching delay, so add it to each result.
-        let observed = self.observed.figures.p99_us.unwrap_or_default();
+        let observed = self.replayer.observed.figures.p99_us.unwrap_or_default();
         let unexplained =
             observed.since(present.latency(0.99)).max(self.replayer.calibration.request_overhead);
         // A wait must also fit into the latency goal by itself, or the server would raise the goal
@@ -345,7 +318,7 @@ impl Chooser<'_> {
 
     /// The step to another batch wait, and the latency goal that this wait meets.
     fn try_batch_wait(&self, present: &Trial, waits: &[Arc<Trial>]) -> Option<(Step, Micros)> {
-        let stated = self.basis.settings.latency_goal;
+        let stated = self.report.settings.latency_goal;
         if present.goals().batch_wait > Micros(0) {
             return self.shorter_wait(present, waits);
         }
@@ -368,27 +341,27 @@ impl Chooser<'_> {
 
         let wait = best.goals().batch_wait;
         let within = if goal == stated { "the" } else { "twice the" };
+        let change = format!("--batch-wait={}ms", wait.0 / 1_000);
         let words = format!(
-            "Few writes share a sync. With --batch-wait={}ms the members would sync {} less, \
+            "Few writes share a sync. With {change} the members would sync {} less, \
              within {within} latency goal of {}. A write would wait up to {}, unless its client is \
              alone. A client that writes one after the other beside the others would go from {} to \
              {} writes a second.",
-            wait.0 / 1_000,
             percent(saved / present.syncs()),
-            format_duration(stated),
-            format_duration(wait),
+            shown(stated),
+            shown(wait),
             number(1e6 / each_us, 0),
             number(1e6 / (each_us + wait.0 as f64), 0),
         );
-        Some(((self.finding("batching", words, present, best), best.clone()), goal))
+        Some((self.step(Finding::new("batching", words), change, present, best), goal))
     }
 
     /// Shortens the operator's own batch wait, but only if that wait hurts the clients.
     fn shorter_wait(&self, present: &Trial, waits: &[Arc<Trial>]) -> Option<(Step, Micros)> {
-        let (wait, stated) = (present.goals().batch_wait, self.basis.settings.latency_goal);
+        let (wait, stated) = (present.goals().batch_wait, self.report.settings.latency_goal);
         // The server raises its latency goal for a long batching delay, but clients keep their own
         // deadlines. So use the default goal if their requests time out.
-        let is_failing = self.basis.timeout_share >= FAILING_SHARE;
+        let is_failing = self.report.timeout_share >= FAILING_SHARE;
         let is_raised = stated == Goals::min_latency_goal(wait);
         let goal = if is_failing && is_raised { stated.min(Goals::LATENCY) } else { stated };
         if present.write_p99() <= goal {
@@ -398,13 +371,13 @@ impl Chooser<'_> {
         let best = self
             .cheapest_batch_wait(present, waits, goal)
             .filter(|it| it.goals().batch_wait < wait)?;
+        let change = format!("--batch-wait={}ms", best.goals().batch_wait.0 / 1_000);
         let words = format!(
-            "Writes wait up to {} for each other, so they miss a latency goal of {}. With \
-             --batch-wait={}ms they would meet it.",
-            format_duration(wait),
-            format_duration(goal),
-            best.goals().batch_wait.0 / 1_000,
+            "Writes wait up to {} for each other, so they miss a latency goal of {}. With {change} \
+             they would meet it.",
+            shown(wait),
+            shown(goal),
         );
-        Some(((self.finding("batching", words, present, best), best.clone()), goal))
+        Some((self.step(Finding::new("batching", words), change, present, best), goal))
     }
 }

@@ -1,13 +1,13 @@
 //! The trade-off of a served cluster, by its batch wait and by its failover goal.
 
-use laconic_advice::{Curve, Evaluator, Frontier, Measure, Point};
-use laconic_budget::{Chart, SettingChart};
+use laconic_advice::{Curve, Evaluator, Frontier, Measure};
+use laconic_budget::{Chart, curve_chart};
 use laconic_raft::Micros;
 use serde::Serialize;
 
 use super::choice::Choice;
 use super::figures::Figures;
-use super::replayer::{BATCH_WAIT, FAILOVER_GOAL, Replayer, Setup};
+use super::replayer::{BATCH_WAIT, FAILOVER_GOAL, Idle, Replayer, Setup};
 
 /// The failover goals that are tried, in milliseconds.
 const FAILOVER_GOALS_MS: [u64; 6] = [500, 1_000, 2_000, 3_000, 6_000, 10_000];
@@ -30,36 +30,15 @@ pub struct BatchWaitPoint {
     pub figures: Figures,
 }
 
-/// The idle cluster with one failover goal.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub struct FailoverPoint {
-    /// That goal.
-    pub failover_goal_us: Micros,
-    /// The heartbeat interval that the leader chooses for it.
-    pub heartbeat_us: Micros,
-    /// The heartbeats and their answers.
-    pub idle_messages_per_second: f64,
-    /// The longest time until a silent leader is replaced.
-    pub failover_us: Micros,
-}
-
 /// What each failover goal costs the cluster of `setup` while it is idle.
-pub fn failover_curve(replayer: &Replayer, setup: Setup) -> Vec<FailoverPoint> {
+pub fn failover_curve(replayer: &Replayer, setup: Setup) -> Vec<Idle> {
     let mut goals = Vec::from(FAILOVER_GOALS_MS.map(Micros::from_millis));
     goals.extend(setup.goals.failover);
     goals.sort_unstable();
     goals.dedup();
 
-    let point = |goal: Micros| {
-        let idle = replayer.idle(setup.with_failover_goal(goal))?;
-        Some(FailoverPoint {
-            failover_goal_us: goal,
-            heartbeat_us: idle.heartbeat,
-            idle_messages_per_second: idle.messages_per_second,
-            failover_us: idle.failover?,
-        })
-    };
-    goals.into_iter().filter_map(point).collect()
+    let idle = goals.into_iter().filter_map(|goal| replayer.idle(setup.with_failover_goal(goal)));
+    idle.filter(|idle| idle.failover_us.is_some()).collect()
 }
 
 /// The curves through the advised settings, which have these failover `goals`. `minimum` is in
@@ -67,19 +46,15 @@ pub fn failover_curve(replayer: &Replayer, setup: Setup) -> Vec<FailoverPoint> {
 pub fn frontier(
     replayer: &Replayer,
     choice: &Choice,
-    goals: &[FailoverPoint],
+    goals: &[Idle],
     minimum: f64,
 ) -> Result<Frontier, String> {
     let advised = choice.advised.setup;
-    let timers =
-        replayer.trials(goals.iter().map(|it| advised.with_failover_goal(it.failover_goal_us)))?;
+    let goals = goals.iter().filter_map(|idle| idle.failover_goal_us);
+    let timers = replayer.trials(goals.map(|goal| advised.with_failover_goal(goal)))?;
+    let latencies = vec![Measure::P50LatencyUs, Measure::P99LatencyUs];
     let curves = [
-        (
-            BATCH_WAIT,
-            "batch wait",
-            vec![Measure::P50LatencyUs, Measure::P99LatencyUs],
-            &choice.waits,
-        ),
+        (BATCH_WAIT, "batch wait", latencies, &choice.waits),
         (FAILOVER_GOAL, "failover goal", vec![Measure::SilentFailoverUs], &timers),
     ];
     let curves = curves.into_iter().filter(|(.., trials)| !trials.is_empty());
@@ -103,15 +78,11 @@ pub fn frontier(
 
 /// The chart `batch_wait` or `timers`, which shows one curve of `frontier`.
 pub fn setting_chart(frontier: &Frontier, name: &str) -> Option<Chart> {
-    let (name, setting, cost, title) = if name == "batch_wait" {
-        let title = "A longer batch wait saves syncs, and delays writes";
-        ("batch_wait", BATCH_WAIT, Measure::SyncsPerSecond, title)
-    } else {
-        let title = "A longer failover goal saves heartbeats, and delays a failover";
-        ("timers", FAILOVER_GOAL, Measure::IdleMessagesPerSecond, title)
+    let (name, setting, cost) = match name {
+        "batch_wait" => ("batch_wait", BATCH_WAIT, Measure::SyncsPerSecond),
+        _ => ("timers", FAILOVER_GOAL, Measure::IdleMessagesPerSecond),
     };
     let curve = frontier.curves.iter().find(|curve| curve.setting == setting)?;
-    let [present, advised] = [&frontier.present, &frontier.recommended]
-        .map(|point| point.as_ref().and_then(|it: &Point| it.settings.get(setting)));
-    SettingChart { curve, cost, present, advised: advised.or(present) }.chart(name, title)
+    let marks = [&frontier.present, &frontier.recommended];
+    curve_chart(name, curve, cost, marks.map(|point| point.as_ref()?.settings.get(setting)))
 }

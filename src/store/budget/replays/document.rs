@@ -1,9 +1,8 @@
 //! The results of the replays as sentences and tables.
 
-use laconic_raft::Micros;
+use laconic_advice::scorecard_table;
 use laconic_util::blocks::{Block, heading, table};
-use laconic_util::words::rough;
-use laconic_util::words::{number, percent, size};
+use laconic_util::words::{number, percent, rough, size};
 
 use super::answer::Replays;
 use super::choice::FAILING_SHARE;
@@ -15,30 +14,8 @@ const SECONDS_PER_DAY: f64 = 86_400.0;
 /// The smallest relative change that is reported. A smaller one is within the error of a replay.
 const MIN_NOTABLE_CHANGE: f64 = 0.1;
 
-fn or_dash(length: Option<Micros>) -> String {
-    match length {
-        None => "-".to_owned(),
-        Some(Micros(0)) => "0".to_owned(),
-        Some(length) => rough(length.0 as f64),
-    }
-}
-
 fn format_bytes_per_day(bytes_per_second: f64) -> String {
     size((bytes_per_second * SECONDS_PER_DAY) as u64)
-}
-
-impl Figures {
-    fn row(&self, name: &str) -> Vec<String> {
-        vec![
-            name.to_owned(),
-            number(self.messages_per_second, 1),
-            number(self.syncs_per_second, 1),
-            format_bytes_per_day(self.bytes_per_second),
-            or_dash(self.p50_us),
-            or_dash(self.p99_us),
-            or_dash(self.failover_us),
-        ]
-    }
 }
 
 impl Accuracy {
@@ -131,6 +108,15 @@ impl Replays {
         }
     }
 
+    /// The heading of their figures.
+    pub(crate) fn title(&self) -> String {
+        match (&self.what_if, &self.advised) {
+            (Some(what_if), _) => format!("What if {}?", what_if.changes.join(", ")),
+            (None, Some(_)) => "The price, before and after".to_owned(),
+            (None, None) => "The replay".to_owned(),
+        }
+    }
+
     /// The replay to set beside the unchanged one, with its name.
     pub(crate) fn after(&self) -> Option<(&'static str, &Figures)> {
         match &self.what_if {
@@ -142,21 +128,17 @@ impl Replays {
 
 /// The cluster as observed, as replayed, and after the what-if or else after the advice.
 pub fn price(replays: &Replays) -> Vec<Block> {
-    let title = match (&replays.what_if, &replays.advised) {
-        (Some(what_if), _) => format!("What if {}?", what_if.changes.join(", ")),
-        (None, Some(_)) => "The price, before and after".to_owned(),
-        (None, None) => "The replay".to_owned(),
-    };
-    let mut rows = vec![replays.observed.row("observed"), replays.unchanged.row("replayed")];
-    rows.extend(replays.after().map(|(name, figures)| figures.row(name)));
-    let head = ["cluster", "messages/s", "log syncs/s", "sent/day", "median", "p99", "failover"];
+    let all = [("observed", &replays.observed), ("replayed", &replays.unchanged)];
+    let all =
+        Vec::from_iter(all.into_iter().chain(replays.after()).map(|it| (it.0, it.1.scorecard())));
+    let columns = Vec::from_iter(all.iter().map(|(name, figures)| (*name, figures)));
 
     let mut words = replays.accuracy.words().unwrap_or_default();
     if let Some((_, after)) = replays.after().filter(|(_, it)| it.failed_share > 0.0) {
         words +=
             &format!(" After the change, {} of the requests fail.", percent(after.failed_share));
     }
-    let mut blocks = vec![heading(&title), table(&head, 1, rows)];
+    let mut blocks = vec![heading(&replays.title()), scorecard_table(&columns)];
     blocks.extend((!words.is_empty()).then_some(Block::Paragraph(words)));
     if let Some(what_if) = &replays.what_if {
         let spots = what_if.blind_spots.iter().map(|spot| (*spot).to_owned());

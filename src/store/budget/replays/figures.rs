@@ -2,7 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use laconic_history::counts::{Histogram, Observation, part};
+use laconic_advice::{Measure, Scorecard};
+use laconic_history::counts::part;
 use laconic_raft::Micros;
 use laconic_util::percentile::of_sorted;
 use serde::Serialize;
@@ -54,14 +55,23 @@ pub fn median_range(sorted: &[Micros]) -> Option<RangeInclusive<Micros>> {
 }
 
 impl Figures {
-    /// What the members in `all` have counted. `totals` has their sums.
-    pub(super) fn observed(all: &[Observation], totals: &Totals) -> Figures {
-        let mut latencies = Histogram::default();
-        all.iter().for_each(|one| latencies.merge(&one.latencies.clone().into()));
+    /// The figures by which settings are judged.
+    pub fn scorecard(&self) -> Scorecard {
+        let us = |time: Option<Micros>| time.map(|time| time.0 as f64);
+        Scorecard::from([
+            (Measure::MessagesPerSecond, Some(self.messages_per_second)),
+            (Measure::SyncsPerSecond, Some(self.syncs_per_second)),
+            (Measure::P50LatencyUs, us(self.p50_us)),
+            (Measure::P99LatencyUs, us(self.p99_us)),
+            (Measure::SilentFailoverUs, us(self.failover_us)),
+        ])
+    }
 
+    /// What the members have counted.
+    pub(super) fn observed(totals: &Totals) -> Figures {
         // Only writes and linearizable reads are replayed. The other requests need no other member,
         // so assume that they are the fastest ones, and leave them out of the quantiles.
-        let tally = &totals.tally;
+        let Totals { tally, latencies, .. } = totals;
         let replayed = part(tally.commits.saturating_add(tally.reads), latencies.count()).min(1.0);
         let quantile = |share: f64| {
             latencies.quantile(1.0 - replayed * (1.0 - share)).filter(|_| replayed > 0.0)

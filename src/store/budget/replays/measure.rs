@@ -104,7 +104,7 @@ impl Calibration {
     }
 
     /// The time that `share` of the requests with these `sorted` times take, if it is promised.
-    pub fn latency(self, sorted: &[Micros], share: f64) -> Option<Micros> {
+    fn latency(self, sorted: &[Micros], share: f64) -> Option<Micros> {
         of_sorted(sorted, share)
             .filter(|_| self.predicts_latency)
             .map(|time| time + self.request_overhead)
@@ -128,10 +128,5 @@ impl Calibration {
             failed_share: part(replayed.failed, replayed.latencies.len() as u64),
             failover_us: None,
         }
-    }
-
-    /// The same with the failover, which needs replays of its own.
-    pub fn with_failover(self, replay: &Replay, replayed: &ReplayResult) -> Figures {
-        Figures { failover_us: replay.failover(), ..self.figures(replay, replayed) }
     }
 }

@@ -17,10 +17,6 @@ mod tests;
 mod what_if;
 
 pub(crate) use answer::timers_finding;
-pub use answer::{ReplayError, ReplayOptions, Replays};
-pub use choice::ReportBaseline;
-pub use curves::{BatchWaitPoint, FailoverPoint, setting_chart};
+pub use answer::{ReplayOptions, Replays};
+pub use curves::setting_chart;
 pub use document::{links, price};
-pub use figures::{Figures, LinkBytes};
-pub use measure::Accuracy;
-pub use what_if::{Change, WhatIf};

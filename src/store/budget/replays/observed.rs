@@ -1,8 +1,6 @@
 //! Turns the members' observations into a replay. If a member has not measured a detail, as in
 //! version 0.5.0 or in a history, its totals are used instead.
 
-use std::collections::BTreeMap;
-
 use laconic_campaign::random_stream::RandomStream;
 use laconic_history::Operation;
 use laconic_history::counts::{Histogram, Observation, Tally, mean_sync, part, table};
@@ -261,7 +259,7 @@ impl ObservedCluster {
         };
         let replay = Replay {
             machines: ranks.iter().map(machine).collect(),
-            round_trips: voters.pairs().map(link).collect::<BTreeMap<_, _>>(),
+            round_trips: voters.pairs().map(link).collect(),
             leader: voters.machine_index(leader.rank),
             settings,
             arrivals: voters.requests(&seen, &totals),
@@ -273,7 +271,7 @@ impl ObservedCluster {
         };
         Some(ObservedCluster {
             replay,
-            figures: Figures::observed(&all, &totals),
+            figures: Figures::observed(&totals),
             ids: peers.iter().map(|(_, peer)| peer.id).collect(),
             configured_failover_goal: leader.goals.failover.or(leader.profile_failover),
             request_overhead: time_outside_node(&totals),

@@ -3,16 +3,18 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use laconic_advice::{Evaluator, Measure};
+use laconic_history::counts::Observation;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
 use laconic_store_sim::{Replay, ReplayResult};
 use laconic_util::words::percent;
+use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::choice::FAILING_SHARE;
 use super::figures::Figures;
-use super::measure::Calibration;
-use super::observed::with_goals;
+use super::measure::{Accuracy, Calibration};
+use super::observed::{ObservedCluster, with_goals};
 
 /// The names of the settings that have a curve.
 pub const BATCH_WAIT: &str = "batch_wait_us";
@@ -41,23 +43,29 @@ impl Setup {
 /// A replay that has been run.
 pub struct Trial {
     pub setup: Setup,
-    pub replay: Replay,
     pub result: ReplayResult,
+    /// Its figures, without the failover.
+    pub figures: Figures,
 }
 
 /// What the cluster does without requests.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub struct Idle {
-    pub heartbeat: Micros,
-    pub messages_per_second: f64,
+    pub failover_goal_us: Option<Micros>,
+    /// The heartbeat interval that the leader chooses.
+    pub heartbeat_us: Micros,
+    /// The heartbeats and their answers.
+    pub idle_messages_per_second: f64,
     /// The longest time until a silent leader is replaced, if another one is elected.
-    pub failover: Option<Micros>,
+    pub failover_us: Option<Micros>,
 }
 
 /// Runs each replay only once.
 pub struct Replayer {
-    /// The replay of the unchanged cluster.
+    pub observed: ObservedCluster,
+    /// The replay of the unchanged cluster, and how far that is from the observation.
     pub present: Arc<Trial>,
+    pub accuracy: Accuracy,
     pub calibration: Calibration,
     trials: Mutex<Vec<Arc<Trial>>>,
     idle: Mutex<Vec<(Setup, Option<Idle>)>>,
@@ -68,16 +76,22 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Replayer {
-    /// `result` is that of the observed cluster's `replay`.
-    pub fn new(replay: Replay, result: ReplayResult, calibration: Calibration) -> Replayer {
-        let setup = Setup { goals: replay.settings.goals, leader: replay.leader };
-        let present = Arc::new(Trial { setup, replay, result });
+    /// Replays the unchanged cluster of the members in `all`.
+    pub fn of(all: &[Observation], latency_goal: Micros) -> Result<Replayer, String> {
+        let observed = ObservedCluster::of(all, latency_goal);
+        let observed = observed.ok_or("no member knows the cluster's voters")?;
+        let result = observed.replay.run()?;
+        let (calibration, accuracy) = Calibration::compare(&observed, &result);
+
+        let setup = Setup { goals: observed.replay.settings.goals, leader: observed.replay.leader };
+        let figures = calibration.figures(&observed.replay, &result);
+        let present = Arc::new(Trial { setup, result, figures });
         let trials = Mutex::new(vec![present.clone()]);
-        Replayer { present, calibration, trials, idle: Mutex::default() }
+        Ok(Replayer { observed, present, accuracy, calibration, trials, idle: Mutex::default() })
     }
 
     fn replay(&self, Setup { goals, leader }: Setup) -> Replay {
-        let observed = &self.present.replay;
+        let observed = &self.observed.replay;
         let timeout = observed.settings.tuning.election_timeout_min();
         Replay { leader, ..with_goals(observed, goals, timeout) }
     }
@@ -87,7 +101,9 @@ impl Replayer {
             return Ok(known.clone());
         }
         let replay = self.replay(setup);
-        let trial = Arc::new(Trial { setup, result: replay.run()?, replay });
+        let result = replay.run()?;
+        let figures = self.calibration.figures(&replay, &result);
+        let trial = Arc::new(Trial { setup, result, figures });
         locked(&self.trials).push(trial.clone());
         Ok(trial)
     }
@@ -110,9 +126,10 @@ impl Replayer {
         let span = setup.goals.failover.unwrap_or(Goals::FAILOVER);
         let replay = Replay { arrivals: Vec::new(), span, ..self.replay(setup) };
         let idle = replay.run().ok().map(|result| Idle {
-            heartbeat: result.heartbeat,
-            messages_per_second: result.messages as f64 / result.length.as_seconds(),
-            failover: replay.failover(),
+            failover_goal_us: setup.goals.failover,
+            heartbeat_us: result.heartbeat,
+            idle_messages_per_second: result.messages as f64 / result.length.as_seconds(),
+            failover_us: replay.failover(),
         });
         locked(&self.idle).push((setup, idle));
         idle
@@ -120,8 +137,8 @@ impl Replayer {
 
     /// The figures of `trial`, with its failover.
     pub fn figures(&self, trial: &Trial) -> Figures {
-        let failover_us = self.idle(trial.setup).and_then(|idle| idle.failover);
-        Figures { failover_us, ..self.calibration.figures(&trial.replay, &trial.result) }
+        let failover_us = self.idle(trial.setup).and_then(|idle| idle.failover_us);
+        Figures { failover_us, ..trial.figures.clone() }
     }
 }
 
@@ -132,28 +149,21 @@ impl Evaluator for Replayer {
         let named = [
             (BATCH_WAIT, Some(setup.goals.batch_wait)),
             (FAILOVER_GOAL, setup.goals.failover),
-            (HEARTBEAT, self.idle(*setup).map(|idle| idle.heartbeat)),
+            (HEARTBEAT, self.idle(*setup).map(|idle| idle.heartbeat_us)),
         ];
         let known = |(name, time): (&str, Option<Micros>)| Some((name.into(), time?.0.into()));
         named.into_iter().filter_map(known).collect()
     }
 
     fn value(&self, setup: &Setup, figure: Measure) -> Option<f64> {
-        let figures = self.figures(&*self.trial(*setup).ok()?);
-        let time = match figure {
-            Measure::MessagesPerSecond => return Some(figures.messages_per_second),
-            Measure::SyncsPerSecond => return Some(figures.syncs_per_second),
-            Measure::IdleMessagesPerSecond => return Some(self.idle(*setup)?.messages_per_second),
-            Measure::P50LatencyUs => figures.p50_us,
-            Measure::P99LatencyUs => figures.p99_us,
-            Measure::SilentFailoverUs => figures.failover_us,
-            _ => None,
-        };
-        Some(time?.0 as f64)
+        if figure == Measure::IdleMessagesPerSecond {
+            return Some(self.idle(*setup)?.idle_messages_per_second);
+        }
+        *self.figures(&*self.trial(*setup).ok()?).scorecard().get(&figure)?
     }
 
     fn failure(&self, setup: &Setup) -> Option<String> {
-        let share = self.figures(&*self.trial(*setup).ok()?).failed_share;
+        let share = self.trial(*setup).ok()?.figures.failed_share;
         (share >= FAILING_SHARE).then(|| format!("{} of the requests fail", percent(share)))
     }
 }

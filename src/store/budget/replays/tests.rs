@@ -2,14 +2,17 @@
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_history::counts::table::Row;
-use laconic_history::counts::{Observation, Peer, Sent, Tally};
-use laconic_history::{Evidence, Period};
+use laconic_history::counts::{Observation, Peer, Tally};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
+use super::figures::Figures;
+use super::measure::Calibration;
 use super::observed::ObservedCluster;
-use super::{Figures, ReplayError, ReplayOptions, Replays};
+use super::what_if::with_changes;
+use super::{ReplayOptions, Replays};
+use crate::tests::{report_of, sent};
 use crate::{Report, advised_profile};
 
 const LENGTH: Micros = Micros::from_seconds(3);
@@ -59,10 +62,6 @@ fn cluster(distances: [u64; 3], busy: usize) -> Vec<Observation> {
     all
 }
 
-fn sent(purpose: Purpose, messages: u64) -> Sent {
-    Sent { purpose, kind: "append".into(), cause: String::new(), messages, bytes: 0 }
-}
-
 /// Gives the members the counts and latencies of their own replay, so that a report trusts that.
 fn with_true_counts(mut all: Vec<Observation>) -> Vec<Observation> {
     let replayed = ObservedCluster::of(&all, Goals::LATENCY).unwrap().replay.run().unwrap();
@@ -78,15 +77,14 @@ fn with_true_counts(mut all: Vec<Observation>) -> Vec<Observation> {
     all
 }
 
-fn asked(all: &[Observation], question: &ReplayOptions) -> Result<Report, ReplayError> {
-    let mut evidence = Evidence::default();
-    evidence.add_observations(all);
-    let mut report = Report::new(all, &evidence, Period::ALWAYS);
-    report.replay(all, &evidence, question).map(|()| report)
+fn asked(all: &[Observation], may_relax_goals: bool) -> Report {
+    let mut report = report_of(all);
+    report.replay(all, &ReplayOptions { may_relax_goals, changes: Vec::new() }).unwrap();
+    report
 }
 
 fn report(all: &[Observation]) -> Report {
-    asked(all, &ReplayOptions::default()).unwrap()
+    asked(all, false)
 }
 
 fn names(report: &Report) -> Vec<&str> {
@@ -95,12 +93,8 @@ fn names(report: &Report) -> Vec<&str> {
 
 fn what_if(all: &[Observation], changes: &str) -> Result<Figures, String> {
     let changes = changes.split(' ').map(str::parse).collect::<Result<Vec<_>, _>>()?;
-    let replay = super::what_if::with_changes(
-        &ObservedCluster::of(all, Goals::LATENCY).unwrap().replay,
-        &changes,
-    )?;
-    let measure =
-        super::measure::Calibration { request_overhead: Micros(0), predicts_latency: true };
+    let replay = with_changes(&ObservedCluster::of(all, Goals::LATENCY).unwrap().replay, &changes)?;
+    let measure = Calibration { request_overhead: Micros(0), predicts_latency: true };
     Ok(measure.figures(&replay, &replay.run()?))
 }
 
@@ -118,8 +112,7 @@ fn slow_the_batch_wait_stays_within_the_latency_goal_unless_its_price_is_accepte
     );
     assert!(advised_profile(&strict).contains("latency_goal_ms = 100\n"));
 
-    let loose =
-        asked(&all, &ReplayOptions { may_relax_goals: true, ..ReplayOptions::default() }).unwrap();
+    let loose = asked(&all, true);
     assert_eq!(loose.advised_goals().batch_wait, ms(50));
     assert!(advised_profile(&loose).contains("latency_goal_ms = 200 # was 100 ms"));
 }

@@ -10,8 +10,8 @@ use laconic_util::times::{Unit, with_unit};
 use serde::Serialize;
 
 use super::figures::Figures;
-use super::measure::Calibration;
-use super::observed::{ObservedCluster, with_goals};
+use super::observed::with_goals;
+use super::replayer::Replayer;
 
 const KEYS: &str = "members, load, leader, sync, round-trip, MEMBER.sync, MEMBER.round-trip, \
                     batch-wait, failover-goal, election-timeout and heartbeat-interval";
@@ -212,19 +212,17 @@ pub struct WhatIf {
 }
 
 impl WhatIf {
-    /// Runs `replay`, which is the `observed` cluster after `changes`.
-    pub(super) fn of(
-        replay: &Replay,
-        changes: &[Change],
-        observed: &ObservedCluster,
-        measure: Calibration,
-    ) -> Result<WhatIf, String> {
+    /// Replays the observed cluster after `changes`.
+    pub(super) fn of(changes: &[Change], replayer: &Replayer) -> Result<WhatIf, String> {
+        let replay = with_changes(&replayer.observed.replay, changes)?;
+        let figures = replayer.calibration.figures(&replay, &replay.run()?);
+
         let mut blind_spots = vec![
             "A replay has no CPU that could be saturated.",
             "Its clients keep their pace, while those that wait for each answer would follow the \
              latency.",
         ];
-        if !observed.has_all_links {
+        if !replayer.observed.has_all_links {
             blind_spots.push("Some links were not measured, and are estimated from the leader's.");
         }
         for spot in changes.iter().filter_map(|change| change.edit.blind_spot()) {
@@ -235,7 +233,7 @@ impl WhatIf {
 
         Ok(WhatIf {
             changes: changes.iter().map(|change| change.text.clone()).collect(),
-            figures: measure.with_failover(replay, &replay.run()?),
+            figures: Figures { failover_us: replay.failover(), ..figures },
             blind_spots,
         })
     }
