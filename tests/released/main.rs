@@ -138,6 +138,16 @@ fn read_report(commit: &str, name: &str) -> Value {
     reports
 }
 
+/// A report lists the settings that differ from the profile `course` of its own version. Checks
+/// that the run has each of those `then` `now` too, and takes them out of `then`.
+fn assert_same_settings(then: &mut Value, now: &Value) {
+    let listed = then.as_object_mut().unwrap().remove("knobs").unwrap();
+    for setting in listed.as_array().unwrap() {
+        let is_same = |it: &Value| it["name"] == setting["name"] && it["run"] == setting["run"];
+        assert!(now["knobs"].as_array().unwrap().iter().any(is_same), "{setting}");
+    }
+}
+
 /// Checks that `now` has every key of `then`, and the same numbers but for those that were
 /// corrected. Words may change, and lists may have become longer.
 fn assert_agrees(then: &Value, now: &Value, place: &str) {
@@ -169,7 +179,8 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
     for (commit, run) in RELEASED.into_iter().zip(&runs) {
         let report = told(&["budget", run, "--format", "json", "--seeds", "0"]);
         let mut report: Value = serde_json::from_str(&report).unwrap();
-        let then = read_report(commit, "report.json");
+        let mut then = read_report(commit, "report.json");
+        assert_same_settings(&mut then[0]["run"], &report[0]["run"]);
         if commit == LATEST {
             assert_agrees(&then, &report, "nothing corrected: ");
         } else {

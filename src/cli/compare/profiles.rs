@@ -46,10 +46,10 @@ frontier.")]
 pub struct ProfilesArguments {
     /// Built-in profiles, TOML files or saved runs; the first is the baseline
     #[arg(required = true, value_name = "PROFILE")]
-    pub(super) profiles: Vec<String>,
+    profiles: Vec<String>,
     /// Name of a scenario, a JSON file, a saved run, or `all`; can be given several times
     #[arg(long, value_name = "SCENARIO", default_value = "simple-2")]
-    pub(super) scenario: Vec<String>,
+    scenario: Vec<String>,
     /// Change a setting of all profiles, or a key of all scenarios; KEY=A,B,C tries each value
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_values)]
     set: Vec<Values>,
@@ -139,7 +139,7 @@ impl Compared {
 
 impl ProfilesArguments {
     /// The experiment for `scenario` with the settings `tuning`.
-    pub(super) fn experiment(&self, scenario: Scenario, tuning: &Tuning) -> Experiment {
+    fn experiment(&self, scenario: Scenario, tuning: &Tuning) -> Experiment {
         let seeds = (0..self.repeat).map(|place| self.seed.wrapping_add(place)).collect();
         Experiment { scenario, tuning: tuning.clone(), precise: self.precise, seeds }
     }
@@ -175,7 +175,7 @@ impl ProfilesArguments {
 }
 
 /// What tables call the profile in `path`.
-pub(super) fn name_of(path: impl AsRef<Path>) -> String {
+fn name_of(path: impl AsRef<Path>) -> String {
     file_name(path.as_ref())
 }
 
@@ -184,8 +184,13 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let inputs = arguments.profiles.iter().chain(&arguments.scenario).map(PathBuf::from);
     check_beside_runs(arguments.output.as_deref().as_slice(), &Vec::from_iter(inputs))?;
     let sweep = Sweep::new(&arguments.set)?;
+    let swept = || {
+        sweep.run(&arguments.profiles, &arguments.scenario, |it, tuning| {
+            arguments.experiment(it, tuning)
+        })
+    };
     let Some(overrides) = sweep.only_overrides() else {
-        let (frontier, document) = sweep.run(arguments)?;
+        let (frontier, document) = swept()?;
         let ProfilesArguments { seed, repeat, .. } = arguments;
         let json = json!({"schema": SCHEMA, "seed": seed, "repeat": repeat, "frontier": frontier});
         let chart = frontier_chart("frontier", &frontier);
@@ -202,6 +207,6 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let scenarios = load_scenarios(&arguments.scenario, &overrides)?.into_iter();
     let experiments = scenarios.map(|scenario| arguments.experiment(scenario, &profiles[0].tuning));
     let compared = Compared::of(experiments.collect(), &profiles)?;
-    let csv = || Ok(sweep.run(arguments)?.0.csv());
+    let csv = || Ok(swept()?.0.csv());
     arguments.show(&compared, &compared.document(), compared.comparison.chart(), csv)
 }

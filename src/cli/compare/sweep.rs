@@ -1,13 +1,15 @@
 //! A sweep: each combination of the values of `--set`, for each profile and scenario.
 
 use laconic_advice::{Curve, Evaluator, Frontier, Measure, Point};
-use laconic_tune::{Judge, shown_figures};
+use laconic_raft::Tuning;
+use laconic_sim::scenario::Scenario;
+use laconic_tune::{Experiment, Judge, shown_figures};
 use laconic_util::blocks::{Block, heading};
 use laconic_util::words::{counted, knob_value};
 use serde_json::{Map, Value, json};
 
-use super::profiles::{ProfilesArguments, name_of};
 use crate::cli::failure::Failure;
+use crate::cli::output::file_name;
 use crate::cli::overrides::{Overrides, key_of, parse_override};
 use crate::cli::subject::{load_profile, load_scenarios};
 
@@ -68,21 +70,26 @@ impl Sweep {
     }
 
     /// Runs all combinations. Each curve follows the first key that has several values.
-    pub fn run(&self, arguments: &ProfilesArguments) -> Result<(Frontier, Vec<Block>), Failure> {
+    pub fn run(
+        &self,
+        profiles: &[String],
+        scenarios: &[String],
+        experiment: impl Fn(Scenario, &Tuning) -> Experiment,
+    ) -> Result<(Frontier, Vec<Block>), Failure> {
         // All input is checked before the first run.
         let mut cases = Vec::new();
-        for profile in &arguments.profiles {
+        for profile in profiles {
             for combination in self.combinations() {
                 let overrides = Overrides::new(&combination);
                 let tuning = load_profile(profile, &overrides)?.tuning;
                 for (place, scenario) in
-                    load_scenarios(&arguments.scenario, &overrides)?.into_iter().enumerate()
+                    load_scenarios(scenarios, &overrides)?.into_iter().enumerate()
                 {
                     let mut named =
                         Map::from_iter(combination.iter().map(|it| named(it, &json!(tuning))));
-                    named.insert("profile".to_owned(), name_of(profile).into());
+                    named.insert("profile".to_owned(), file_name(profile.as_ref()).into());
                     named.insert("scenario".to_owned(), scenario.name.clone().into());
-                    cases.push((place, named, arguments.experiment(scenario, &tuning)));
+                    cases.push((place, named, experiment(scenario, &tuning)));
                 }
             }
         }

@@ -2,7 +2,8 @@
 
 use serde_json::{Map, Value};
 
-use crate::{Measure, Point, Quantiles, Scorecard};
+use crate::frontier::{Point, Quantiles};
+use crate::scorecard::{Measure, Scorecard};
 
 /// Predicts what the observed cluster would do with other settings.
 pub trait Evaluator {

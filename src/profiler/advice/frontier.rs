@@ -8,7 +8,7 @@ use laconic_util::words::{knob_value, value};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::{Measure, Scorecard};
+use crate::scorecard::{Measure, Scorecard};
 
 /// The figures that a table has beside the cost, if they were measured.
 const COLUMNS: [Measure; 6] = [

@@ -34,7 +34,10 @@ fn the_courses_run_has_the_messages_that_its_simulator_counted() {
     let report = report(&done);
     let run = &report["run"];
     assert_eq!(json!([run["messages"], run["puts"], run["reads"]]), json!([1198, 397, 103]));
-    assert_eq!(json!([run["replicas"], run["profile"], run["knobs"]]), json!([5, "course", []]));
+    // The profile `course` of that version had other timers under load.
+    let changed = Vec::from_iter(run["knobs"].as_array().unwrap().iter().map(|it| &it["name"]));
+    assert_eq!(changed, ["election_timeout_under_load_us", "promise_under_load_us"]);
+    assert_eq!(run["replicas"], 5);
     let events = report["events"].as_array().unwrap();
     let killed = events.iter().filter(|event| event["kind"] == "killed");
     assert_eq!(Vec::from_iter(killed.map(|event| &event["member"])), [3, 4]);

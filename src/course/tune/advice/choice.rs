@@ -48,7 +48,7 @@ pub struct Choice {
 pub enum PartName {
     /// What every Raft has. This part holds without the other.
     TimersAndBatching,
-    /// What only Laconic has, and the timers and batching that suit only that or the course's clumps.
+    /// What only Laconic has, and the timers and batching that suit only that or this scenario.
     OwnMechanisms,
 }
 

@@ -7,10 +7,8 @@
 use std::sync::Arc;
 
 use super::sample::Sample;
+use super::variants::ENOUGH_ELECTIONS;
 
-/// A run ends when it has this many needless elections, or this many messages.
-pub const ENOUGH_ELECTIONS: u64 = 24;
-pub const ENOUGH_MESSAGES: u64 = 8_000;
 /// With more loss, elections take so long that their rate is no longer a power of it.
 const MAX_LOSS: f64 = 0.35;
 const DAY_SECONDS: f64 = 86_400.0;

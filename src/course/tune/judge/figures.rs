@@ -7,10 +7,12 @@ use laconic_raft::Tuning;
 use laconic_util::words::failed_check;
 use serde_json::{Map, Value};
 
+use super::elections;
+use super::harm::Harm;
 use super::latency::latency;
+use super::runs::Judge;
 use super::sample::{Sample, mean, mean_of_all};
 use super::variants::{Variant, added_loss};
-use super::{Harm, Judge, elections};
 
 /// The figures that can be a price. Those that need the least work come first, because the first
 /// price already rules settings out.

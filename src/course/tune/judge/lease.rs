@@ -5,7 +5,7 @@ use laconic_raft::tuning::{Control, Reads};
 use laconic_raft::{Micros, Tuning};
 use laconic_replica::control::heartbeats::least_timeout;
 use laconic_sim::scenario::{FaultKind, Scenario};
-use laconic_util::words::percent;
+use laconic_util::words::{percent, time};
 
 /// A raised margin has this share of the promise to spare, for the longest step of a replica (R10).
 const SPARE_SHARE: f64 = 0.02;
@@ -85,6 +85,11 @@ pub fn warnings(before: &Tuning, after: &Tuning) -> Vec<String> {
         let drift = percent(drift);
         warnings
             .push(format!("Reads use a lease, so the clocks' rates must agree within {drift}."));
+    }
+    let [old, new] = [before, after].map(|it| it.election_timeout_min_us as f64);
+    if after.election_timeout_under_load_us > 0 && new > 1.25 * old {
+        let [old, new] = [old, new].map(time);
+        warnings.push(format!("Without requests, the election timeout is {new} instead of {old}."));
     }
     if after.quiet && !before.quiet {
         warnings.push("Only a request to a follower reveals that the leader has failed.".into());

@@ -7,11 +7,11 @@ use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
 
 use super::figures::{PRICES, source};
-use super::harm::{harm, loses_failover};
+use super::harm::{Harm, harm, loses_failover};
+use super::runs::{Judge, USUAL_SEEDS, locked};
 use super::sample::mean;
 use super::spread::Spread;
 use super::variants::Variant;
-use super::{Harm, Judge, USUAL_SEEDS, locked};
 
 /// Advice stays above the course's minimum by this share, in addition to what chance needs.
 const MINIMUM_MARGIN: f64 = 0.04;
@@ -64,7 +64,7 @@ impl Judge {
     fn groups(&self, tuning: &Tuning, figure: Measure) -> Option<Arc<Spread>> {
         let (variant, statistic) = source(figure).filter(|_| self.seeds.len() > USUAL_SEEDS)?;
         let key = (self.fingerprint(tuning), figure, self.seeds.clone());
-        if let Some(known) = locked(&self.shared.groups).get(&key) {
+        if let Some(known) = locked(&self.groups).get(&key) {
             return Some(known.clone());
         }
 
@@ -73,7 +73,7 @@ impl Judge {
         let size = if figure.is_failover() { self.failovers() } else { USUAL_SEEDS };
         let runs = self.samples(tuning, variant);
         let groups = Arc::new(Spread::of(&runs, size * self.scenarios().len(), statistic));
-        locked(&self.shared.groups).insert(key, groups.clone());
+        locked(&self.groups).insert(key, groups.clone());
         Some(groups)
     }
 

@@ -9,8 +9,7 @@ use laconic_records::{AnswerKind, Fact, Record, Sink};
 use laconic_sim::scenario::{EventKind, Fault, FaultKind, FaultTarget, Scenario};
 use laconic_sim::virtual_time::Observer;
 
-use super::elections::{ENOUGH_ELECTIONS, ENOUGH_MESSAGES};
-use super::variants::Variant;
+use super::variants::{ENOUGH_ELECTIONS, ENOUGH_MESSAGES, Variant};
 
 /// Waiting for a leader that pauses for at most this long costs less than replacing that leader.
 const SHORT_PAUSE: Micros = Micros::from_seconds(1);

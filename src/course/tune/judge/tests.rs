@@ -1,8 +1,13 @@
 //! Failovers with long timers, and with settings that have none.
 
+use laconic_advice::{Evaluator, Measure};
 use laconic_budget::adjust;
+use laconic_model::limits::Limits;
 use laconic_model::tuning_file;
+use laconic_raft::Tuning;
+use laconic_sim::scenario::Scenario;
 
+use super::variants::Variant;
 use super::*;
 use crate::Experiment;
 
@@ -91,4 +96,16 @@ fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
     assert!(
         judge.prices(&textbook, &hasty).any(|it| it.figure == Measure::NeedlessElectionsPerDay)
     );
+}
+
+#[test]
+fn a_timeout_under_load_does_not_shorten_the_failover_of_an_idle_scenario() {
+    let tuning = Tuning::course();
+    let failover = |requests: u64| {
+        let scenario = Scenario { requests, ..Scenario::load("simple-2").unwrap() };
+        let experiment =
+            Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] };
+        Judge::new(experiment, Limits::default()).value(&tuning, Measure::SilentFailoverUs).unwrap()
+    };
+    assert!(failover(0) > 1.5 * failover(500), "{} and {}", failover(0), failover(500));
 }

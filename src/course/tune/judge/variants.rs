@@ -23,8 +23,13 @@ const ADDED_LOSS: f64 = 0.02;
 const OBSERVED: Micros = Micros::from_seconds(30);
 /// The idle variant with loss lasts at most this many election timeouts.
 const LOSSY_TIMEOUTS: u64 = 2_000;
+/// It ends sooner when it has this many needless elections, or this many messages.
+pub const ENOUGH_ELECTIONS: u64 = 24;
+pub const ENOUGH_MESSAGES: u64 = 8_000;
 /// A failover may take as long as the idle variant, and this many election timeouts more.
 const FAILOVER_TIMEOUTS: u64 = 4;
+/// A failover has at most this many requests a second. More would only cost work.
+const MAX_RATE: f64 = 20.0;
 /// The leader fails at most this long after the first request.
 const LATEST_FAILURE: Micros = Micros::from_millis(1_500);
 
@@ -86,7 +91,8 @@ impl Variant {
             }
             Variant::Crash => {
                 let at = failure_at(seed);
-                load_lightly(scenario, at + patience(tuning));
+                // Only requests show when the service is back.
+                load_lightly(scenario, at + patience(tuning), MAX_RATE / 2.0);
                 scenario.end_wait = Micros(0);
                 scenario.events.push(Event { kind: EventKind::KillLeader, at });
             }
@@ -94,7 +100,8 @@ impl Variant {
                 // Clients that know the leader never leave it. But this early, some clients have
                 // not asked yet, and their first request would alert a follower.
                 let at = failure_at(seed);
-                load_lightly(scenario, at);
+                // Timers can be shorter under load, so an idle scenario must stay idle.
+                load_lightly(scenario, at, 0.0);
                 scenario.end_wait = patience(tuning);
                 let kind = FaultKind::Pause { whom: FaultTarget::Leader };
                 scenario.network.faults.push(Fault { kind, at, lasts: scenario.end_wait });
@@ -194,10 +201,11 @@ fn patience(tuning: &Tuning) -> Micros {
     OBSERVED + Micros(FAILOVER_TIMEOUTS * timeout_us)
 }
 
-/// Makes it a scenario without faults, whose requests come one by one during `lifetime`.
-fn load_lightly(scenario: &mut Scenario, lifetime: Micros) {
-    // Only requests show when the service is back, and more of them would only cost work.
-    let rate = (scenario.requests as f64 / scenario.lifetime.as_seconds()).clamp(10.0, 20.0);
+/// Makes it a scenario without faults, whose requests come one by one during `lifetime`. There are
+/// at least `least_rate` a second.
+fn load_lightly(scenario: &mut Scenario, lifetime: Micros, least_rate: f64) {
+    let rate =
+        (scenario.requests as f64 / scenario.lifetime.as_seconds()).clamp(least_rate, MAX_RATE);
 
     remove_faults(scenario);
     scenario.lifetime = lifetime;
