@@ -7,6 +7,10 @@ use laconic_model::observation::Observation;
 use super::charts::Chart;
 use super::markup::{Html, tag};
 
+/// A figure that gets worse by this share is marked, although it is no price yet. The percentiles
+/// of a served cluster move in steps of up to an eighth.
+const NOTICEABLE: f64 = 1.0 / 7.0;
+
 /// Whether a statement is good news. It is displayed as its class in the page's style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "snake_case")]
@@ -109,6 +113,7 @@ impl PriceTile {
         let tone = match before.zip(after.flatten()) {
             Some((old, new)) if Price::of(figure, old, new).is_some() => Tone::Bad,
             Some((old, new)) if Price::of(figure, new, old).is_some() => Tone::Good,
+            Some((old, new)) if figure.worsening(old, new) > old * NOTICEABLE => Tone::Fair,
             _ => Tone::Neutral,
         };
         let after = after.map(|value| figure.cell(value));

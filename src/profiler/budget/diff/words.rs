@@ -1,6 +1,6 @@
 //! A difference in sentences.
 
-use laconic_advice::{Measure, Price};
+use laconic_advice::Measure;
 use laconic_model::observation::Observation;
 use laconic_util::words::{failed_check, limit, number, percent, spaced, time};
 
@@ -86,13 +86,14 @@ fn change_in_messages(before: &Observation, after: &Observation) -> (String, Opt
 
 /// The first thing that gets noticeably worse for clients.
 fn cost(before: &Observation, after: &Observation) -> Option<String> {
+    let is_worse = |tile: &PriceTile| matches!(tile.tone, Tone::Fair | Tone::Bad);
     let mut waits = PriceTile::of_waits(before, Some(after)).into_iter();
-    if let Some(wait) = waits.find(|wait| wait.tone == Tone::Bad) {
+    if let Some(wait) = waits.find(is_worse) {
         return Some(format!("{} rises from {} to {}", wait.title, wait.before, wait.after?));
     }
     let (old, new) = before.answers_per_second.zip(after.answers_per_second)?;
-    Price::of(Measure::AnswersPerSecond, old, new)?;
-    Some(format!("throughput falls by {}", percent(1.0 - new / old)))
+    let throughput = PriceTile::of(Measure::AnswersPerSecond, Some(old), Some(Some(new)));
+    is_worse(&throughput).then(|| format!("throughput falls by {}", percent(1.0 - new / old)))
 }
 
 /// The details that follow the verdict.

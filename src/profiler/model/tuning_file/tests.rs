@@ -139,7 +139,7 @@ fn lines_may_end_as_on_windows_and_the_table_be_written_in_any_form_of_toml() {
 
 #[test]
 fn the_suggested_base_makes_the_profile_valid() {
-    let advice = "reads = \"lease\"\npromise_us = 300_000\nlease_margin_us = 18_750\n\
+    let advice = "reads = \"lease\"\npromise_us = 250_000\nlease_margin_us = 18_750\n\
                   check_quorum = true\n";
     assert!(parse("mine.toml", &format!("base = \"course\"\n{advice}")).is_err());
     let error = parse("mine.toml", advice).unwrap_err().to_string();
