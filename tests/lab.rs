@@ -240,7 +240,7 @@ fn the_lab_the_terminal_and_the_report_show_one_median() {
         let printed = String::from_utf8(printed).unwrap();
         assert!(printed.contains(&format!("/{median_ms:.3} ms")), "{median_ms}: {printed}");
         let report = String::from_utf8(lab.get(&format!("/report?{link}"), "").1).unwrap();
-        assert!(report.contains(&format!("<b>{median_ms} ms</b><span>median latency")), "{link}");
+        assert!(report.contains(&format!(" {median_ms} ms median latency")), "{link}");
     }
 }
 
@@ -252,7 +252,7 @@ fn the_lab_and_the_report_start_with_what_went_wrong() {
                    holds a request.";
     assert_eq!(lab.post("/run", "scenario=crash-3")["problems"], json!([problem]));
     let report = |link| String::from_utf8(lab.get(&format!("/report?{link}"), "").1).unwrap();
-    let start = format!("<section id=\"headline\">\n<p id=\"problems\">{problem}</p>");
+    let start = format!("<section id=\"headline\"><p id=\"problems\">{problem}</p>");
     assert!(report("scenario=crash-3").contains(&start));
     assert!(!report("scenario=simple-2").contains("id=\"problems\""));
 }

@@ -3,10 +3,10 @@
 
 use laconic_util::blocks::{Block, heading, list};
 use laconic_util::terminal::text;
-use laconic_util::words::{capital, counted};
+use laconic_util::words::{capital, counted, time};
 
 use super::advice::{expected_effect, findings_with, overlap, told};
-use super::document::{accounting, figures, limits, median_latency, opening, partial, problems};
+use super::document::{accounting, figures, limits, opening, partial, problems};
 use super::external::{self, has_gaps};
 use super::findings::MIN_MESSAGES;
 use super::foreign;
@@ -104,7 +104,9 @@ fn counts(report: &BudgetReport, more_figures: &[Block], room: Room) -> Vec<Bloc
         other => other,
     };
     let mut blocks = Vec::from_iter(partial(report).into_iter().map(shortened));
-    blocks.extend(opening(report, Some(median_latency(report))));
+    let (name, median_us) = report.observation().waits()[0];
+    let latency = format!("the {name} is {}", median_us.map_or("unknown".to_owned(), time));
+    blocks.extend(opening(report, Some(latency)));
     let problems = problems(&report.run);
     if !problems.is_empty() {
         blocks.push(Block::List(room.shorten(problems)));

@@ -156,12 +156,13 @@ fn judged(run: &RunSummary) -> Vec<String> {
     vec![outcome, format!("Run by laconic {}: {}", run.ran_by, run.command)]
 }
 
-/// A sentence with the tiers of `verdict`, and its unanswered requests.
+/// A sentence with the tiers or the failed checks of `verdict`, and its unanswered requests.
 fn grades(verdict: &RunVerdict) -> String {
     let how = if verdict.interrupted {
         "Interrupted".to_owned()
     } else if !verdict.passed {
-        "Failed".to_owned()
+        let failed = Vec::from_iter(verdict.failed_checks.iter().map(|name| failed_check(name)));
+        format!("Failed: {}", failed.join("; "))
     } else if verdict.tiers.is_empty() {
         "Passed, without grades".to_owned()
     } else {
@@ -198,7 +199,7 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
     let setting = |ChangedKnob { knob, run, course }: &ChangedKnob| {
         format!("{knob} {} (course: {})", value(run), value(course))
     };
-    let mut lines = [problems(run), judged(run)].concat();
+    let mut lines = judged(run);
     if !run.knobs.is_empty() {
         let settings = Vec::from_iter(run.knobs.iter().map(setting));
         lines.push(format!("Settings: {}", settings.join(", ")));
@@ -291,18 +292,14 @@ pub(super) fn opening(report: &BudgetReport, more: Option<String>) -> Vec<Block>
     blocks
 }
 
-/// The price of the messages, as the end of a sentence.
-pub(super) fn median_latency(report: &BudgetReport) -> String {
-    let (name, median_us) = report.observation().waits()[0];
-    format!("the {name} is {}", median_us.map_or("unknown".to_owned(), time))
-}
-
 /// The run's totals, each with its label.
-fn totals(report: &BudgetReport) -> [String; 8] {
+fn totals(report: &BudgetReport) -> [String; 9] {
     let run = &report.run;
     let known = |what, total: String, label: &str| {
         if foreign::is_unknown(report, what) { format!("unknown {label}") } else { total }
     };
+    let (median, median_us) = report.observation().waits()[0];
+    let median_ms = median_us.map(|us| format!("{} ms", number(us / 1e3, 3)));
     let leaderless = external::leaderless_us(run).map(|us| time(us as f64));
     [
         counted(run.messages, "message", "messages"),
@@ -311,8 +308,9 @@ fn totals(report: &BudgetReport) -> [String; 8] {
         counted(run.reads, "read", "reads"),
         known(Unknown::Batches, counted(run.batches, "batch", "batches"), "batches"),
         counted(run.elections, "election won", "elections won"),
+        format!("{} {median}", median_ms.as_deref().unwrap_or("unknown")),
         format!("{} without a leader", leaderless.as_deref().unwrap_or("an unknown time")),
-        format!("{} in total; {}", time(run.duration_us as f64), median_latency(report)),
+        format!("{} in total", time(run.duration_us as f64)),
     ]
 }
 

@@ -194,6 +194,7 @@ fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: 
     for (id, charts, blocks) in parts(report, true) {
         let content = match id {
             "partial" => continue,
+            "headline" => what_went_wrong(run).with(elements(&blocks)),
             "findings" => findings(report),
             _ => with_charts(report, charts, &blocks),
         };
@@ -201,6 +202,12 @@ fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: 
     }
     all.extend(optional("more", &more.last));
     tag("template").class("run").with_all(all)
+}
+
+/// A paragraph with the problems of `run`, if it has any.
+fn what_went_wrong(run: &RunSummary) -> Html {
+    let words = problems(run).join(" ");
+    Html::from_iter((!words.is_empty()).then(|| tag("p").set("id", "problems").with(words)))
 }
 
 fn section(id: &str) -> Html {

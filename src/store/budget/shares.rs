@@ -37,10 +37,16 @@ pub struct Share {
     pub messages: f64,
     /// The row's share of the syncs.
     pub syncs: f64,
+    /// The row's share of the bytes sent between members.
+    pub bytes_sent: f64,
     /// The row's share of the bytes written to the disks.
     pub bytes_written: f64,
+    /// The bytes of the responses and events.
+    pub bytes_returned: u64,
     /// The requests that failed.
     pub failed: u64,
+    /// The compare-and-swaps that failed.
+    pub conflicts: u64,
 }
 
 impl Share {
@@ -107,6 +113,10 @@ impl Totals {
         let writes = of_clients * part(tally.batch_parts, all.batch_parts);
         let reads = part(tally.confirmation_parts, all.confirmation_parts);
         let size = of_clients * part(tally.bytes_written, all.bytes_written);
+        let bytes = |purposes: &[Purpose]| {
+            let rows = self.sent.iter().filter(|row| purposes.contains(&row.purpose));
+            rows.map(|row| row.bytes as f64).sum::<f64>()
+        };
         Share {
             name: name.to_owned(),
             requests: tally.requests,
@@ -115,8 +125,11 @@ impl Totals {
             messages: writes * self.messages(&WRITE_PURPOSES) as f64
                 + reads * self.messages(&READ_PURPOSES) as f64,
             syncs: writes * spent.log_syncs as f64,
+            bytes_sent: size * bytes(&WRITE_PURPOSES) + reads * bytes(&READ_PURPOSES),
             bytes_written: size * spent.bytes_written as f64,
+            bytes_returned: tally.bytes_returned,
             failed: tally.failed,
+            conflicts: tally.conflicts,
         }
     }
 
@@ -161,6 +174,7 @@ impl Totals {
             commits: self.spent.commits.saturating_sub(clients.commits),
             messages: left(self.sent.iter().map(|row| row.messages).sum(), clients.messages),
             syncs: left(self.spent.syncs, clients.syncs),
+            bytes_sent: left(self.sent.iter().map(|row| row.bytes).sum(), clients.bytes_sent),
             bytes_written: left(self.spent.bytes_written, clients.bytes_written),
             ..Share::default()
         }
