@@ -187,8 +187,9 @@ fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: 
     if has_first_screen {
         all.push(more.first.clone().unwrap_or_else(|| overview::of_run(report)).html());
     }
-    let curves = more.curves.iter().flat_map(|it| [tag("h3").with(&it.title), it.html()]);
-    all.extend(optional("curves", &more.above_curves).map(|section| section.with_all(curves)));
+    all.extend(
+        optional("curves", &more.above_curves).map(|it| it.with(side_by_side(&more.curves))),
+    );
     all.extend(optional("advice", &more.advice));
 
     for (id, charts, blocks) in parts(report, true) {

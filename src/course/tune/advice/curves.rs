@@ -214,10 +214,8 @@ pub fn setting_charts(
             (true, false) => format!("{from} → {to}"),
         };
         let marked = [Some(&present), works.then_some(&advised)];
-        if let Some(mut chart) = curve_chart(axis.setting, &curve, Measure::Messages, marked) {
-            chart.title = format!("{}: {advice}", capital(axis.title));
-            charts.push(chart);
-        }
+        let title = format!("{}: {advice}", capital(axis.title));
+        charts.push(curve_chart(axis.setting, &title, &curve, Measure::Messages, marked));
     }
     (charts, flat)
 }

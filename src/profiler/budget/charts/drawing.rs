@@ -304,6 +304,13 @@ impl Plane {
         }
     }
 
+    /// A dashed line upwards at the value `x`, with `words` above it.
+    pub fn flag(&mut self, x: f64, words: &str, colour: &str) {
+        let (x, class) = (self.x.share(x), format!("dashed stroke-{colour}"));
+        self.panel.add(segment((x, self.top - 4.0), (x, self.bottom), &class));
+        self.panel.write(x, self.top - 8.0, words, &format!("middle strong fill-{colour}"));
+    }
+
     /// A disc with a tooltip.
     pub fn mark(&mut self, point: (f64, f64), radius: f64, class: &str, tooltip: String) {
         let (x, y) = self.place(point);

@@ -2,7 +2,6 @@
 
 use laconic_advice::{Curve, Frontier, Measure, Point};
 use laconic_util::words::{capital, percent as in_percent};
-use serde_json::Value;
 
 use super::drawing::{Chart, Panel, Symbol, bar, disc, segment, tip};
 use super::scale::{Scale, Spacing};
@@ -45,30 +44,8 @@ pub fn frontier_chart(name: &'static str, frontier: &Frontier) -> Option<Chart> 
     Some(Chart::new(name, title, vec![panel]).signs(legend(frontier)))
 }
 
-/// The chart of one `curve`, on which the `present` and the `advised` value of its setting are marked.
-pub fn curve_chart(
-    name: &'static str,
-    curve: &Curve,
-    cost: Measure,
-    [present, advised]: [Option<&Value>; 2],
-) -> Option<Chart> {
-    let point_of = |value| curve.points.iter().find(|it| it.settings.get(&curve.setting) == value);
-    let recommended = point_of(advised).filter(|_| advised != present);
-    let change = |point: &Point| format!("{} {}", curve.title, point.setting(&curve.setting));
-    let frontier = Frontier {
-        cost,
-        prices: curve.prices.clone(),
-        present: point_of(present).cloned(),
-        recommended: recommended.cloned(),
-        changes: Vec::from_iter(recommended.map(change)),
-        minimum: None,
-        curves: vec![curve.clone()],
-    };
-    frontier_chart(name, &frontier)
-}
-
 /// The settings and the figures of `point`, a line each.
-fn described(point: &Point) -> String {
+pub(super) fn described(point: &Point) -> String {
     let settings = point.settings.keys().map(|name| format!("{name} = {}", point.setting(name)));
     let figures =
         point.figures.iter().map(|(it, value)| format!("{}: {}", it.title(), it.cell(*value)));

@@ -11,14 +11,16 @@ mod matrix;
 mod palette;
 pub mod scale;
 mod seconds;
+mod setting;
 mod spreads;
 mod stages;
 pub mod waterfall;
 
 pub use bars::bar_chart;
 pub use drawing::{Chart, STYLE};
-pub use frontier::{curve_chart, frontier_chart};
+pub use frontier::frontier_chart;
 pub use palette::of_page as colours;
+pub use setting::curve_chart;
 pub use spreads::{SpreadRow, spreads};
 
 use super::report::BudgetReport;

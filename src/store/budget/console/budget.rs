@@ -23,12 +23,11 @@ fn tile(cost: Cost) -> Html {
 
 /// The summary of `laconic budget`, followed by its curves.
 pub fn answer(report: &Report) -> Html {
-    let mut answer = tag("div").with_all(first_screen(report).map(|screen| screen.html()));
-    for name in ["batch_wait", "timers"].into_iter().filter(|_| report.etcd.is_none()) {
-        let Some(curve) = chart(report, name) else { continue };
-        answer = answer.with(tag("section").with(tag("h2").with(&curve.title)).with(curve.html()));
-    }
-    answer
+    let names = ["batch_wait", "timers"].into_iter().filter(|_| report.etcd.is_none());
+    let curves = Vec::from_iter(names.filter_map(|name| chart(report, name)));
+    let section = tag("section").with(tag("h2").with("What each setting does"));
+    let section = (!curves.is_empty()).then(|| section.with(side_by_side(&curves)));
+    tag("div").with_all(first_screen(report).map(|screen| screen.html())).with_all(section)
 }
 
 /// Where the messages went, and what to change.

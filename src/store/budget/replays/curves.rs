@@ -78,11 +78,15 @@ pub fn frontier(
 
 /// The chart `batch_wait` or `timers`, which shows one curve of `frontier`.
 pub fn setting_chart(frontier: &Frontier, name: &str) -> Option<Chart> {
-    let (name, setting, cost) = match name {
-        "batch_wait" => ("batch_wait", BATCH_WAIT, Measure::SyncsPerSecond),
-        _ => ("timers", FAILOVER_GOAL, Measure::IdleMessagesPerSecond),
+    let (name, setting, cost, title) = if name == "batch_wait" {
+        let title = "A longer batch wait saves syncs, and delays writes";
+        ("batch_wait", BATCH_WAIT, Measure::SyncsPerSecond, title)
+    } else {
+        let title = "A longer failover goal saves heartbeats, and delays a failover";
+        ("timers", FAILOVER_GOAL, Measure::IdleMessagesPerSecond, title)
     };
     let curve = frontier.curves.iter().find(|curve| curve.setting == setting)?;
     let marks = [&frontier.present, &frontier.recommended];
-    curve_chart(name, curve, cost, marks.map(|point| point.as_ref()?.settings.get(setting)))
+    let [present, advised] = marks.map(|point| point.as_ref()?.settings.get(setting));
+    Some(curve_chart(name, title, curve, cost, [present, advised.or(present)]))
 }
