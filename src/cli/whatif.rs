@@ -7,7 +7,7 @@ use laconic_model::run_info::ChangedKnob;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
 use laconic_sim::virtual_time::Retuning;
-use laconic_tune::{ForkError, Forked, fork};
+use laconic_tune::{ForkError, fork};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use laconic_util::words::value;
@@ -110,16 +110,16 @@ fn forked(
         (error @ ForkError::Differs { .. }, None) => Failure::input_at(directory, error),
         (error, _) => Failure::environment(error),
     });
-    let Forked { mut without, mut with } = forked?;
+    let [mut without, mut with] = forked?;
 
     let changes = describe_changes(arguments);
-    with.report.run.profile = format!("{}, {changes}", facts.profile);
-    with.report.run.command = format!("{}, {changes}", facts.command());
-    with.report.run.knobs = ChangedKnob::all_of(&retuning.tuning);
-    without.report.run.command = facts.command();
-    without.report.run.profile = facts.profile;
+    with.run.profile = format!("{}, {changes}", facts.profile);
+    with.run.command = format!("{}, {changes}", facts.command());
+    with.run.knobs = ChangedKnob::all_of(&retuning.tuning);
+    without.run.command = facts.command();
+    without.run.profile = facts.profile;
     let scenario = experiment.scenario.to_json();
-    Ok([without, with].map(|rerun| Side::of_run(rerun.report, &scenario)))
+    Ok([without, with].map(|report| Side::of_run(report, &scenario)))
 }
 
 /// A scenario cannot change in the middle of its run.

@@ -53,8 +53,7 @@ pub(super) fn export(settings: &Settings, what: &str) -> Result<Option<Exported>
 pub(super) fn report(settings: &Settings) -> Result<String, String> {
     let experiment = &settings.experiment;
     let run = settings.run(&mut ())?;
-    let rerun = experiment.analyse(&experiment.tuning, run).map_err(|error| error.to_string())?;
-    let mut report = rerun.report;
+    let mut report = experiment.analyse(&experiment.tuning, run)?.report;
     (report.run.profile, report.run.command) = (settings.profile(), settings.command());
     html::html(&[report]).map_err(|error| error.to_string())
 }

@@ -7,7 +7,7 @@ use laconic_records::{ClientRequest, Record, Sink};
 use laconic_replica::Replica;
 use laconic_sim::outcome::RunOutcome;
 use laconic_sim::virtual_time::Observer;
-use laconic_tune::{Examined, Objective};
+use laconic_tune::{Objective, Rerun};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -136,16 +136,16 @@ fn drawn(settings: &Settings, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome),
         let rule = "the lab keeps at most 1,500,000 records of a run";
         return Err(NoPicture::Refused(format!("{rule}; laconic sim does larger ones")));
     }
-    let examined = experiment.examine(&experiment.tuning, run).map_err(|e| e.to_string())?;
-    let Examined { mut rerun, mut outcome, requests } = examined;
+    let Rerun { mut report, mut outcome, requests } =
+        experiment.analyse(&experiment.tuning, run)?;
     outcome.setup.profile = settings.profile();
-    rerun.report.run.profile = settings.profile();
-    rerun.report.run.command = settings.command();
+    report.run.profile = settings.profile();
+    report.run.command = settings.command();
     let mut animation = builder.animation;
     animation.finish(&requests);
-    let headline = headline(&rerun.report);
+    let headline = headline(&report);
     let scenario = experiment.scenario.to_json();
-    Ok((Drawn { headline, report: rerun.report, animation, scenario }, outcome))
+    Ok((Drawn { headline, report, animation, scenario }, outcome))
 }
 
 /// The picture of the run `settings` and of the run that it is compared with.

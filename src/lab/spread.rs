@@ -46,8 +46,7 @@ fn measured(settings: &Settings, wanted: Wanted<'_>) -> Result<Vec<RunFigures>, 
             return Err(NoPicture::Unwanted);
         }
         let tuning = &settings.experiment.tuning;
-        let figures = settings.experiment.measure(tuning, settings.retuning(), *seed);
-        figures.map_err(|error| NoPicture::Refused(error.to_string()))
+        Ok(settings.experiment.measure(tuning, settings.retuning(), *seed))
     };
     seeds.par_iter().map(run).collect()
 }
@@ -68,7 +67,7 @@ mod tests {
         assert_eq!((&rows[0]["profile"], &rows[1]["profile"]), (&json!("before"), &json!("now")));
         let run = |seed: u64| {
             let experiment = &settings.experiment;
-            let run = experiment.measure(&experiment.tuning, None, seed).unwrap();
+            let run = experiment.measure(&experiment.tuning, None, seed);
             run.messages as f64 / run.puts as f64
         };
         let mut costs: Vec<f64> = (5..25).map(run).collect();

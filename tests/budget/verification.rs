@@ -165,7 +165,10 @@ fn a_saving_that_makes_the_run_fail_is_no_advice() {
     assert!(linger.changes.is_empty() && linger.expected_saving == 0.0);
     let changed = Tuning { linger_us: 1_000, chain_most_entries: 0, ..tuning("course") };
     let rerun = analysed(&scenario("simple-2"), &changed, false, 1);
-    assert_eq!(rerun.failed, ["enough messages for a replicated store"]);
+    assert_eq!(
+        laconic_tune::failed_checks(&rerun.outcome),
+        ["enough messages for a replicated store"]
+    );
     let report = analysed(&scenario("simple-2"), &tuning("textbook"), false, 1).report;
     assert!(report.findings.iter().all(|finding| !finding.too_quiet));
 }

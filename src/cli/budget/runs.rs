@@ -107,7 +107,7 @@ impl RunBudget {
             (_, subject) => subject?,
         };
         if demanded.is_some() {
-            self.warn_if_run_differs(&subject)?;
+            self.warn_if_run_differs(&subject);
         }
 
         let verified = match (demanded, arguments.seeds) {
@@ -161,18 +161,14 @@ impl RunBudget {
         experiment_with(&self.directory, scenario, &self.info, seeds)
     }
 
-    fn warn_if_run_differs(&self, subject: &Experiment) -> Result<(), Failure> {
+    fn warn_if_run_differs(&self, subject: &Experiment) {
         let run = &self.report.run;
-        if run.engine != "virtual" {
-            return Ok(());
-        }
-        let again = subject.measure(&subject.tuning, None, run.seed);
-        if again.map_err(Failure::environment)?.messages != run.messages {
+        let again = || subject.measure(&subject.tuning, None, run.seed);
+        if run.engine == "virtual" && again().messages != run.messages {
             let words = "this version of the program does not repeat the run exactly; verifying \
                          its settings with the current replicas";
             complain(format!("{}: {words}", self.directory.display()));
         }
-        Ok(())
     }
 
     fn recommended(&self) -> Option<&Choice> {

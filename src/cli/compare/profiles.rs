@@ -101,8 +101,8 @@ struct Compared {
 }
 
 impl Compared {
-    fn of(experiments: Vec<Experiment>, profiles: &[ComparedProfile]) -> Result<Compared, Failure> {
-        let comparison = compare(&experiments, profiles).map_err(Failure::environment)?;
+    fn of(experiments: Vec<Experiment>, profiles: &[ComparedProfile]) -> Compared {
+        let comparison = compare(&experiments, profiles);
         let mut variants = Vec::new();
         for mut subject in experiments {
             subject.seeds.truncate(MAX_JUDGED_SEEDS);
@@ -116,7 +116,7 @@ impl Compared {
                 notes: judge.gaps(&profile.tuning),
             }));
         }
-        Ok(Compared { schema: SCHEMA, comparison, variants })
+        Compared { schema: SCHEMA, comparison, variants }
     }
 
     fn document(&self) -> Vec<Block> {
@@ -206,7 +206,7 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let profiles = arguments.profiles.iter().map(profile).collect::<Result<Vec<_>, Failure>>()?;
     let scenarios = load_scenarios(&arguments.scenario, &overrides)?.into_iter();
     let experiments = scenarios.map(|scenario| arguments.experiment(scenario, &profiles[0].tuning));
-    let compared = Compared::of(experiments.collect(), &profiles)?;
+    let compared = Compared::of(experiments.collect(), &profiles);
     let csv = || Ok(swept()?.0.csv());
     arguments.show(&compared, &compared.document(), compared.comparison.chart(), csv)
 }

@@ -7,7 +7,7 @@ use laconic_util::blocks::{Block, Table};
 use rayon::prelude::*;
 use serde::Serialize;
 
-use super::experiment::{Experiment, ExperimentError};
+use super::experiment::Experiment;
 use super::objective::{Objective, RunFigures};
 
 /// A profile that is compared.
@@ -54,65 +54,47 @@ pub struct Comparison {
 }
 
 /// Runs each of `experiments`, whose seeds are the same, with each of `profiles`.
-///
-/// # Errors
-/// If a run cannot be done.
-pub fn compare(
-    experiments: &[Experiment],
-    profiles: &[ComparedProfile],
-) -> Result<Comparison, ExperimentError> {
+pub fn compare(experiments: &[Experiment], profiles: &[ComparedProfile]) -> Comparison {
     let seeds = experiments.first().map_or(&[][..], |first| &first.seeds);
     let mut rows = Vec::new();
     for experiment in experiments {
         let mut runs = Vec::new();
         for ComparedProfile { name, tuning } in profiles {
             let measure = |seed: &u64| experiment.measure(tuning, None, *seed);
-            let figures = experiment.seeds.par_iter().map(measure);
-            runs.push((name.clone(), figures.collect::<Result<_, _>>()?));
+            runs.push((name.clone(), experiment.seeds.par_iter().map(measure).collect()));
         }
         rows.extend(side_by_side(&experiment.scenario.name, &runs));
     }
     let profiles = profiles.iter().map(|profile| profile.name.clone()).collect();
     let (seed, repeat) = (seeds.first().copied().unwrap_or_default(), seeds.len() as u64);
-    Ok(Comparison { seed, repeat, profiles, rows })
+    Comparison { seed, repeat, profiles, rows }
 }
 
 /// The numbers of `profiles` in a scenario: each has a name and its runs, on the same seeds.
 pub fn side_by_side(scenario: &str, profiles: &[(String, Vec<RunFigures>)]) -> Vec<ComparedRow> {
-    let of = |objective: &Objective| {
-        let value = |(name, runs): &(String, Vec<RunFigures>)| {
-            (name.clone(), runs.iter().map(|run| run.value(*objective)).collect())
-        };
-        compared(scenario, *objective, &profiles.iter().map(value).collect::<Vec<_>>())
-    };
-    Objective::ALL.iter().flat_map(of).collect()
-}
+    let mut rows = Vec::new();
+    for &objective in Objective::ALL {
+        let of = |runs: &[RunFigures]| Vec::from_iter(runs.iter().map(|run| run.value(objective)));
+        let first = profiles.first().map(|(_, runs)| of(runs)).unwrap_or_default();
+        let base = Quantiles::of(first.iter().copied()).unwrap_or_default().median;
 
-/// The rows of one objective: a name and a value for each seed, for each profile.
-fn compared(
-    scenario: &str,
-    objective: Objective,
-    profiles: &[(String, Vec<f64>)],
-) -> Vec<ComparedRow> {
-    let first = profiles.first().map_or(&[][..], |(_, values)| values);
-    let base = Quantiles::of(first.iter().copied()).unwrap_or_default().median;
-    let row = |(place, (profile, own)): (usize, &(String, Vec<f64>))| {
-        let values = Quantiles::of(own.iter().copied()).unwrap_or_default();
-        let on = |is: fn(&f64, &f64) -> bool| {
-            own.iter().zip(first).filter(|(own, first)| is(own, first)).count() as u64
-        };
-        ComparedRow {
-            scenario: scenario.to_owned(),
-            objective,
-            profile: profile.clone(),
-            values,
-            change_percent: (place > 0 && base > 0.0)
-                .then(|| (values.median - base) * 100.0 / base),
-            less_on: on(|own, first| own < first),
-            more_on: on(|own, first| own > first),
+        for (place, (profile, runs)) in profiles.iter().enumerate() {
+            let own = of(runs);
+            let values = Quantiles::of(own.iter().copied()).unwrap_or_default();
+            let pairs = || own.iter().zip(&first);
+            rows.push(ComparedRow {
+                scenario: scenario.to_owned(),
+                objective,
+                profile: profile.clone(),
+                values,
+                change_percent: (place > 0 && base > 0.0)
+                    .then(|| (values.median - base) * 100.0 / base),
+                less_on: pairs().filter(|(own, first)| own < first).count() as u64,
+                more_on: pairs().filter(|(own, first)| own > first).count() as u64,
+            });
         }
-    };
-    profiles.iter().enumerate().map(row).collect()
+    }
+    rows
 }
 
 impl Comparison {

@@ -4,13 +4,11 @@ use laconic_budget::report::BudgetReport;
 use laconic_budget::{Analysis, Phases};
 use laconic_model::run_info::RunInfo;
 use laconic_raft::{Micros, Tuning};
-use laconic_records::archive::RecordFileError;
 use laconic_records::{ClientRequest, Record, Sink};
 use laconic_sim::delays::Delays;
 use laconic_sim::directory::{Tuned, client_requests, run_json};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::scenario::Scenario;
-use laconic_sim::virtual_time;
 use laconic_sim::virtual_time::{
     Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_observed,
 };
@@ -30,25 +28,25 @@ pub struct Experiment {
     pub seeds: Vec<u64>,
 }
 
-/// Why an experiment failed.
-#[derive(Debug, thiserror::Error)]
-pub enum ExperimentError {
-    /// A run could not be done.
-    #[error(transparent)]
-    Records(#[from] RecordFileError),
-    /// A run could not be analysed.
-    #[error("{0}")]
-    Facts(String),
-}
-
 impl Experiment {
     /// Does one run with `tuning`, judges and analyses it.
     ///
     /// # Errors
-    /// If the run cannot be done, or its data cannot be analysed.
-    pub fn run(&self, tuning: &Tuning, seed: u64) -> Result<Rerun, ExperimentError> {
-        let run = virtual_time::run(&self.scenario, &self.options(tuning, seed, Keep::Memory))?;
-        self.analyse(tuning, run)
+    /// If its data cannot be analysed.
+    pub fn run(&self, tuning: &Tuning, seed: u64) -> Result<Rerun, String> {
+        let options = self.options(tuning, seed, Keep::Memory);
+        self.analyse(tuning, self.simulate(&options, None, &mut ()))
+    }
+
+    /// Does one run whose `options` ask for no files.
+    pub(super) fn simulate(
+        &self,
+        options: &VirtualOptions,
+        retuning: Option<&Retuning>,
+        observer: &mut dyn Observer,
+    ) -> VirtualRun {
+        let run = run_observed(&self.scenario, options, retuning, observer);
+        run.expect("only a run that writes files can fail")
     }
 
     /// Judges and analyses a run of this scenario that began with `tuning` and whose records were
@@ -56,46 +54,28 @@ impl Experiment {
     ///
     /// # Errors
     /// If its data cannot be analysed.
-    pub fn analyse(&self, tuning: &Tuning, run: VirtualRun) -> Result<Rerun, ExperimentError> {
-        self.examine(tuning, run).map(|examined| examined.rerun)
-    }
-
-    /// Like [`Experiment::analyse`], but also returns the outcome and requests.
-    ///
-    /// # Errors
-    /// If its data cannot be analysed.
-    pub fn examine(&self, tuning: &Tuning, run: VirtualRun) -> Result<Examined, ExperimentError> {
+    pub fn analyse(&self, tuning: &Tuning, run: VirtualRun) -> Result<Rerun, String> {
         let (evidence, records) = RunMeasurements::of_virtual(run);
         let outcome = self.judge(evidence);
         let tuned = Tuned { tuning: Some(tuning), budget: &Default::default() };
-        let facts = RunInfo::from_json(&run_json(&self.scenario, tuned, &outcome))
-            .map_err(ExperimentError::Facts)?;
+        let facts = RunInfo::from_json(&run_json(&self.scenario, tuned, &outcome))?;
         let mut analysis = Analysis::new(facts).with_clients(self.scenario.clients);
         analysis.take_in(records);
         let requests = client_requests(&outcome.conclusion.history);
         let report = analysis.finish(&requests, Vec::new());
-        let rerun = Rerun { report, failed: failed_checks(&outcome) };
-        Ok(Examined { rerun, outcome, requests })
+        Ok(Rerun { report, outcome, requests })
     }
 
     /// Does one run with `tuning`, and keeps of it only a few numbers. A `retuning` gives it other
     /// knobs from a moment on.
-    ///
-    /// # Errors
-    /// If the run cannot be done.
-    pub fn measure(
-        &self,
-        tuning: &Tuning,
-        retuning: Option<&Retuning>,
-        seed: u64,
-    ) -> Result<RunFigures, ExperimentError> {
+    pub fn measure(&self, tuning: &Tuning, retuning: Option<&Retuning>, seed: u64) -> RunFigures {
         let mut leaders = Leaders(Phases::new(self.scenario.replicas));
         let options = self.options(tuning, seed, Keep::Nothing);
-        let run = run_observed(&self.scenario, &options, retuning, &mut leaders)?;
+        let run = self.simulate(&options, retuning, &mut leaders);
         let (evidence, _) = RunMeasurements::of_virtual(run);
         let outcome = self.judge(evidence);
         let (_, leaderless) = leaders.0.finish(outcome.conclusion.ended_at);
-        Ok(figures(&outcome, leaderless))
+        figures(&outcome, leaderless)
     }
 
     /// For closed-loop clients, `requests` is only a limit. Messages can be compared only if all
@@ -105,9 +85,8 @@ impl Experiment {
             return self;
         }
         let options = self.options(&self.tuning, self.seeds[0], Keep::Nothing);
-        if let Ok(run) = virtual_time::run(&self.scenario, &options)
-            && run.conclusion.checks.iter().all(|check| check.passed)
-        {
+        let run = self.simulate(&options, None, &mut ());
+        if run.conclusion.checks.iter().all(|check| check.passed) {
             let sent = run.conclusion.waits.len() + run.conclusion.unanswered.len();
             self.scenario.requests = self.scenario.requests.min(sent as u64);
         }
@@ -158,7 +137,7 @@ pub(super) fn figures(outcome: &RunOutcome, leaderless: Micros) -> RunFigures {
 }
 
 /// The checks that a run failed, of those that a replica can pass.
-pub(super) fn failed_checks(outcome: &RunOutcome) -> Vec<&'static str> {
+pub fn failed_checks(outcome: &RunOutcome) -> Vec<&'static str> {
     let forgiven = outcome.failed_by_chance_alone;
     let failed = outcome.conclusion.checks.iter().filter(|check| !check.passed && !forgiven);
     failed.map(|check| check.name).collect()
@@ -176,19 +155,10 @@ impl Sink for Leaders {
 impl Observer for Leaders {}
 
 /// One rerun.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Rerun {
     /// Its analysis.
     pub report: BudgetReport,
-    /// The checks that it failed, of those that a replica can pass.
-    pub failed: Vec<&'static str>,
-}
-
-/// A rerun with its outcome and requests.
-#[derive(Debug)]
-pub struct Examined {
-    /// Its analysis.
-    pub rerun: Rerun,
     /// How it was judged. The profile has no name.
     pub outcome: RunOutcome,
     /// What the clients saw.
@@ -235,14 +205,13 @@ mod tests {
             let (precise, seeds) = (false, vec![3]);
             let experiment = Experiment { scenario, tuning: tuning.clone(), precise, seeds };
             let whole = experiment.run(&tuning, 3).unwrap();
-            let cheap = experiment.measure(&tuning, None, 3).unwrap();
+            let cheap = experiment.measure(&tuning, None, 3);
             let run = &whole.report.run;
-            let said = [run.messages, run.puts, run.leaderless_us, whole.failed.len() as u64];
+            let failed = failed_checks(&whole.outcome).len() as u64;
+            let said = [run.messages, run.puts, run.leaderless_us, failed];
             let measured = [cheap.messages, cheap.puts, cheap.leaderless_us, cheap.failed_checks];
             assert_eq!(measured, said, "{name}");
-            let options = experiment.options(&tuning, 3, Keep::Nothing);
-            let again = virtual_time::run(&experiment.scenario, &options).unwrap();
-            let waits = waits(&again.conclusion.history);
+            let waits = waits(&whole.outcome.conclusion.history);
             let latencies = [cheap.p50_latency_us, cheap.p99_latency_us];
             let [p50, p99] = [50, 99].map(|share| waits[waits.len() * share / 100].0);
             assert_eq!(latencies, [p50, p99], "{name}");

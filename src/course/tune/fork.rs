@@ -3,32 +3,20 @@
 
 use std::collections::BTreeMap;
 
+use laconic_budget::BudgetReport;
 use laconic_raft::tuning::Control;
 use laconic_raft::{Member, Micros};
 use laconic_records::Record;
-use laconic_records::archive::RecordFileError;
-use laconic_sim::virtual_time::{Keep, Retuning, run_observed};
+use laconic_sim::virtual_time::{Keep, Retuning};
 
-use super::experiment::{Experiment, ExperimentError, Rerun};
-
-/// Both runs.
-#[derive(Clone, Debug)]
-pub struct Forked {
-    /// The run as it was.
-    pub without: Rerun,
-    /// The run that was retuned.
-    pub with: Rerun,
-}
+use super::experiment::Experiment;
 
 /// Why a run cannot be forked.
 #[derive(Debug, thiserror::Error)]
 pub enum ForkError {
-    /// A run could not be done or analysed.
-    #[error(transparent)]
-    Experiment(#[from] ExperimentError),
-    /// A run could not be done.
-    #[error(transparent)]
-    Records(#[from] RecordFileError),
+    /// A run could not be analysed.
+    #[error("{0}")]
+    Analysis(String),
     /// The rerun differs from the saved run.
     #[error(
         "this version of the program does not repeat the run: at {at} s it was {kept:?}, and is \
@@ -48,26 +36,24 @@ pub enum ForkError {
 /// each source's records must equal those in `kept`.
 ///
 /// # Errors
-/// If it is another run, or cannot be done or analysed.
+/// If it is another run, or cannot be analysed.
 pub fn fork(
     experiment: &Experiment,
     seed: u64,
     retuning: &Retuning,
     kept: impl Iterator<Item = Record>,
-) -> Result<Forked, ForkError> {
-    let Experiment { scenario, tuning, .. } = experiment;
+) -> Result<[BudgetReport; 2], ForkError> {
+    let tuning = &experiment.tuning;
     let options = experiment.options(tuning, seed, Keep::Memory);
-    let without = run_observed(scenario, &options, None, &mut ())?;
+    let without = experiment.simulate(&options, None, &mut ());
     check_same(kept, &without.records, retuning.at)?;
 
     // Even a retuning that changes nothing costs each replica a turn, so skip it.
     let is_same = retuning.tuning == *tuning && tuning.control == Control::Static;
     let retuning = (!is_same).then_some(retuning);
-    let with = run_observed(scenario, &options, retuning, &mut ())?;
-    Ok(Forked {
-        without: experiment.analyse(tuning, without)?,
-        with: experiment.analyse(tuning, with)?,
-    })
+    let with = experiment.simulate(&options, retuning, &mut ());
+    let analyse = |run| experiment.analyse(tuning, run).map_err(ForkError::Analysis);
+    Ok([analyse(without)?.report, analyse(with)?.report])
 }
 
 /// Checks that each source's records before `until` are the same.
@@ -108,7 +94,6 @@ mod tests {
     use laconic_raft::{Event, Tuning};
     use laconic_records::Fact;
     use laconic_sim::scenario::Scenario;
-    use laconic_sim::virtual_time::{run, run_observed};
 
     fn experiment() -> Experiment {
         let tuning = tuning_file::load("fast").unwrap().tuning;
@@ -118,11 +103,7 @@ mod tests {
 
     fn records(experiment: &Experiment, retuning: Option<&Retuning>) -> Vec<Record> {
         let options = experiment.options(&experiment.tuning, 4, Keep::Memory);
-        let done = match retuning {
-            None => run(&experiment.scenario, &options),
-            Some(retuning) => run_observed(&experiment.scenario, &options, Some(retuning), &mut ()),
-        };
-        done.unwrap().records
+        experiment.simulate(&options, retuning, &mut ()).records
     }
 
     /// Up to the moment both runs are one. From there on each living replica has the knobs.

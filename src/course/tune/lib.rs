@@ -26,8 +26,8 @@ pub use advice::{
     verification,
 };
 pub use compare::{ComparedProfile, ComparedRow, Comparison, compare, side_by_side};
-pub use experiment::{Examined, Experiment, ExperimentError, Rerun};
-pub use fork::{ForkError, Forked, fork};
+pub use experiment::{Experiment, Rerun, failed_checks};
+pub use fork::{ForkError, fork};
 pub use judge::{Harm, Judge, Reruns, thorough_seeds};
 pub use long_search::{Found, LongSearch};
 pub use model::model;

@@ -8,7 +8,7 @@ use laconic_records::{ClientRequest, Fact, Record, Sink};
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{Keep, Observer, run_given};
 
-use super::experiment::{Experiment, ExperimentError};
+use super::experiment::Experiment;
 
 /// The profile that does what etcd does.
 const PROFILE: &str = "eager";
@@ -36,9 +36,8 @@ impl Sink for Counted {
 impl Observer for Counted {}
 
 /// The knobs that imitate etcd, with the observed timers of `seen`.
-fn knobs(seen: &Tuning) -> Result<Tuning, ExperimentError> {
-    let profile = tuning_file::load(PROFILE);
-    let profile = profile.map_err(|error| ExperimentError::Facts(error.to_string()))?.tuning;
+fn knobs(seen: &Tuning) -> Result<Tuning, String> {
+    let profile = tuning_file::load(PROFILE).map_err(|error| error.to_string())?.tuning;
     let timeout = seen.election_timeout_min_us;
     let tuning = Tuning {
         heartbeat_always: true,
@@ -49,7 +48,7 @@ fn knobs(seen: &Tuning) -> Result<Tuning, ExperimentError> {
         resend_timeout_us: profile.resend_timeout_us.min(seen.heartbeat_interval_us / 2),
         ..profile
     };
-    tuning.check().map_err(|violation| ExperimentError::Facts(violation.to_string()))?;
+    tuning.check().map_err(|violation| violation.to_string())?;
     Ok(tuning)
 }
 
@@ -61,7 +60,7 @@ pub fn model(
     report: &BudgetReport,
     tuning: &Tuning,
     requests: &[ClientRequest],
-) -> Result<Model, ExperimentError> {
+) -> Result<Model, String> {
     let duration = Micros(report.run.duration_us);
     // Half the latency of a write, which includes the receiver's processing.
     let of_puts = report.latency.iter().find(|row| row.kind == "put");
@@ -81,7 +80,7 @@ pub fn model(
         } },
     });
     let scenario = Scenario::parse("model", "model", &text.to_string());
-    let scenario = scenario.map_err(|error| ExperimentError::Facts(error.to_string()))?;
+    let scenario = scenario.map_err(|error| error.to_string())?;
     let scenario = Scenario { start_wait: START, max_packets: u64::MAX, ..scenario };
     let experiment =
         Experiment { scenario, tuning: knobs(tuning)?, precise: true, seeds: Vec::new() };
@@ -91,7 +90,8 @@ pub fn model(
         until: START + duration,
         by_cause: [0; Cause::ALL.len()],
     };
-    run_given(&experiment.scenario, &options, requests, &mut counted)?;
+    run_given(&experiment.scenario, &options, requests, &mut counted)
+        .map_err(|error| error.to_string())?;
     let rows = Cause::ALL.into_iter().map(|cause| {
         let of_cause = report.table.iter().filter(|row| row.cause == cause.name());
         let seen = of_cause.map(|row| row.count).sum();

@@ -1,5 +1,7 @@
 //! The analysis of a run: one fold over its records, and the report made from it.
 
+use std::collections::BTreeMap;
+
 use laconic_model::faults::AppliedFault;
 use laconic_model::run_info::{ChangedKnob, EXTERNAL_ENGINE, RunInfo};
 use laconic_raft::{Cause, Index, Member, Micros};
@@ -16,17 +18,14 @@ use super::figures;
 use super::findings;
 use super::foreign;
 use super::idle::IdleTimes;
-use super::knobs::longest_heartbeat_us;
 use super::latency::Requests;
 use super::leaderships::Leaderships;
 use super::ledger::{Closed, Delivery, Ledger};
 use super::minimum::{Minimum, Noticed, detection};
-use super::outages;
-use super::outages::event_of;
+use super::outages::{self, event_of};
 use super::phases::Phases;
-use super::report::spent;
 use super::report::{
-    Accounting, BudgetReport, EventRow, Figure, LimitRow, LinkRow, RunSummary, SCHEMA,
+    Accounting, BudgetReport, EventRow, Figure, LimitRow, LinkRow, RunSummary, SCHEMA, spent,
 };
 use super::run_data::RunData;
 use super::space_time::space_time;
@@ -68,15 +67,14 @@ impl Analysis {
     /// An analysis of the run that `info` describes.
     pub fn new(info: RunInfo) -> Analysis {
         let replicas = info.replicas;
-        let longer_us = longest_heartbeat_us(&info.tuning);
         Analysis {
             phases: Phases::new(replicas),
             ledger: Ledger::new(replicas, MAX_MESSAGES_KEPT),
             leaderships: Leaderships::new(replicas),
             requests: Requests::new(replicas),
-            evidence: Evidence::new(replicas, &info.tuning, longer_us),
+            evidence: Evidence::new(replicas, &info.tuning),
             events: Vec::new(),
-            decisions: Decisions::new(),
+            decisions: Decisions::default(),
             answered: FxHashMap::default(),
             puts: 0,
             reads: 0,
@@ -267,7 +265,7 @@ impl Sink for Analysis {
         let is_from_replica = record.source != SIMULATOR;
         let is_fault = matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. });
         if is_from_replica || is_fault {
-            self.leaderships.record(record, self.info.replicas);
+            self.leaderships.record(record);
         }
         let delivery = self.ledger.record(record, self.phases.now());
         if !is_from_replica {
@@ -365,26 +363,18 @@ impl RunData {
         Accounting { sent, counted, unread, lost, faults }
     }
 
+    /// The messages from each rank to each other one, by their fates.
     fn links(&self) -> Vec<LinkRow> {
         let replicas = self.info.replicas as u8;
-        let mut rows = Vec::new();
+        let mut rows = BTreeMap::new();
         for from in 0..replicas {
             for to in (0..replicas).filter(|to| *to != from) {
-                rows.push(self.link(from, to));
+                rows.insert((from, to), LinkRow { from, to, ..LinkRow::default() });
             }
         }
-        rows
-    }
 
-    /// The messages from one rank to another, by their fates.
-    fn link(&self, from: u8, to: u8) -> LinkRow {
-        let mut row =
-            LinkRow { from, to, sent: 0, bytes: 0, counted: 0, unread: 0, lost: 0, received: 0 };
         for (cell, tally) in &self.ledger.cells {
-            if (cell.from.0, cell.to.0) != (from, to) {
-                continue;
-            }
-
+            let Some(row) = rows.get_mut(&(cell.from.0, cell.to.0)) else { continue };
             row.sent += tally.count;
             row.bytes += tally.bytes;
             match cell.fate {
@@ -396,6 +386,6 @@ impl RunData {
                 row.received += tally.count;
             }
         }
-        row
+        rows.into_values().collect()
     }
 }

@@ -10,7 +10,7 @@ use super::report::DecisionRow;
 const MAX_DECISIONS: usize = 1_000;
 
 /// The fold over the decisions of a run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Decisions {
     rows: Vec<DecisionRow>,
     left_out: u64,
@@ -19,11 +19,6 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// No decisions yet.
-    pub fn new() -> Decisions {
-        Decisions { rows: Vec::new(), left_out: 0, led: MemberSet::EMPTY }
-    }
-
     /// Processes a record of a replica.
     pub fn record(&mut self, record: &Record) {
         match record.fact {

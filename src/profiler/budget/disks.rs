@@ -1,7 +1,11 @@
 //! What a run's replicas have stored, and when they waited for that (design §6).
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use laconic_raft::{Member, Micros};
 use laconic_records::{ClientRequest, Fact, Record};
+use laconic_util::percentile;
 
 /// What the replicas of a run have written to their disks.
 #[derive(Clone, Debug, Default)]
@@ -14,17 +18,9 @@ pub struct Disks {
     pub put_bytes: u64,
     /// How often a replica that did not lead synced entries.
     pub by_followers: u64,
-    /// By replica: all its syncs, in order.
-    by_replica: Vec<Vec<DiskSync>>,
-}
-
-/// A batch that was written and synced. The replica did nothing else meanwhile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskSync {
-    /// When the replica began to write.
-    pub from: Micros,
-    /// When the batch would survive a crash.
-    pub to: Micros,
+    /// By replica: the time of each sync, from the start of its write until the batch would survive
+    /// a crash. The replica did nothing else meanwhile.
+    by_replica: BTreeMap<Member, Vec<Range<Micros>>>,
 }
 
 impl Disks {
@@ -34,11 +30,8 @@ impl Disks {
             self.syncs += 1;
             self.by_followers += u64::from(entries > 0 && !leads);
             self.bytes += u64::from(bytes);
-            let rank = record.source.rank();
-            if self.by_replica.len() <= rank {
-                self.by_replica.resize(rank + 1, Vec::new());
-            }
-            self.by_replica[rank].push(DiskSync { from: record.at.since(took), to: record.at });
+            let syncs = self.by_replica.entry(record.source).or_default();
+            syncs.push(record.at.since(took)..record.at);
         }
     }
 
@@ -52,32 +45,29 @@ impl Disks {
 
     /// For each replica, the number of syncs and their median duration.
     pub fn typical(&self) -> Vec<(Member, usize, Micros)> {
-        let typical = |(syncs, rank): (&Vec<DiskSync>, u8)| {
-            let mut times: Vec<Micros> =
-                syncs.iter().map(|sync| sync.to.since(sync.from)).collect();
-            let middle = times.len() / 2;
-            let median = (!times.is_empty()).then(|| *times.select_nth_unstable(middle).1)?;
-            Some((Member(rank), syncs.len(), median))
+        let typical = |(member, syncs): (&Member, &Vec<Range<Micros>>)| {
+            let mut times = Vec::from_iter(syncs.iter().map(|sync| sync.end.since(sync.start)));
+            Some((*member, syncs.len(), percentile::of_unsorted(&mut times, 0.5)?))
         };
-        self.by_replica.iter().zip(0..).filter_map(typical).collect()
+        self.by_replica.iter().filter_map(typical).collect()
     }
 
     /// The syncs of `member` that ended after `from`.
-    fn after(&self, member: Member, from: Micros) -> &[DiskSync] {
-        let syncs = self.by_replica.get(member.rank()).map_or(&[][..], Vec::as_slice);
-        &syncs[syncs.partition_point(|sync| sync.to <= from)..]
+    fn after(&self, member: Member, from: Micros) -> &[Range<Micros>] {
+        let syncs = self.by_replica.get(&member).map_or(&[][..], Vec::as_slice);
+        &syncs[syncs.partition_point(|sync| sync.end <= from)..]
     }
 
     /// How much of the time between `from` and `to` was a sync of `member`.
     pub fn syncing(&self, member: Member, from: Micros, to: Micros) -> Micros {
-        let within = self.after(member, from).iter().take_while(|sync| sync.from < to);
-        Micros(within.map(|sync| sync.to.min(to).since(sync.from.max(from)).0).sum())
+        let within = self.after(member, from).iter().take_while(|sync| sync.start < to);
+        Micros(within.map(|sync| sync.end.min(to).since(sync.start.max(from)).0).sum())
     }
 
     /// The end of the first sync of `member` after `at`, if there is one. Messages that it produced
     /// at `at` have left by then (rule R34).
     pub fn stored_at(&self, member: Member, at: Micros) -> Option<Micros> {
-        self.after(member, at).first().map(|sync| sync.to)
+        self.after(member, at).first().map(|sync| sync.end)
     }
 }
 

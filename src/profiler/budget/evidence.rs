@@ -10,6 +10,7 @@ use laconic_util::percentile::of_unsorted;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::heartbeat_model::{HeartbeatModel, Variation};
+use super::knobs::longest_heartbeat_us;
 use super::leaderships::Leaderships;
 use super::message::{Hop, last_index};
 use super::phases::{Phase, Phases};
@@ -33,29 +34,12 @@ struct Resend {
     early: bool,
 }
 
-/// How many heartbeats are needed in addition to the appends: as run, and with one knob changed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NeededHeartbeats {
-    /// With the run's knobs.
-    pub as_run: u64,
-    /// With the longest interval that the other knobs allow.
-    pub longer_interval: u64,
-    /// Without rounds for reads.
-    pub without_confirm: u64,
-    /// Without messages for a commit index alone.
-    pub without_commit: u64,
-    /// With batches that go to f others in rotation.
-    pub rotation: u64,
-}
-
 /// What was seen in the run's records.
 #[derive(Debug, Default)]
 pub struct Evidence {
     heartbeat_interval: Micros,
-    ample_lag: u64,
-    others_needed: usize,
     replicas: usize,
-    /// The models of the run and of its alternatives, in the order of [`NeededHeartbeats`].
+    /// The models of the run and of its alternatives.
     models: [HeartbeatModel; 5],
     /// Catch-up messages for a small lag that have not been received yet.
     needless: FxHashSet<(Member, u64, Member)>,
@@ -64,8 +48,6 @@ pub struct Evidence {
     answered: Vec<Vec<Micros>>,
     /// Catch-up messages for a lag that the rotation would have made up for, and their answers.
     pub needless_catch_ups: u64,
-    /// The heartbeats needed by the run and by its alternatives.
-    pub needed_heartbeats: NeededHeartbeats,
     /// Heartbeats sent.
     pub heartbeats: u64,
     /// Answers to heartbeats.
@@ -101,18 +83,16 @@ pub struct Evidence {
 
 impl Evidence {
     /// For a run with these knobs.
-    pub fn new(replicas: usize, tuning: &Tuning, longer_interval_us: u64) -> Evidence {
+    pub fn new(replicas: usize, tuning: &Tuning) -> Evidence {
         let variations = [
             Variation::Nothing,
-            Variation::Interval(Micros(longer_interval_us)),
+            Variation::Interval(Micros(longest_heartbeat_us(tuning))),
             Variation::Without(Cause::Confirm),
             Variation::Without(Cause::Commit),
             Variation::Rotation,
         ];
         Evidence {
             heartbeat_interval: tuning.heartbeat_interval(),
-            ample_lag: ample_lag(replicas),
-            others_needed: replicas / 2,
             replicas,
             models: variations
                 .map(|it| HeartbeatModel::new(replicas, tuning.heartbeat_interval(), it)),
@@ -138,13 +118,10 @@ impl Evidence {
         let Fact::Sent { number, why, term, first, entries, .. } = record.fact else { return };
         let (at, from) = (record.at, record.source);
         let through = last_index(Kind::Append, first, entries);
+        let is_small_lag = (1..=ample_lag(self.replicas)).contains(&entries.into());
         match why {
             Why::Own(Cause::Heartbeat) => self.heartbeats += 1,
-            Why::Own(Cause::CatchUp)
-                if phase == Phase::Steady
-                    && entries > 0
-                    && u64::from(entries) <= self.ample_lag =>
-            {
+            Why::Own(Cause::CatchUp) if phase == Phase::Steady && is_small_lag => {
                 self.needless_catch_ups += 1;
                 self.needless.insert((from, number, to));
             }
@@ -256,7 +233,7 @@ impl Evidence {
     fn is_fresh(&self, leader: Member, at: Micros) -> bool {
         let mut newest = self.answered[leader.rank()].clone();
         newest.sort_unstable_by(|one, other| other.cmp(one));
-        let quorum_at = newest.get(self.others_needed - 1).copied().unwrap_or_default();
+        let quorum_at = newest.get(self.replicas / 2 - 1).copied().unwrap_or_default();
         quorum_at > Micros(0) && at <= quorum_at + Micros(self.heartbeat_interval.0 / 2)
     }
 
@@ -273,13 +250,18 @@ impl Evidence {
         }
     }
 
+    /// How many heartbeats are needed in addition to the appends, in this `variation` of the run.
+    pub fn needed_heartbeats(&self, variation: Variation) -> u64 {
+        let model = self.models.iter().find(|model| model.different == variation);
+        model.expect("each variation that a check asks for has a model").heartbeats
+    }
+
     /// The run is over at `end`.
     pub fn finish(&mut self, end: Micros) {
         self.settle_before(Micros::NEVER);
-        let [as_run, longer_interval, without_confirm, without_commit, rotation] =
-            self.models.each_mut().map(|model| model.finish(end));
-        self.needed_heartbeats =
-            NeededHeartbeats { as_run, longer_interval, without_confirm, without_commit, rotation };
+        for model in &mut self.models {
+            model.finish(end);
+        }
         self.long_round_trip_us = of_unsorted(&mut self.round_trips_us, 0.999).unwrap_or(0);
         self.one_way_us = of_unsorted(&mut self.one_ways_us, 0.5).unwrap_or(0);
     }

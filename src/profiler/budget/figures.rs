@@ -18,7 +18,7 @@ use super::report::{
 use super::run_data::RunData;
 
 /// The lingers on the curve, in microseconds.
-pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];
+const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];
 
 /// The three message figures, and two storage figures if the replicas have disks.
 pub fn figures(run: &RunData) -> Vec<Figure> {
@@ -28,8 +28,7 @@ pub fn figures(run: &RunData) -> Vec<Figure> {
 }
 
 fn figure(name: &'static str, title: &'static str, floor_means: String) -> Figure {
-    let (value, floor, watched_floor, ratio) = (None, None, None, None);
-    Figure { name, title, value, floor, watched_floor, ratio, floor_means, excess: Vec::new() }
+    Figure { name, title, floor_means, ..Figure::default() }
 }
 
 impl Figure {
@@ -78,7 +77,7 @@ fn a_commit(run: &RunData) -> Figure {
         };
         (run.ledger.charged(cause) as f64 / puts, least as f64 / puts)
     });
-    let all = run.ledger.sum(|_| true).count as f64;
+    let all = run.messages() as f64;
     figure.with(all / puts, floor as f64 / puts, watched_messages as f64 / puts, by_cause)
 }
 
@@ -100,7 +99,7 @@ fn a_read(run: &RunData) -> Figure {
 fn idle(run: &RunData) -> Figure {
     let title = "Idle messages per second";
     let figure = figure("idle_messages_per_second", title, run.minimum.noticed.to_string());
-    let seconds: f64 = run.idle.iter().map(|time| time.length().as_seconds()).sum();
+    let seconds: f64 = run.idle.iter().map(|time| time.to.since(time.from).as_seconds()).sum();
     if seconds == 0.0 {
         return figure;
     }
@@ -158,93 +157,53 @@ fn stored(disks: &Disks, puts: u64, minimum: &Minimum, copies: u64) -> Vec<Figur
 
 /// What the same arrivals would have cost, from the provable least upwards.
 pub fn references(run: &RunData) -> Vec<Reference> {
-    let all = run.ledger.sum(|_| true).count as f64;
-    let reference = |(name, title, messages, premise): Labelled| Reference {
-        name,
-        title,
-        messages,
-        per_put: (run.puts > 0).then(|| messages / run.puts as f64),
-        ratio: (messages > 0.0).then(|| all / messages),
-        premise,
-    };
-    floors(run).into_iter().chain(rivals(run)).map(reference).collect()
-}
-
-/// A reference's name, its title, its messages and its premise.
-type Labelled = (&'static str, String, f64, String);
-
-/// The lower bounds, each with its assumptions (design §6).
-fn floors(run: &RunData) -> Vec<Labelled> {
     let info = &run.info;
     let others_needed = info.others_needed();
-    let Minimum { ref batch_limit, noticed, messages: floor, .. } = run.minimum;
-    let at_own_delay = run.led.batches.iter().map(|batch| {
-        bounds::messages_per_batch(others_needed, batch.delays.unwrap_or(others_needed + 1))
-    });
-    let mut floors = vec![
-        (
-            "floor_wait",
-            "minimum for this run".to_owned(),
-            floor as f64,
-            format!("It assumes that {batch_limit}, and that {noticed}."),
-        ),
-        (
-            "floor_delay",
-            "minimum for the batches as sent".to_owned(),
-            at_own_delay.sum::<u64>() as f64,
-            "The run's own batches, each committed within the same number of one-way delays; \
-             resends and heartbeats are left out."
-                .to_owned(),
-        ),
-    ];
-    if info.drops > 0.0 {
-        let percent = info.drops * 100.0;
-        floors.push((
-            "floor_loss",
-            format!("minimum, with {percent:.0} % of messages lost"),
-            bounds::with_loss(floor as f64, info.drops),
-            "On average, if each message is lost independently and no sender can foresee it."
-                .to_owned(),
-        ));
-    }
-    floors
-}
+    let all = run.messages() as f64;
+    let mut references = Vec::new();
+    let mut add = |name, title: &str, messages: f64, premise: &str| {
+        let per_put = (run.puts > 0).then(|| messages / run.puts as f64);
+        let ratio = (messages > 0.0).then(|| all / messages);
+        let (title, premise) = (title.to_owned(), premise.to_owned());
+        references.push(Reference { name, title, messages, per_put, ratio, premise });
+    };
 
-/// The costs of other protocols, and the simulator's required minimum.
-fn rivals(run: &RunData) -> [Labelled; 3] {
-    let info = &run.info;
-    let (replicas, others_needed) = (info.replicas as u64, info.others_needed());
-    let led: u64 = run.led.spans.iter().map(|span| (span.to - span.from).0).sum();
-    let commands = run.led.arrivals.len() as u64;
-    let star = run.minimum.batches * bounds::messages_per_batch(others_needed, 2);
-    let textbook = bounds::textbook(commands, Micros(led), replicas);
-    [
-        (
-            "floor_simulator",
-            "the least that the course accepts".to_owned(),
-            info.simulator_floor(),
-            "This is a rule and not a bound: the course's simulator fails a run that sends fewer \
-             messages."
-                .to_owned(),
-        ),
-        (
-            "thrifty_star",
-            "batches sent directly to a quorum".to_owned(),
-            star as f64,
-            format!(
-                "The fewest batches, each sent to {others_needed} of the followers, each of which \
-                 answers; no heartbeats."
-            ),
-        ),
-        (
-            "textbook",
-            "textbook Raft, without its reads".to_owned(),
-            textbook as f64,
-            "The leader sends each command to every follower, and a heartbeat every 150 ms. Each \
-             message gets a reply."
-                .to_owned(),
-        ),
-    ]
+    // The lower bounds, each with its assumptions (design §6).
+    let Minimum { batches, ref batch_limit, noticed, messages: floor, .. } = run.minimum;
+    let premise = format!("It assumes that {batch_limit}, and that {noticed}.");
+    add("floor_wait", "minimum for this run", floor as f64, &premise);
+
+    let delays = run.led.batches.iter().map(|batch| batch.delays.unwrap_or(others_needed + 1));
+    let as_sent: u64 = delays.map(|it| bounds::messages_per_batch(others_needed, it)).sum();
+    let premise = "The run's own batches, each committed within the same number of one-way delays; \
+                   resends and heartbeats are left out.";
+    add("floor_delay", "minimum for the batches as sent", as_sent as f64, premise);
+
+    if info.drops > 0.0 {
+        let title = format!("minimum, with {:.0} % of messages lost", info.drops * 100.0);
+        let premise =
+            "On average, if each message is lost independently and no sender can foresee it.";
+        add("floor_loss", &title, bounds::with_loss(floor as f64, info.drops), premise);
+    }
+
+    // The simulator's required minimum, and the costs of other protocols.
+    let premise = "This is a rule and not a bound: the course's simulator fails a run that sends \
+                   fewer messages.";
+    add("floor_simulator", "the least that the course accepts", info.simulator_floor(), premise);
+
+    let star = batches * bounds::messages_per_batch(others_needed, 2);
+    let premise = format!(
+        "The fewest batches, each sent to {others_needed} of the followers, each of which answers; \
+         no heartbeats."
+    );
+    add("thrifty_star", "batches sent directly to a quorum", star as f64, &premise);
+
+    let led = Micros(run.led.spans.iter().map(|span| (span.to - span.from).0).sum());
+    let textbook = bounds::textbook(run.led.arrivals.len() as u64, led, info.replicas as u64);
+    let premise = "The leader sends each command to every follower, and a heartbeat every 150 ms. \
+                   Each message gets a reply.";
+    add("textbook", "textbook Raft, without its reads", textbook as f64, premise);
+    references
 }
 
 /// Removes the floors that are above what was spent. Their assumptions did not hold for this run.
@@ -338,13 +297,9 @@ pub fn linger(tuning: &Tuning, led: &PastLeaderships, each: f64) -> Vec<LingerPo
     let point = |linger_us| {
         let wait = |put: &PutArrival| Wait { from: put.at, until: put.at + Micros(linger_us) };
         let waits = Vec::from_iter(led.arrivals.iter().map(wait));
-        let lingered = bounds::batches_by_linger(&waits, tuning.batch_most_entries);
-        LingerPoint {
-            linger_us,
-            batches: lingered.batches,
-            messages_saved: ((sent - lingered.batches as f64) * each).max(0.0),
-            added_wait_us: lingered.mean_wait_us,
-        }
+        let (batches, added_wait_us) = bounds::batches_by_linger(&waits, tuning.batch_most_entries);
+        let messages_saved = ((sent - batches as f64) * each).max(0.0);
+        LingerPoint { linger_us, batches, messages_saved, added_wait_us }
     };
     LINGERS_US.into_iter().map(point).collect()
 }

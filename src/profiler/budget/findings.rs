@@ -12,18 +12,9 @@ use laconic_util::words::{capital, limit as limit_in_words, limited};
 
 use super::report::{Finding, FindingVerdict, LimitRow, Number};
 use super::run_data::RunData;
-use batching::{
-    ADDED_DELAY, ADDED_WAIT, catch_up, chain_instead, short_linger, small_batches, wide_fan_out,
-    with_batches,
-};
+use batching::{ADDED_DELAY, ADDED_WAIT, with_batches};
 pub use check::MIN_MESSAGES;
 use check::{Check, make};
-use disks::{shared_syncs, slow_disk, waits_for_disks};
-use elections::{disrupted_leaders, split_votes};
-use losses::{dead_letters, early_resends, needed_resends, rejections};
-use rounds::{
-    commit_messages, confirm_rounds, frequent_heartbeats, needless_heartbeats, surplus_answers,
-};
 
 /// The checks of every run.
 const CHECKS: [Check; 16] = [
@@ -32,112 +23,112 @@ const CHECKS: [Check; 16] = [
         subject: "Heartbeats beside entries",
         title: "Heartbeats go to followers that just received entries",
         price: "That delays nothing.",
-        find: needless_heartbeats,
+        find: rounds::needless_heartbeats,
     },
     Check {
         name: "frequent_heartbeats",
         subject: "The heartbeat interval",
         title: "Heartbeats are more frequent than the timeouts require",
         price: "Lost heartbeats then cause an election more often.",
-        find: frequent_heartbeats,
+        find: rounds::frequent_heartbeats,
     },
     Check {
         name: "surplus_answers",
         subject: "Answers to heartbeats",
         title: "More followers answer heartbeats than a quorum needs",
         price: "The leader then notices a dead follower later.",
-        find: surplus_answers,
+        find: rounds::surplus_answers,
     },
     Check {
         name: "confirm_rounds",
         subject: "Messages for reads",
         title: "A lease would save the messages for reads",
         price: "Reads then rely on bounded clock drift.",
-        find: confirm_rounds,
+        find: rounds::confirm_rounds,
     },
     Check {
         name: "commit_messages",
         subject: "Notices of commits",
         title: "Some messages carry only a commit index",
         price: "Followers then apply an entry later.",
-        find: commit_messages,
+        find: rounds::commit_messages,
     },
     Check {
         name: "wide_fan_out",
         subject: "The receivers of a batch",
         title: "Batches go to more followers than a quorum needs",
         price: "A lost message then delays its batch.",
-        find: |run| with_batches(run, wide_fan_out),
+        find: |run| with_batches(run, batching::wide_fan_out),
     },
     Check {
         name: "chain_instead",
         subject: "The route of a batch",
         title: "A chain would save messages but add latency",
         price: "Puts then take longer.",
-        find: |run| with_batches(run, chain_instead),
+        find: |run| with_batches(run, batching::chain_instead),
     },
     Check {
         name: "small_batches",
         subject: "The size of batches",
         title: "The batch size limit splits batches",
         price: "A lost message then delays more puts.",
-        find: |run| with_batches(run, small_batches),
+        find: |run| with_batches(run, batching::small_batches),
     },
     Check {
         name: "short_linger",
         subject: "The wait before a batch",
         title: "Waiting longer would merge batches",
         price: "Puts then take longer.",
-        find: |run| with_batches(run, short_linger),
+        find: |run| with_batches(run, batching::short_linger),
     },
     Check {
         name: "catch_up",
         subject: "Catch-up messages",
         title: "Catch-up messages are sent too early",
         price: "Followers outside the quorum then lag further behind.",
-        find: catch_up,
+        find: batching::catch_up,
     },
     Check {
         name: "early_resends",
         subject: "The resend timeout",
         title: "Messages are resent too early",
         price: "A lost message is then resent later.",
-        find: early_resends,
+        find: losses::early_resends,
     },
     Check {
         name: "needed_resends",
         subject: "Lost messages",
         title: "Lost messages are resent",
         price: "",
-        find: needed_resends,
+        find: losses::needed_resends,
     },
     Check {
         name: "dead_letters",
         subject: "Messages to unreachable replicas",
         title: "Messages go to dead or unreachable replicas",
         price: "A replica that returns is then noticed later.",
-        find: dead_letters,
+        find: losses::dead_letters,
     },
     Check {
         name: "rejections",
         subject: "Rejected appends",
         title: "Rejected appends and probes",
         price: "",
-        find: rejections,
+        find: losses::rejections,
     },
     Check {
         name: "split_votes",
         subject: "Split votes",
         title: "Elections end without a winner",
         price: "A failover can then take longer.",
-        find: split_votes,
+        find: elections::split_votes,
     },
     Check {
         name: "disrupted_leaders",
         subject: "Needless elections",
         title: "Candidates disrupt a working leader",
         price: "An election then takes one more round trip.",
-        find: disrupted_leaders,
+        find: elections::disrupted_leaders,
     },
 ];
 
@@ -148,21 +139,21 @@ const DISK_CHECKS: [Check; 3] = [
         subject: "The speed of each disk",
         title: "One disk is slower than the others",
         price: "",
-        find: slow_disk,
+        find: disks::slow_disk,
     },
     Check {
         name: "shared_syncs",
         subject: "The number of syncs",
         title: "Larger batches would save syncs",
         price: "",
-        find: shared_syncs,
+        find: disks::shared_syncs,
     },
     Check {
         name: "waits_for_disks",
         subject: "The wait for syncs",
         title: "Puts wait for disk syncs",
         price: "",
-        find: waits_for_disks,
+        find: disks::waits_for_disks,
     },
 ];
 

@@ -25,7 +25,7 @@ const TIMER_SLACK: Micros = Micros(100);
 /// Counts the heartbeats of one variation.
 #[derive(Clone, Debug, Default)]
 pub struct HeartbeatModel {
-    different: Variation,
+    pub different: Variation,
     interval: Micros,
     others_needed: usize,
     term: Term,
@@ -36,7 +36,7 @@ pub struct HeartbeatModel {
     /// The time of the current step. Several appends of one step count as one.
     step: Option<Micros>,
     turned: bool,
-    heartbeats: u64,
+    pub heartbeats: u64,
 }
 
 impl HeartbeatModel {
@@ -50,12 +50,9 @@ impl HeartbeatModel {
             different,
             interval: interval.max(Micros(1)),
             others_needed: replicas / 2,
-            term: 0,
             addressed: vec![None; replicas],
             due_at: Micros::NEVER,
-            step: None,
-            turned: false,
-            heartbeats: 0,
+            ..HeartbeatModel::default()
         }
     }
 

@@ -21,15 +21,8 @@ pub struct IdleTime {
     pub by_cause: ByCause,
 }
 
-impl IdleTime {
-    /// How long it lasts.
-    pub fn length(&self) -> Micros {
-        self.to.since(self.from)
-    }
-}
-
 /// Finds the idle times of a run in its records.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct IdleTimes {
     replicas: usize,
     /// A shorter pause is not kept.
@@ -51,16 +44,7 @@ pub struct IdleTimes {
 impl IdleTimes {
     /// For `replicas` replicas. Pauses shorter than `least` are ignored.
     pub fn new(replicas: usize, least: Micros) -> IdleTimes {
-        IdleTimes {
-            replicas,
-            least,
-            heard_at: Micros(0),
-            since: None,
-            sent: ByCause::default(),
-            first_interval: None,
-            measured: None,
-            found: Vec::new(),
-        }
+        IdleTimes { replicas, least, ..IdleTimes::default() }
     }
 
     /// Processes a record, after which the cluster is in `phase`.

@@ -23,48 +23,21 @@ pub fn longest_heartbeat_us(tuning: &Tuning) -> u64 {
     by_timeout.min(by_promise).min(by_probe).max(tuning.heartbeat_interval_us)
 }
 
-/// The longest resend timeout that a finding may ask for, in microseconds: a heartbeat interval,
-/// and where followers ask before they campaign a quarter of the election timeout.
-pub fn longest_resend_us(tuning: &Tuning) -> u64 {
-    match tuning.inquiries {
-        0 => tuning.heartbeat_interval_us,
-        _ => tuning.heartbeat_interval_us.min(tuning.election_timeout_min_us / 4),
-    }
-}
-
-/// The heartbeat interval that goes with this resend timeout, in microseconds: where followers ask
-/// before they campaign, a heartbeat may be late by two resends (R28).
-pub fn heartbeat_with_resend_us(tuning: &Tuning, resend_us: u64) -> u64 {
-    match tuning.inquiries {
-        0 => tuning.heartbeat_interval_us,
-        _ => tuning.heartbeat_interval_us.min(tuning.election_timeout_min_us - 2 * resend_us),
-    }
-}
-
 /// `tuning` with `changes`.
 ///
 /// # Errors
 /// If the result breaks the rule of a knob; the error is that rule.
 pub fn apply(tuning: &Tuning, changes: &[Change]) -> Result<Tuning, String> {
-    turn(tuning, changes.iter().map(|change| (change.knob, &change.to)))
-}
-
-/// `tuning` with these knobs at these values.
-///
-/// # Errors
-/// If there is no such knob, a value is of another type, or the result breaks the rule of a knob;
-/// the error names the knob.
-pub fn turn<'a>(
-    tuning: &Tuning,
-    knobs: impl IntoIterator<Item = (&'a str, &'a Value)>,
-) -> Result<Tuning, String> {
-    let tuning = with_values(tuning, knobs)?;
+    let tuning = with_values(tuning, changes.iter().map(|change| (change.knob, &change.to)))?;
     tuning.check().map_err(|violation| violation.to_string())?;
     Ok(tuning)
 }
 
-/// Like [`turn`], but the result may break the rules of the knobs.
-pub(super) fn with_values<'a>(
+/// `tuning` with these knobs at these values. The result may break the rules of the knobs.
+///
+/// # Errors
+/// If there is no such knob, or a value is of another type; the error names the knob.
+pub fn with_values<'a>(
     tuning: &Tuning,
     knobs: impl IntoIterator<Item = (&'a str, &'a Value)>,
 ) -> Result<Tuning, String> {

@@ -24,7 +24,7 @@ use laconic_util::words::time;
 use rustc_hash::FxHashMap;
 
 use super::disks::Disks;
-use super::leaderships::Leaderships;
+use super::leaderships::{EntryTrack, Leaderships};
 use super::message::Hop;
 use super::report::{Distribution, LatencyRow, RequestStory, StageRow};
 use stages::{Stage, Stages, Trace};
@@ -40,7 +40,7 @@ struct Request {
 }
 
 /// Follows requests through the records.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Requests {
     /// A single map, because cache misses in lookups dominate the cost of a long run.
     requests: FxHashMap<RequestId, Request>,
@@ -53,11 +53,7 @@ pub struct Requests {
 impl Requests {
     /// For a run of `replicas` replicas.
     pub fn new(replicas: usize) -> Requests {
-        Requests {
-            requests: FxHashMap::default(),
-            traces: Vec::new(),
-            handling: vec![None; replicas],
-        }
+        Requests { handling: vec![None; replicas], ..Requests::default() }
     }
 
     /// Notes that a step of `by` begins.
@@ -85,36 +81,24 @@ impl Requests {
                 let request = self.requests.entry(request).or_insert(untold);
                 let before = request.latest.replace(self.traces.len());
                 let (asked_at, asked_of) = request.asked;
-                let mut trace = Trace {
-                    asked_at,
-                    asked_of,
-                    answered_at: record.at,
-                    answered_by: record.source,
-                    outcome,
-                    place: (term, index),
-                    taken_at: None,
-                    batched_at: None,
-                    answer: None,
-                    committed_at: None,
-                    committing: None,
-                };
-                if let Some(entry) = leaderships.entry(term, index) {
-                    trace.taken_at = Some(entry.appended_at);
-                    trace.batched_at = entry.batched_at;
-                    trace.answer.clone_from(&entry.first_answer);
-                    trace.committed_at = entry.committed_at;
-                    trace.committing = match entry.committed_at {
-                        Some(_) => entry.committing.clone(),
+                let handling = &self.handling[record.source.rank()];
+                let mut entry = EntryTrack::default();
+                if let Some(tracked) = leaderships.entry(term, index) {
+                    entry = tracked.clone();
+                    if entry.committed_at.is_none() {
                         // A leader answers before it records the commit, in the same step.
-                        None => self.handling[record.source.rank()].clone(),
-                    };
+                        entry.committing.clone_from(handling);
+                    }
                 } else if index == 0 && outcome == AnswerKind::Ok {
                     // A read that waited was released by the answer that this step handles.
-                    let handling = self.handling[record.source.rank()].clone();
-                    trace.answer = handling.filter(|hop| {
+                    entry.first_answer = handling.clone().filter(|hop| {
                         hop.sending.kind == Kind::AppendReply && hop.received_at > asked_at
                     });
                 }
+
+                let (answered_at, answered_by, place) = (record.at, record.source, (term, index));
+                let trace =
+                    Trace { asked_at, asked_of, answered_at, answered_by, outcome, place, entry };
                 self.traces.push((trace, before));
             }
             _ => {}
@@ -220,8 +204,7 @@ impl TracedRequest<'_> {
                 told(stages.batched)
             ));
         }
-        let way = trace.answer.as_deref().map(Hop::way).unwrap_or_default();
-        for (hop, took) in way.iter().zip(&stages.hops) {
+        for (hop, took) in trace.way().iter().zip(&stages.hops) {
             lines.push(format!(
                 "{} to {} ({}): {}.",
                 hop.from,
@@ -295,14 +278,14 @@ mod tests {
         let operation = OperationKind::Get;
         let led = Leaderships::new(3);
         requests.record(&record(asked_at, Fact::Asked { client, request, operation }), &led);
-        let taken_in = example(40, 50, None);
+        let taken_in = example::hop(40, 50, None);
         let sending = Sending { kind, ..taken_in.sending };
         requests.on_delivery(&Rc::new(Hop { sending, ..(*taken_in).clone() }));
         (0..steps).for_each(|_| requests.begin_step(by));
         let (index, term) = (0, 0);
         let answered = Fact::Answered { client, request, outcome, index, term };
         requests.record(&record(60, answered), &led);
-        requests.traces[0].0.answer.is_some()
+        requests.traces[0].0.entry.first_answer.is_some()
     }
 
     /// Only the answer to an append that begins the step can have released a read, and only one

@@ -16,10 +16,10 @@ use super::message::{Hop, Sending, last_index};
 const REMEMBERED: usize = 1 << 16;
 
 /// The tracked state of an entry.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct EntryTrack {
     /// Its place in the list of all arrivals.
-    arrival: usize,
+    pub arrival: usize,
     /// When it came into the leader's log.
     pub appended_at: Micros,
     /// When its batch was sent.
@@ -33,7 +33,7 @@ pub struct EntryTrack {
 }
 
 /// The tracked state of a batch.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct BatchTrack {
     last: Index,
     batch: Batch,
@@ -54,7 +54,7 @@ pub struct Proof {
 }
 
 /// What a batch has cost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// When it was sent.
     pub sent_at: Micros,
@@ -86,8 +86,7 @@ struct Leadership {
 /// All leaderships of a run.
 #[derive(Debug, Default)]
 pub struct Leaderships {
-    /// f: how many others make a quorum together with the leader.
-    others_needed: usize,
+    replicas: usize,
     leaderships: BTreeMap<Term, Leadership>,
     /// The term that each present leader leads.
     leading: BTreeMap<Member, Term>,
@@ -113,21 +112,21 @@ impl Leaderships {
     /// For `replicas` replicas that all live.
     pub fn new(replicas: usize) -> Leaderships {
         Leaderships {
-            others_needed: replicas / 2,
+            replicas,
             reach: vec![(Micros(0), MemberSet::all(replicas), MemberSet::EMPTY)],
             ..Leaderships::default()
         }
     }
 
     /// Processes a record of a replica.
-    pub fn record(&mut self, record: &Record, replicas: usize) {
+    pub fn record(&mut self, record: &Record) {
         match record.fact {
             Fact::State(event) => self.on_state(record.at, record.source, event),
             Fact::Taken { index, term, .. } if self.led_by(record.source) == Some(term) => {
                 self.on_taken(record.at, term, index);
             }
             Fact::Sent { to, kind, why, term, first, entries, .. } => {
-                let receivers = to.receivers(record.source, replicas).len() as u64;
+                let receivers = to.receivers(record.source, self.replicas).len() as u64;
                 let through = last_index(kind, first, entries);
                 self.on_sent(why, term, through, receivers);
             }
@@ -135,12 +134,8 @@ impl Leaderships {
                 self.end(member, record.at);
                 self.turn(record.at, |living, _| living.remove(member));
             }
-            Fact::Began { .. } => {
-                self.turn(record.at, |living, _| living.insert(record.source));
-            }
-            Fact::Partitioned { majority } => {
-                self.turn(record.at, |_, side| *side = majority);
-            }
+            Fact::Began { .. } => self.turn(record.at, |living, _| living.insert(record.source)),
+            Fact::Partitioned { majority } => self.turn(record.at, |_, side| *side = majority),
             _ => {}
         }
     }
@@ -163,13 +158,9 @@ impl Leaderships {
 
     /// Notes that a message was received. An acknowledgement may be the first for some entries.
     pub fn on_delivery(&mut self, hop: &Rc<Hop>) {
-        let Why::Ack(_) = hop.sending.why else {
-            return;
-        };
-        let Some(term) = self.led_by(hop.to).filter(|term| *term == hop.sending.term) else {
-            return;
-        };
-        let Some(leadership) = self.leaderships.get_mut(&term) else {
+        let Sending { why, term, .. } = hop.sending;
+        let is_for_leader = matches!(why, Why::Ack(_)) && self.led_by(hop.to) == Some(term);
+        let Some(leadership) = self.leaderships.get_mut(&term).filter(|_| is_for_leader) else {
             return;
         };
         leadership.answer = Some(hop.clone());
@@ -183,7 +174,7 @@ impl Leaderships {
         let covered = leadership.batches.partition_point(|track| track.last <= through);
         let newest_first = leadership.batches.range_mut(..covered).rev();
         for track in newest_first.take_while(|track| !track.is_committed) {
-            track.acknowledge(hop, self.others_needed);
+            track.acknowledge(hop, self.replicas / 2);
         }
         let newest_first = leadership.batches.range_mut(..covered).rev();
         for track in newest_first.take_while(|track| track.batch.delays.is_none()) {
@@ -229,15 +220,9 @@ impl Leaderships {
             leadership.entries.clear();
             leadership.base = index;
         }
+        let entry = EntryTrack { arrival: self.arrivals.len(), appended_at: at, ..<_>::default() };
+        leadership.entries.push_back(entry);
         self.arrivals.push(PutArrival { at, sent_at: None, committed_at: None });
-        leadership.entries.push_back(EntryTrack {
-            arrival: self.arrivals.len() - 1,
-            appended_at: at,
-            batched_at: None,
-            first_answer: None,
-            committed_at: None,
-            committing: None,
-        });
         if leadership.entries.len() > REMEMBERED {
             leadership.entries.pop_front();
             leadership.base += 1;
@@ -254,7 +239,8 @@ impl Leaderships {
             self.arrivals[entry.arrival].sent_at = Some(at);
         }
         leadership.batched_through = last;
-        leadership.batches.push_back(BatchTrack::new(last, at));
+        let batch = Batch { sent_at: at, ..Batch::default() };
+        leadership.batches.push_back(BatchTrack { last, batch, ..BatchTrack::default() });
         if leadership.batches.len() > REMEMBERED {
             self.batches.extend(leadership.batches.pop_front().map(|track| track.batch));
         }
@@ -277,7 +263,7 @@ impl Leaderships {
         let newest_first = leadership.batches.range_mut(..covered).rev();
         for track in newest_first.take_while(|track| !track.is_committed) {
             track.is_committed = true;
-            track.batch.proof = track.prove(self.others_needed);
+            track.batch.proof = track.prove(self.replicas / 2);
         }
     }
 
@@ -389,21 +375,14 @@ impl Leadership {
 }
 
 impl BatchTrack {
-    fn new(last: Index, sent_at: Micros) -> BatchTrack {
-        let batch = Batch { sent_at, messages: 0, delays: None, proof: None };
-        let (ways, acknowledged_by) = (Vec::new(), MemberSet::EMPTY);
-        BatchTrack { last, batch, ways, acknowledged_by, is_committed: false }
-    }
-
     /// Notes an acknowledgement that covers the batch. All members on its way hold the batch.
     fn acknowledge(&mut self, last: &Rc<Hop>, others_needed: usize) {
-        let way = last.way();
-        let began_here = way.first().is_some_and(|first| first.from == last.to);
+        let began_here = last.first().from == last.to;
         if !began_here || self.acknowledged_by.len() >= others_needed {
             return;
         }
         let before = self.acknowledged_by.len();
-        let others = way.iter().map(|hop| hop.to).filter(|member| *member != last.to);
+        let others = last.back().map(|hop| hop.to).filter(|member| *member != last.to);
         others.for_each(|member| self.acknowledged_by.insert(member));
         if self.acknowledged_by.len() > before {
             self.ways.push(last.clone());

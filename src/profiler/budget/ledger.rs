@@ -27,19 +27,13 @@ pub enum Delivery {
     SentFor(Rc<Hop>),
 }
 
-/// One receiver's part of a datagram.
-#[derive(Clone, Copy, Debug)]
-struct Leg {
-    to: Member,
-    ends: Ends,
-}
-
 #[derive(Clone, Debug, Default)]
 struct Slot {
     sending: Option<Sending>,
     /// The receivers that the sender names.
     addressed: MemberSet,
-    legs: SmallVec<[Leg; 1]>,
+    /// What was recorded of the way to each receiver.
+    legs: SmallVec<[(Member, Ends); 1]>,
     before: Option<Rc<Hop>>,
 }
 
@@ -152,10 +146,7 @@ impl Ledger {
     /// `from` has restarted and uses a new range of message numbers. Its earlier messages have
     /// arrived or are lost.
     fn begin_incarnation(&mut self, from: Member, life: u32) {
-        while self.senders.get(from.rank()).is_some_and(|sender| !sender.slots.is_empty()) {
-            self.end_first(from);
-        }
-
+        self.end_all(from);
         if let Some(sender) = self.senders.get_mut(from.rank()) {
             sender.sent = numbers_before(life);
             sender.base = sender.sent + 1;
@@ -205,7 +196,7 @@ impl Ledger {
 
         // If there is no slot, this is a second copy of a message whose fate is known.
         let slot = sender.slot(number)?;
-        let ends = &mut slot.leg(to).ends;
+        let ends = slot.leg(to);
         let left_by = ends.last_seen_at().unwrap_or(at);
         ends.take_in(at, end);
 
@@ -226,13 +217,20 @@ impl Ledger {
         while let Some(slot) = self.senders[from.rank()].slots.front() {
             let sent_at = slot.sending.map(|sending| sending.at);
             let old = sent_at.is_some_and(|at| now.since(at) > Ends::TIMEOUT);
-            let is_over = slot.sending.is_some() && slot.legs.iter().all(|leg| leg.ends.is_over());
+            let is_over =
+                slot.sending.is_some() && slot.legs.iter().all(|(_, ends)| ends.is_over());
             // A broadcast uses several numbers. All but the last stay empty.
             let skipped = slot.sending.is_none() && slot.legs.is_empty();
             let passed = self.senders[from.rank()].base < self.senders[from.rank()].sent;
             if !(old || is_over || (skipped && passed)) {
                 return;
             }
+            self.end_first(from);
+        }
+    }
+
+    fn end_all(&mut self, from: Member) {
+        while self.senders.get(from.rank()).is_some_and(|sender| !sender.slots.is_empty()) {
             self.end_first(from);
         }
     }
@@ -256,24 +254,23 @@ impl Ledger {
             return;
         };
 
-        for leg in slot.legs {
-            if !slot.addressed.contains(leg.to) {
+        for (to, ends) in slot.legs {
+            if !slot.addressed.contains(to) {
                 self.faults.push(format!(
-                    "message {number} of replica {from} reached {}, which was not one of its \
-                     receivers",
-                    leg.to
+                    "message {number} of replica {from} reached {to}, which was not one of its \
+                     receivers"
                 ));
                 continue;
             }
 
-            let fate = leg.ends.final_fate(number, read);
+            let fate = ends.final_fate(number, read);
             let Sending { kind, why, phase, .. } = sending;
-            let cell = Cell { kind, why, from, to: leg.to, phase, fate };
+            let cell = Cell { kind, why, from, to, phase, fate };
             let tally = self.cells.entry(cell).or_default();
             tally.count += 1;
             tally.bytes += u64::from(sending.bytes);
 
-            let last_seen_at = leg.ends.last_seen_at().unwrap_or(sending.at);
+            let last_seen_at = ends.last_seen_at().unwrap_or(sending.at);
             let before = slot.before.as_deref().map(Hop::id);
             self.ended.push(Ended { cell, last_seen_at, sending, before });
         }
@@ -281,11 +278,7 @@ impl Ledger {
 
     /// All messages are over: closes the ledger.
     pub fn finish(mut self) -> Closed {
-        for rank in 0..self.senders.len() {
-            while !self.senders[rank].slots.is_empty() {
-                self.end_first(Member(rank as u8));
-            }
-        }
+        (0..self.senders.len() as u8).for_each(|rank| self.end_all(Member(rank)));
 
         let mut cells: Vec<(Cell, MessageCount)> = self.cells.into_iter().collect();
         cells.sort_unstable_by_key(|(cell, _)| *cell);
@@ -340,10 +333,8 @@ impl Closed {
 
     /// The messages that `which` picks, by cause, in the order of [`Cause::ALL`].
     pub fn by_cause(&self, which: impl Fn(&Cell) -> bool) -> Vec<u64> {
-        Cause::ALL
-            .into_iter()
-            .map(|cause| self.count(|cell| cell.why.cause() == cause && which(cell)))
-            .collect()
+        let of = |cause| self.count(|cell| cell.why.cause() == cause && which(cell));
+        Cause::ALL.map(of).to_vec()
     }
 }
 
@@ -365,12 +356,12 @@ impl Sender {
 
 impl Slot {
     /// The leg of the receiver `to`, which is a new one if nothing was recorded of it so far.
-    fn leg(&mut self, to: Member) -> &mut Leg {
-        let place = self.legs.iter().position(|leg| leg.to == to).unwrap_or(self.legs.len());
+    fn leg(&mut self, to: Member) -> &mut Ends {
+        let place = self.legs.iter().position(|leg| leg.0 == to).unwrap_or(self.legs.len());
         if place == self.legs.len() {
-            self.legs.push(Leg { to, ends: Ends::default() });
+            self.legs.push((to, Ends::default()));
         }
-        &mut self.legs[place]
+        &mut self.legs[place].1
     }
 }
 

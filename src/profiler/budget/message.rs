@@ -87,27 +87,32 @@ impl Hop {
     }
 }
 
-/// For tests: an append of member 0 to member 1 or, if that came `before`, the answer to it. It
-/// leaves its sender halfway.
+/// Messages for tests.
 #[cfg(test)]
-pub fn example(at: u64, received_at: u64, before: Option<Rc<Hop>>) -> Rc<Hop> {
-    let cause = laconic_raft::Cause::Replicate;
-    let (from, to, kind, why) = match before {
-        None => (0, 1, Kind::Append, Why::Own(cause)),
-        Some(_) => (1, 0, Kind::AppendReply, Why::Ack(cause)),
-    };
-    let sending = Sending {
-        at: Micros(at),
-        number: 1,
-        kind,
-        why,
-        term: 1,
-        first: 1,
-        entries: 1,
-        bytes: 1,
-        phase: Phase::Steady,
-    };
-    let (from, to) = (Member(from), Member(to));
-    let left_by = Micros(at.midpoint(received_at));
-    Rc::new(Hop { from, to, sending, left_by, received_at: Micros(received_at), before })
+pub mod example {
+    use super::*;
+    use laconic_raft::Cause;
+
+    /// An append or an answer of term 1 without entries, which names the index `first`.
+    pub fn sending(at: u64, why: Why, first: Index) -> Sending {
+        let kind = if let Why::Own(_) = why { Kind::Append } else { Kind::AppendReply };
+        let (at, phase) = (Micros(at), Phase::Steady);
+        Sending { at, number: 1, kind, why, term: 1, first, entries: 0, bytes: 90, phase }
+    }
+
+    /// A hop from one rank to another. It leaves its sender halfway.
+    pub fn between(ranks: [u8; 2], sending: Sending, end: u64, before: Option<Rc<Hop>>) -> Rc<Hop> {
+        let [from, to] = ranks.map(Member);
+        let left_by = Micros(sending.at.0.midpoint(end));
+        Rc::new(Hop { from, to, sending, left_by, received_at: Micros(end), before })
+    }
+
+    /// An append of member 0 to member 1 or, if that came `before`, the answer to it.
+    pub fn hop(at: u64, received_at: u64, before: Option<Rc<Hop>>) -> Rc<Hop> {
+        let (ranks, why) = match before {
+            None => ([0, 1], Why::Own(Cause::Replicate)),
+            Some(_) => ([1, 0], Why::Ack(Cause::Replicate)),
+        };
+        between(ranks, sending(at, why, 1), received_at, before)
+    }
 }

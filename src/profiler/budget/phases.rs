@@ -5,11 +5,12 @@ use laconic_records::{Fact, Record, SIMULATOR};
 use strum::IntoStaticStr;
 
 /// A phase. Where several apply, the first in this list counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 #[repr(u8)]
 pub enum Phase {
     /// Before the first leader has committed the entry that opens its term.
+    #[default]
     Start = 0,
     /// No living replica leads.
     Election = 1,
@@ -34,7 +35,7 @@ impl Phase {
 }
 
 /// Follows the cluster through the records.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Phases {
     living: MemberSet,
     leaders: MemberSet,
@@ -54,18 +55,7 @@ pub struct Phases {
 impl Phases {
     /// For a cluster of `replicas` replicas that all live.
     pub fn new(replicas: usize) -> Phases {
-        Phases {
-            living: MemberSet::all(replicas),
-            leaders: MemberSet::EMPTY,
-            committed: vec![0; replicas],
-            partitioned: false,
-            opened: false,
-            target: None,
-            now: Phase::Start,
-            counted_until: Micros(0),
-            durations: [Micros(0); 5],
-            leaderless: Micros(0),
-        }
+        Phases { living: MemberSet::all(replicas), committed: vec![0; replicas], ..<_>::default() }
     }
 
     /// The phase after the last record.
@@ -81,19 +71,25 @@ impl Phases {
     /// Processes a record, which may change the phase.
     pub fn record(&mut self, record: &Record) {
         self.pass_until(record.at);
+        let source = record.source;
         match record.fact {
-            Fact::State(event) if record.source != SIMULATOR => {
-                if !self.on_state(record.source, event) {
-                    return;
-                }
+            Fact::State(_) | Fact::Began { .. } if source == SIMULATOR => return,
+            Fact::State(Event::BecameLeader { opened, .. }) => {
+                self.leaders.insert(source);
+                self.target = Some(opened);
+            }
+            Fact::State(Event::SteppedDown { .. }) => self.leaders.remove(source),
+            Fact::State(Event::Committed { through }) => {
+                self.committed[source.rank()] = through;
+                self.opened |= self.leaders.contains(source);
             }
             Fact::Killed { member, .. } => {
                 self.living.remove(member);
                 self.leaders.remove(member);
                 self.recover();
             }
-            Fact::Began { .. } if record.source != SIMULATOR => {
-                self.living.insert(record.source);
+            Fact::Began { .. } => {
+                self.living.insert(source);
                 self.recover();
             }
             Fact::Partitioned { majority } => {
@@ -119,22 +115,6 @@ impl Phases {
         if self.leaders.is_empty() {
             self.leaderless += passed;
         }
-    }
-
-    fn on_state(&mut self, source: Member, event: Event) -> bool {
-        match event {
-            Event::BecameLeader { opened, .. } => {
-                self.leaders.insert(source);
-                self.target = Some(opened);
-            }
-            Event::SteppedDown { .. } => self.leaders.remove(source),
-            Event::Committed { through } => {
-                self.committed[source.rank()] = through;
-                self.opened |= self.leaders.contains(source);
-            }
-            _ => return false,
-        }
-        true
     }
 
     /// Starts a recovery: at least to what is committed now.

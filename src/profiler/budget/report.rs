@@ -2,21 +2,16 @@
 //! show. `laconic budget --format json` prints it with these fields, so this page documents that
 //! schema. Times are microseconds on the run's clock, replicas are ranks.
 
-mod change;
-mod message_row;
-mod model;
 mod rerun;
 
 pub use laconic_model::limits::LimitRow;
 use laconic_model::limits::Spent;
 pub use laconic_model::run_info::{ChangedKnob, RunVerdict};
 use laconic_records::archive::Program;
-use serde::Serialize;
+use laconic_util::words::value;
+use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-pub use change::Change;
-pub use message_row::MessageRow;
-pub use model::{Model, ModelRow};
 pub use rerun::{FailedCheck, Measured, Recommendation, Spread, Verification, VerifiedRow};
 
 /// Version of the schema. It rises when a field changes its meaning or is removed.
@@ -137,7 +132,7 @@ pub struct RunSummary {
 }
 
 /// A published figure: messages per commit, messages per read, idle messages per second.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Figure {
     /// `messages_per_commit`, `messages_per_read` or `idle_messages_per_second`; where replicas
     /// have disks also `syncs_per_commit` and `stored_bytes_per_commit`.
@@ -253,7 +248,7 @@ pub struct FateRow {
 }
 
 /// Messages from one replica to another.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LinkRow {
     /// The sender's rank.
     pub from: u8,
@@ -392,19 +387,20 @@ pub struct LingerPoint {
 }
 
 /// The result of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingVerdict {
     /// There is something to save, or to repair.
     Found,
     /// There is nothing to save.
+    #[default]
     Nothing,
     /// The run is too short or too quiet to tell.
     TooLittle,
 }
 
 /// The result of one check in words and numbers.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Finding {
     /// Its name, as in `needless_heartbeats`.
     pub name: &'static str,
@@ -432,6 +428,25 @@ pub struct Finding {
     pub measured: Option<Measured>,
 }
 
+/// A knob to turn.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Change {
+    /// The knob's name in a profile.
+    pub knob: &'static str,
+    /// Its value in the run.
+    pub from: Value,
+    /// The value to try.
+    pub to: Value,
+}
+
+impl Change {
+    /// All `changes` as text: `fan_out thrifty → chain`.
+    pub fn list(changes: &[Change]) -> String {
+        let one = |it: &Change| format!("{} {} → {}", it.knob, value(&it.from), value(&it.to));
+        Vec::from_iter(changes.iter().map(one)).join(", ")
+    }
+}
+
 /// A number behind a finding.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Number {
@@ -457,6 +472,68 @@ pub struct SpaceTime {
     pub answers: Vec<(u64, u8, bool)>,
     /// How many messages the run has beyond these.
     pub left_out: u64,
+}
+
+/// A message from its sending to its end. In JSON it is `[sent_at_us, from, to, ended_at_us, lost,
+/// cause, sort, fate, term, first, entries, before]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MessageRow {
+    /// When it was sent.
+    pub sent_at_us: u64,
+    /// The sender's rank.
+    pub from: u8,
+    /// The receiver's rank.
+    pub to: u8,
+    /// When the receiver got it or, if `lost`, when it was last seen.
+    pub ended_at_us: u64,
+    /// Whether the receiver did not get it; in JSON 1 or 0.
+    pub lost: bool,
+    /// Its place in `causes`.
+    pub cause: u8,
+    /// Its place in `sorts`.
+    pub sort: u16,
+    /// Its place in `fates`.
+    pub fate: u8,
+    /// The term it names.
+    pub term: u64,
+    /// First index carried; for an answer, the last index of what it answers.
+    pub first: u64,
+    /// Number of entries carried.
+    pub entries: u32,
+    /// The place in `messages` of the message that it answers or passes on; in JSON -1 if there is
+    /// none, or if it is left out.
+    pub before: Option<u32>,
+}
+
+impl Serialize for MessageRow {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let before = self.before.map_or(-1, i64::from);
+        let MessageRow { sent_at_us, from, to, ended_at_us, cause, sort, fate, .. } = *self;
+        let MessageRow { term, first, entries, .. } = *self;
+        let lost = u8::from(self.lost);
+        (sent_at_us, from, to, ended_at_us, lost, cause, sort, fate, term, first, entries, before)
+            .serialize(serializer)
+    }
+}
+
+/// The cost of a run's requests on Laconic replicas that imitate its program, in virtual time.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Model {
+    /// How long each message was under way, in microseconds.
+    pub one_way_us: u64,
+    /// Messages by cause, with their answers.
+    pub rows: Vec<ModelRow>,
+}
+
+/// The messages of one cause.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct ModelRow {
+    /// The cause's name.
+    pub cause: &'static str,
+    /// How many the run has.
+    pub seen: u64,
+    /// How many the model has.
+    pub predicted: u64,
 }
 
 /// What a run with these `figures`, this `latency` and this time without a leader has spent.

@@ -37,3 +37,10 @@ pub struct RunData {
     /// Messages lost at random, as a share of those that the simulator counted.
     pub loss: f64,
 }
+
+impl RunData {
+    /// The number of all messages.
+    pub fn messages(&self) -> u64 {
+        self.ledger.count(|_| true)
+    }
+}

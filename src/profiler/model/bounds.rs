@@ -65,18 +65,9 @@ pub fn fewest_batches(waits: &[Wait], most_entries: Option<u64>) -> u64 {
     greedy(waits, most_entries).count() as u64
 }
 
-/// The effect of a linger on arrivals.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Lingered {
-    /// Number of batches.
-    pub batches: u64,
-    /// Mean wait added to an arrival, in microseconds; 0 without arrivals.
-    pub mean_wait_us: f64,
-}
-
 /// The batches of a leader that lingers until the oldest of `waits` ends, and sends a batch as soon
-/// as it has `most_entries`.
-pub fn batches_by_linger(waits: &[Wait], most_entries: u64) -> Lingered {
+/// as it has `most_entries`. Returns their number, and the mean wait of a put in microseconds.
+pub fn batches_by_linger(waits: &[Wait], most_entries: u64) -> (u64, f64) {
     let (mut batches, mut waited_us) = (0, 0.0);
     for batch in greedy(waits, Some(most_entries)) {
         let is_full = batch.len() as u64 >= most_entries;
@@ -84,7 +75,7 @@ pub fn batches_by_linger(waits: &[Wait], most_entries: u64) -> Lingered {
         batches += 1;
         waited_us += batch.iter().map(|wait| sent.since(wait.from).0 as f64).sum::<f64>();
     }
-    Lingered { batches, mean_wait_us: waited_us / waits.len().max(1) as f64 }
+    (batches, waited_us / waits.len().max(1) as f64)
 }
 
 /// A stretch of time in which one replica leads.
@@ -384,15 +375,12 @@ mod tests {
     #[test]
     fn the_effect_of_a_linger() {
         let arrivals = [0, 10, 20, 100, 100].map(Micros);
-        let lingered = |linger, most| {
-            let found = batches_by_linger(&waits(&arrivals, Micros(linger)), most);
-            (found.batches, found.mean_wait_us)
-        };
+        let lingered = |linger, most| batches_by_linger(&waits(&arrivals, Micros(linger)), most);
         assert_eq!(lingered(0, 9), (4, 0.0));
         assert_eq!(lingered(10, 9), (3, (10.0 + 10.0 + 20.0) / 5.0));
         assert_eq!(lingered(20, 9), (2, (30.0 + 40.0) / 5.0));
         assert_eq!(lingered(20, 2), (3, (10.0 + 20.0) / 5.0));
-        assert_eq!(batches_by_linger(&[], 9), Lingered { batches: 0, mean_wait_us: 0.0 });
+        assert_eq!(batches_by_linger(&[], 9), (0, 0.0));
     }
 
     #[test]

@@ -2,12 +2,12 @@
 //! which no formula exists.
 
 use laconic_budget::report::{
-    BudgetReport, Change, FailedCheck, Finding, FindingVerdict, Measured, Number, Recommendation,
-    Spread, Verification, VerifiedRow,
+    BudgetReport, Change, FailedCheck, Finding, FindingVerdict, Measured, Recommendation, Spread,
+    Verification, VerifiedRow,
 };
 use laconic_budget::{apply, subject};
 use laconic_raft::Tuning;
-use laconic_util::words::{bytes, measured, time};
+use laconic_util::words::{bytes, time};
 
 use super::candidates::{changed, changes, scale_timers};
 use crate::judge::{Harm, Judge, Sample};
@@ -83,14 +83,7 @@ pub fn measure_findings(report: &mut BudgetReport, judge: &Judge) {
             finding.expected_saving = messages.round();
             let prices = judge.prices(base, &tuning).map(|price| price.to_string()).collect();
             finding.measured = Some(Measured { repairs, prices });
-
-            let (value, unit) = (judge.seeds().len() as f64, "runs");
-            finding.numbers.push(Number {
-                name: "reruns",
-                value,
-                unit,
-                text: measured(value, unit),
-            });
+            *finding = std::mem::take(finding).number("reruns", judge.seeds().len() as f64, "runs");
         }
     }
 

@@ -2,10 +2,9 @@
 //! group of settings that serve one purpose.
 
 use laconic_budget::report::Change;
+use laconic_budget::with_values;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, FanOut, HeartbeatTo, Reads};
-use serde::Deserialize;
-use serde_json::json;
 
 use super::candidates::{changed, changes};
 
@@ -143,11 +142,8 @@ impl Lever {
             return None;
         }
 
-        let mut all = json!(present);
-        for change in &own {
-            all[change.knob] = change.to.clone();
-        }
-        let tuning = changed(&Tuning::deserialize(all).ok()?, |_| ())?;
+        let asked = with_values(present, own.iter().map(|it| (it.knob, &it.to))).ok()?;
+        let tuning = changed(&asked, |_| ())?;
         Some(Pulled { name: (self.name)(present, &tuning), changes: own, tuning })
     }
 }

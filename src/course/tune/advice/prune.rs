@@ -1,7 +1,7 @@
 //! Drops each change that does not help, and says why the others are needed.
 
+use laconic_budget::apply;
 use laconic_budget::report::Change;
-use laconic_budget::turn;
 use laconic_raft::Tuning;
 
 use super::candidates::{changes, is_fragile};
@@ -49,7 +49,7 @@ fn drops(
     let mut open = changes(origin, &tuning);
     open.retain(|change| needed.iter().all(|(other, _)| other != change));
     let without = |tuning: &Tuning, it: &Change| {
-        let simpler = turn(tuning, [(it.knob, &it.from)]).ok()?;
+        let simpler = apply(tuning, &[Change { to: it.from.clone(), ..it.clone() }]).ok()?;
         let base = quick.base();
         let becomes_fragile = is_fragile(base, &simpler) && !is_fragile(base, tuning);
         (!becomes_fragile && rules.scope.allows(base, &simpler)).then_some(simpler)

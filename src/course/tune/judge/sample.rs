@@ -9,12 +9,12 @@ use laconic_raft::{Cause, Micros, Tuning};
 use laconic_sim::directory::client_requests;
 use laconic_sim::history::ClientOperation;
 use laconic_sim::outcome::RunMeasurements;
-use laconic_sim::virtual_time::{Keep, run_observed};
+use laconic_sim::virtual_time::Keep;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::tally::Tally;
 use super::variants::{Variant, election_times, shortening};
-use crate::experiment::{Examined, Experiment, failed_checks, figures};
+use crate::experiment::{Experiment, Rerun, failed_checks, figures};
 use crate::objective::RunFigures;
 
 /// A figure above this share of its limit is close to that limit.
@@ -110,8 +110,7 @@ impl Sample {
 
         let mut tally = Tally::new(scenario, variant, factor);
         let options = experiment.options(tuning, seed, keep);
-        let run = run_observed(scenario, &options, None, &mut tally);
-        let run = run.expect("only a run that writes files can fail");
+        let run = experiment.simulate(&options, None, &mut tally);
         if !tally.counts(&run.applied_faults) {
             return None;
         }
@@ -149,7 +148,7 @@ impl Sample {
             return Some(sample);
         }
         let (sample, outcome) = if is_analysed {
-            let examined = experiment.examine(tuning, run).expect("the scenario is valid");
+            let examined = experiment.analyse(tuning, run).expect("the scenario is valid");
             (sample.with_analysis(limits, &examined), examined.outcome)
         } else {
             (sample, experiment.judge(RunMeasurements::of_virtual(run).0))
@@ -158,8 +157,8 @@ impl Sample {
         Some(Sample { failed, figures: Some(figures(&outcome, leaderless)), ..sample })
     }
 
-    fn with_analysis(self, limits: &Limits, examined: &Examined) -> Sample {
-        let report = &examined.rerun.report;
+    fn with_analysis(self, limits: &Limits, examined: &Rerun) -> Sample {
+        let report = &examined.report;
         let rows = limit_rows(report, limits);
         let messages = report.run.messages.max(1) as f64;
         Sample {

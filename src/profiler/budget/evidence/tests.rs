@@ -2,60 +2,35 @@
 
 use laconic_raft::To;
 
-use super::super::message::Sending;
 use super::*;
+use crate::message::Sending;
+use crate::message::example::{between, sending};
 
 const LEADER: Member = Member(0);
 
 fn evidence() -> Evidence {
     let tuning = laconic_model::tuning_file::load("fast").unwrap().tuning;
-    Evidence::new(5, &tuning, 400_000)
+    Evidence::new(5, &tuning)
 }
 
-fn sent(
-    at: u64,
-    from: Member,
-    number: u64,
-    why: Why,
-    (term, first, entries): (Term, Index, u32),
-) -> Record {
+/// An append of the leader to member 2.
+fn sent(at: u64, number: u64, why: Why, (term, first, entries): (Term, Index, u32)) -> Record {
     let (to, kind, bytes) = (To::Member(Member(2)), Kind::Append, 90);
     let fact = Fact::Sent { to, number, kind, why, term, first, entries, bytes };
-    Record { at: Micros(at), source: from, fact }
+    Record { at: Micros(at), source: LEADER, fact }
 }
 
 /// Member 2 answers message `number`, sent at `at` by a leader of `term`: it holds all up to 9.
 fn answer(at: u64, number: u64, term: Term, leader: Member) -> Rc<Hop> {
-    let sending = |at, number, why, kind, first| {
-        let (at, entries, bytes, phase) = (Micros(at), 0, 90, Phase::Steady);
-        Sending { at, number, kind, why, term, first, entries, bytes, phase }
-    };
-    let to = Member(2);
-    let there = sending(at, number, Why::Own(Cause::Replicate), Kind::Append, 10);
-    let there = Hop {
-        from: leader,
-        to,
-        sending: there,
-        left_by: Micros(at + 1),
-        received_at: Micros(at + 1),
-        before: None,
-    };
-    let back = sending(at + 1, 1, Why::Ack(Cause::Replicate), Kind::AppendReply, 9);
-    let before = Some(Rc::new(there));
-    Rc::new(Hop {
-        from: to,
-        to: leader,
-        sending: back,
-        left_by: Micros(at + 2),
-        received_at: Micros(at + 2),
-        before,
-    })
+    let there = Sending { number, term, ..sending(at, Why::Own(Cause::Replicate), 10) };
+    let back = Sending { term, ..sending(at + 1, Why::Ack(Cause::Replicate), 9) };
+    between([2, leader.0], back, at + 2, Some(between([leader.0, 2], there, at + 1, None)))
 }
 
 fn led_by(leader: Member, term: Term) -> Leaderships {
     let mut led = Leaderships::new(5);
     let event = Event::BecameLeader { term, heard_commit: 0, opened: 1 };
-    led.record(&Record { at: Micros(0), source: leader, fact: Fact::State(event) }, 5);
+    led.record(&Record { at: Micros(0), source: leader, fact: Fact::State(event) });
     led
 }
 
@@ -66,7 +41,7 @@ const SECOND: u64 = 1_000_000;
 fn judged(tell: impl FnOnce(&mut Evidence, &Phases)) -> (u64, u64) {
     let (mut evidence, phases) = (evidence(), Phases::new(5));
     let why = Why::Own(Cause::Resend);
-    evidence.record(&sent(SECOND, LEADER, 20, why, (2, 5, 5)), &phases);
+    evidence.record(&sent(SECOND, 20, why, (2, 5, 5)), &phases);
     tell(&mut evidence, &phases);
     evidence.finish(Micros(60 * SECOND));
     (evidence.early_resends, evidence.needed_resends)
@@ -92,7 +67,7 @@ fn a_resend_is_judged_once_all_that_was_on_its_way_has_come() {
     let later = |next: u64| {
         judged(move |evidence, phases| {
             let again = Why::Own(Cause::Resend);
-            evidence.record(&sent(next, LEADER, 30, again, (2, 10, 2)), phases);
+            evidence.record(&sent(next, 30, again, (2, 10, 2)), phases);
             evidence.on_delivery(&answer(SECOND - 500, 19, 2, LEADER), &led_by(LEADER, 2));
         })
     };
@@ -105,7 +80,7 @@ fn a_resend_is_judged_once_all_that_was_on_its_way_has_come() {
 fn entries_are_sent_again_only_if_they_were_sent_before() {
     let (mut evidence, phases) = (evidence(), Phases::new(5));
     let mut again = |why, entries: (Term, Index, u32)| {
-        evidence.record(&sent(1, LEADER, 1, Why::Own(why), entries), &phases);
+        evidence.record(&sent(1, 1, Why::Own(why), entries), &phases);
         evidence.entries_sent_again
     };
     assert_eq!(again(Cause::Heartbeat, (1, 11, 0)), 0);
@@ -149,7 +124,7 @@ fn a_catch_up_is_needless_if_it_carries_what_the_rotation_would_have() {
     let needless = |entries| {
         let mut evidence = evidence();
         let why = Why::Own(Cause::CatchUp);
-        evidence.record(&sent(9, LEADER, 1, why, (1, 2, entries)), &phases);
+        evidence.record(&sent(9, 1, why, (1, 2, entries)), &phases);
         evidence.needless_catch_ups
     };
     assert_eq!([0, 1, 64, 65].map(needless), [0, 1, 1, 0]);

@@ -1,7 +1,6 @@
 //! What batches cost, and how many there are.
 
-use laconic_model::bounds;
-use laconic_model::bounds::ample_lag;
+use laconic_model::bounds::{self, ample_lag};
 use laconic_raft::tuning::FanOut;
 use laconic_raft::{Cause, Micros, Why};
 use laconic_util::words::{count, counted, number, time};
@@ -10,6 +9,7 @@ use serde_json::json;
 use super::check::turn;
 use super::rounds::added_heartbeats;
 use crate::figures;
+use crate::heartbeat_model::Variation;
 use crate::report::{Finding, LingerPoint};
 use crate::run_data::RunData;
 
@@ -43,7 +43,7 @@ pub fn wide_fan_out(run: &RunData) -> Finding {
     // Rounds for reads go to the same members.
     let rounds = run.ledger.charged(Cause::Confirm) as f64;
     let spared = 1.0 - quorum as f64 / spent.max(1) as f64;
-    let added = added_heartbeats(run, run.evidence.needed_heartbeats.rotation);
+    let added = added_heartbeats(run, Variation::Rotation);
     let saving = (spent.saturating_sub(quorum)) as f64 + rounds * spared - added;
     let summary = format!(
         "A batch cost {} messages. Sending it to a rotating quorum would cost {}, with the same \
@@ -117,7 +117,6 @@ pub fn short_linger(run: &RunData) -> Finding {
     let Some(point) = better_linger(run) else {
         return Finding::nothing("A longer linger would not be worth the delay.");
     };
-    let all = run.ledger.count(|_| true) as f64;
     let summary = format!(
         "Waiting {} would give {} instead of {}, and delay each put by {} on average.",
         time(point.linger_us as f64),
@@ -125,7 +124,7 @@ pub fn short_linger(run: &RunData) -> Finding {
         count(run.led.batches.len() as u64),
         time(point.added_wait_us)
     );
-    let worth = point.messages_saved >= all * WORTH_A_WAIT;
+    let worth = point.messages_saved >= run.messages() as f64 * WORTH_A_WAIT;
     let mut changes = Vec::new();
     if worth {
         changes.extend(turn(tuning, "linger_us", point.linger_us));

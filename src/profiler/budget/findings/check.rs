@@ -37,18 +37,7 @@ pub(super) struct Check {
 impl Finding {
     /// There is nothing to save.
     pub(crate) fn nothing(summary: impl Into<String>) -> Finding {
-        Finding {
-            name: "",
-            title: "",
-            verdict: FindingVerdict::Nothing,
-            summary: summary.into(),
-            numbers: Vec::new(),
-            changes: Vec::new(),
-            advice: None,
-            expected_saving: 0.0,
-            too_quiet: false,
-            measured: None,
-        }
+        Finding { summary: summary.into(), ..Finding::default() }
     }
 
     /// The run is too short or too quiet to tell.
@@ -82,7 +71,7 @@ impl Finding {
             return Finding::nothing(format!("{summary} {obstacle}"));
         }
         let floor = run.info.simulator_floor();
-        let all = all_messages(run) as f64;
+        let all = run.messages() as f64;
         if all >= floor && all - saving < floor {
             // Never suggest a change that makes the run fail.
             let floor = number(floor, 0);
@@ -95,23 +84,25 @@ impl Finding {
         Finding { changes, expected_saving: saving, ..Finding::noted(summary) }
     }
 
-    pub(super) fn number(mut self, name: &'static str, value: f64, unit: &'static str) -> Finding {
+    /// Reports what has happened even if no change would prevent it.
+    pub(super) fn or_noted(self) -> Finding {
+        if self.changes.is_empty() { Finding::noted(self.summary) } else { self }
+    }
+
+    /// Adds a number that the finding depends on.
+    pub fn number(mut self, name: &'static str, value: f64, unit: &'static str) -> Finding {
         self.numbers.push(Number { name, value, unit, text: measured(value, unit) });
         self
     }
 }
 
 pub(super) fn is_significant(run: &RunData, messages: f64) -> bool {
-    messages >= FEWEST.max(all_messages(run) as f64 * SIGNIFICANT_SHARE)
-}
-
-pub(super) fn all_messages(run: &RunData) -> u64 {
-    run.ledger.count(|_| true)
+    messages >= FEWEST.max(run.messages() as f64 * SIGNIFICANT_SHARE)
 }
 
 /// The finding of a check.
 pub(super) fn make(run: &RunData, check: &Check) -> Finding {
-    let found = if all_messages(run) < MIN_MESSAGES {
+    let found = if run.messages() < MIN_MESSAGES {
         Finding::too_little(format!("The run has fewer than {MIN_MESSAGES} messages."))
     } else {
         (check.find)(run)
@@ -138,13 +129,7 @@ pub(super) fn controlled(tuning: &Tuning, knob: &str) -> Option<String> {
 
 /// A change of `knob` from its value in `tuning`; `None` if it has the new value already.
 pub(super) fn turn(tuning: &Tuning, knob: &'static str, to: impl Into<Value>) -> Option<Change> {
-    let from = value_of(tuning, knob);
+    let from = json!(tuning)[knob].take();
     let to = to.into();
     (from != to).then_some(Change { knob, from, to })
-}
-
-/// A knob's value, as a profile states it.
-fn value_of(tuning: &Tuning, knob: &str) -> Value {
-    // Numbers, flags and names always serialize.
-    json!(tuning).get(knob).cloned().unwrap_or_default()
 }

@@ -51,18 +51,13 @@ pub fn disrupted_leaders(run: &RunData) -> Finding {
     }
     let saving = campaign_messages(run).saturating_sub(messages_an_election(run)) as f64;
     let promise_us = tuning.promise_us.max(tuning.heartbeat_interval_us);
-    let changes = if tuning.pre_vote {
-        Vec::new()
-    } else {
-        let changes = [
-            turn(tuning, "pre_vote", true),
-            turn(tuning, "promise_us", promise_us),
-            // Otherwise a leader without a quorum renews promises that block elections (rule R24).
-            turn(tuning, "check_quorum", true),
-        ];
-        changes.into_iter().flatten().collect()
-    };
-    let found = Finding::saving(run, saving, changes, summary);
-    let found = if found.changes.is_empty() { Finding::noted(found.summary) } else { found };
+    let changes = [
+        turn(tuning, "pre_vote", true),
+        turn(tuning, "promise_us", promise_us),
+        // Otherwise a leader without a quorum renews promises that block elections (rule R24).
+        turn(tuning, "check_quorum", true),
+    ];
+    let changes = changes.into_iter().flatten().filter(|_| !tuning.pre_vote);
+    let found = Finding::saving(run, saving, changes, summary).or_noted();
     found.number("disrupted", disrupted as f64, "leaders")
 }

@@ -5,7 +5,6 @@ use laconic_records::Fate;
 use laconic_util::words::{count, counted, number, time};
 
 use super::check::{is_significant, turn};
-use crate::knobs::{heartbeat_with_resend_us, longest_resend_us};
 use crate::report::{Change, Finding};
 use crate::run_data::RunData;
 
@@ -15,7 +14,10 @@ pub fn early_resends(run: &RunData) -> Finding {
     let long = evidence.long_round_trip_us;
     // One and a half times a round trip that nearly all stay below, in whole milliseconds.
     let wanted_us = (long * 3 / 2).div_ceil(1_000) * 1_000;
-    let to = wanted_us.min(longest_resend_us(tuning)).max(tuning.resend_timeout_us);
+    // Where followers ask before they campaign, a heartbeat may be late by two resends (R28).
+    let timeout_us = if tuning.inquiries > 0 { tuning.election_timeout_min_us } else { u64::MAX };
+    let longest_us = tuning.heartbeat_interval_us.min(timeout_us / 4);
+    let to = wanted_us.min(longest_us).max(tuning.resend_timeout_us);
     let summary = format!(
         "{} went out while the reply to the original was still in flight; 999 of 1,000 round \
          trips take up to {}, the timeout is {}.",
@@ -26,7 +28,7 @@ pub fn early_resends(run: &RunData) -> Finding {
     // A measured timeout is never shorter than the knob, so the knob is turned there too.
     let mut changes: Vec<Change> = turn(tuning, "resend_timeout_us", to).into_iter().collect();
     if !changes.is_empty() {
-        let heartbeat_us = heartbeat_with_resend_us(tuning, to);
+        let heartbeat_us = tuning.heartbeat_interval_us.min(timeout_us - 2 * to);
         changes.extend(turn(tuning, "heartbeat_interval_us", heartbeat_us));
     }
     let saving = evidence.early_resend_messages as f64;
@@ -39,11 +41,10 @@ pub fn early_resends(run: &RunData) -> Finding {
 /// Finds resends of lost messages, which cannot be avoided.
 pub fn needed_resends(run: &RunData) -> Finding {
     let needed = run.evidence.needed_resends;
+    let resends = counted(needed, "resend", "resends");
     if !is_significant(run, needed as f64) {
-        let resends = counted(needed, "resend", "resends");
         return Finding::nothing(format!("{resends} replaced lost messages."));
     }
-    let resends = counted(needed, "resend", "resends");
     let mut summary = format!("{resends} followed a message or reply that did not arrive.");
     if run.loss > 0.0 {
         summary += &format!(" {} % of all messages were lost.", number(run.loss * 100.0, 1));
@@ -77,10 +78,8 @@ pub fn dead_letters(run: &RunData) -> Finding {
     let ample_us = Tuning::course().probe_interval_us;
     let saving = probes as f64 * (1.0 - interval_us as f64 / ample_us as f64);
     let changes = turn(tuning, "probe_interval_us", ample_us);
-    let found = Finding::saving(run, saving, changes, summary);
-    // These are reported even if no knob would prevent them.
-    let found = if found.changes.is_empty() { Finding::noted(found.summary) } else { found };
-    found
+    Finding::saving(run, saving, changes, summary)
+        .or_noted()
         .number("to the dead", dead as f64, "messages")
         .number("cut off", cut_off as f64, "messages")
         .number("probes", probes as f64, "messages")

@@ -1,12 +1,13 @@
 //! What leadership costs: heartbeats, their answers, rounds for reads, and commit indexes sent
 //! alone.
 
-use laconic_raft::Cause;
 use laconic_raft::tuning::{HeartbeatAnswers, Reads};
+use laconic_raft::{Cause, Micros};
 use laconic_util::words::{count, counted, time};
 use serde_json::json;
 
 use super::check::turn;
+use crate::heartbeat_model::Variation;
 use crate::knobs::longest_heartbeat_us;
 use crate::report::Finding;
 use crate::run_data::RunData;
@@ -17,19 +18,21 @@ pub fn heartbeat_with_answers(run: &RunData) -> f64 {
     1.0 + evidence.heartbeat_answers as f64 / (evidence.heartbeats as f64).max(1.0)
 }
 
-/// The extra heartbeats and replies if fewer appends make `needed` heartbeats necessary.
-pub fn added_heartbeats(run: &RunData, needed: u64) -> f64 {
+/// The extra heartbeats and replies in a `variation` of the run that has fewer appends.
+pub fn added_heartbeats(run: &RunData, variation: Variation) -> f64 {
     if run.info.tuning.heartbeat_always {
         return 0.0;
     }
-    let added = needed.saturating_sub(run.evidence.needed_heartbeats.as_run);
+    let needed = |variation| run.evidence.needed_heartbeats(variation);
+    let added = needed(variation).saturating_sub(needed(Variation::Nothing));
     added as f64 * heartbeat_with_answers(run)
 }
 
 /// Finds heartbeats to receivers that had got entries within the interval. Any append is a
 /// heartbeat.
 pub fn needless_heartbeats(run: &RunData) -> Finding {
-    let (sent, needed) = (run.evidence.heartbeats, run.evidence.needed_heartbeats.as_run);
+    let sent = run.evidence.heartbeats;
+    let needed = run.evidence.needed_heartbeats(Variation::Nothing);
     // Without requests, no append could have replaced a heartbeat.
     let is_idle = run.puts + run.reads == 0;
     let needless = if is_idle { 0 } else { sent.saturating_sub(needed) };
@@ -55,11 +58,11 @@ pub fn frequent_heartbeats(run: &RunData) -> Finding {
     let longest_us = longest_heartbeat_us(tuning);
     let longer = longest_us as f64 / tuning.heartbeat_interval_us as f64;
     let sent = evidence.heartbeats as f64;
-    let needed = evidence.needed_heartbeats;
     let spared = if tuning.heartbeat_always {
         sent * (1.0 - 1.0 / longer)
     } else {
-        needed.as_run.saturating_sub(needed.longer_interval) as f64
+        let needed = evidence.needed_heartbeats(Variation::Interval(Micros(longest_us)));
+        evidence.needed_heartbeats(Variation::Nothing).saturating_sub(needed) as f64
     };
     let saving = spared * heartbeat_with_answers(run);
     let summary = format!(
@@ -118,7 +121,7 @@ pub fn confirm_rounds(run: &RunData) -> Finding {
         // Otherwise a leader without a quorum renews promises that block elections (rule R24).
         turn(tuning, "check_quorum", true),
     ];
-    let added = added_heartbeats(run, run.evidence.needed_heartbeats.without_confirm);
+    let added = added_heartbeats(run, Variation::Without(Cause::Confirm));
     let saving = rounds as f64 - added;
     Finding::saving(run, saving, changes.into_iter().flatten(), summary)
         .number("heartbeats instead", added, "messages")
@@ -135,7 +138,7 @@ pub fn commit_messages(run: &RunData) -> Finding {
         counted(commits, "message", "messages")
     );
     let changes = turn(&run.info.tuning, "eager_commit", false);
-    let added = added_heartbeats(run, run.evidence.needed_heartbeats.without_commit);
+    let added = added_heartbeats(run, Variation::Without(Cause::Commit));
     Finding::saving(run, commits as f64 - added, changes, summary)
         .number("heartbeats instead", added, "messages")
         .number("messages", commits as f64, "messages")

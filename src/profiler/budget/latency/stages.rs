@@ -1,12 +1,11 @@
 //! The stages of one request: what was recorded of it, cut at its milestones.
 
-use std::fmt;
-use std::rc::Rc;
-
 use laconic_raft::{Index, Member, Micros, Term, Why};
 use laconic_records::AnswerKind;
+use strum::Display;
 
 use crate::disks::Disks;
+use crate::leaderships::EntryTrack;
 use crate::message::Hop;
 
 /// What replicas recorded of one request and its answer.
@@ -19,44 +18,34 @@ pub struct Trace {
     pub outcome: AnswerKind,
     /// Term and index of the put's entry; (0, 0) if it is not a put that was answered `ok`.
     pub place: (Term, Index),
-    /// When the put came into the log.
-    pub taken_at: Option<Micros>,
-    pub batched_at: Option<Micros>,
-    /// The first acknowledgement of its batch. For a read that waited, the answer that released it.
-    pub answer: Option<Rc<Hop>>,
-    pub committed_at: Option<Micros>,
-    /// The acknowledgement with which a quorum held it; `None` if a sync of the leader's own did.
-    pub committing: Option<Rc<Hop>>,
+    /// The put's entry, if it is known. A read that waited has only the `first_answer`, which is
+    /// the answer that released it.
+    pub entry: EntryTrack,
+}
+
+impl Trace {
+    /// The hops of the first acknowledgement, from the leader and back.
+    pub fn way(&self) -> Vec<&Hop> {
+        self.entry.first_answer.as_deref().map(Hop::way).unwrap_or_default()
+    }
 }
 
 /// One stage of a latency, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
+#[strum(serialize_all = "lowercase")]
 pub enum Stage {
     Request,
     Queued,
     Batched,
     /// A hop of the acknowledgement's way, counted from 1.
+    #[strum(to_string = "hop {0}")]
     Hop(u64),
+    #[strum(to_string = "quorum wait")]
     QuorumWait,
     /// Time spent waiting for syncs. It is subtracted from the earlier stages.
     Synced,
     Applied,
     Answered,
-}
-
-impl fmt::Display for Stage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Stage::Request => f.write_str("request"),
-            Stage::Queued => f.write_str("queued"),
-            Stage::Batched => f.write_str("batched"),
-            Stage::Hop(hop) => write!(f, "hop {hop}"),
-            Stage::QuorumWait => f.write_str("quorum wait"),
-            Stage::Synced => f.write_str("synced"),
-            Stage::Applied => f.write_str("applied"),
-            Stage::Answered => f.write_str("answered"),
-        }
-    }
 }
 
 /// The time of each stage, in microseconds.
@@ -106,22 +95,22 @@ impl Stages {
             reached = milestone;
             took - of_disks
         };
-        let way = trace.answer.as_deref().map(Hop::way).unwrap_or_default();
+        let way = trace.way();
         let began_at = way.first().map(|hop| hop.sending.at);
         let asked = [(trace.asked_of, invoked_at, trace.asked_at)];
         let mut stages =
             Stages { request: until(Some(trace.asked_at), &asked), ..Stages::default() };
         if trace.place.1 > 0 {
-            stages.queued = until(trace.taken_at, &[]);
-            stages.batched = until(trace.batched_at, &[]);
+            stages.queued = until(Some(trace.entry.appended_at), &[]);
+            stages.batched = until(trace.entry.batched_at, &[]);
             stages.quorum_wait = until(began_at, &[]);
         } else {
             stages.queued = until(began_at.or(Some(trace.answered_at)), &[]);
         }
         let hop = |hop: &&Hop| until(Some(hop.received_at), &waits(hop, disks));
         stages.hops = way.iter().map(hop).collect();
-        let committed_at = trace.committed_at.unwrap_or(trace.answered_at);
-        let rest = match trace.committing.as_deref().filter(|_| disks.syncs > 0) {
+        let committed_at = trace.entry.committed_at.unwrap_or(trace.answered_at);
+        let rest = match trace.entry.committing.as_deref().filter(|_| disks.syncs > 0) {
             Some(last) => last.way().into_iter().flat_map(|hop| waits(hop, disks)).collect(),
             None => vec![(trace.answered_by, invoked_at, committed_at)],
         };
@@ -152,7 +141,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::message::example as hop;
+    use crate::message::example::hop;
     use laconic_records::{Fact, Record};
 
     fn trace(times: [u64; 8], place: (Term, Index)) -> Trace {
@@ -164,11 +153,13 @@ mod tests {
             answered_by: Member(0),
             outcome: AnswerKind::Ok,
             place,
-            taken_at: Some(Micros(taken)),
-            batched_at: Some(Micros(batched)),
-            answer: Some(hop(there, back, Some(hop(sent, there, None)))),
-            committed_at: Some(Micros(committed)),
-            committing: None,
+            entry: EntryTrack {
+                appended_at: Micros(taken),
+                batched_at: Some(Micros(batched)),
+                first_answer: Some(hop(there, back, Some(hop(sent, there, None)))),
+                committed_at: Some(Micros(committed)),
+                ..EntryTrack::default()
+            },
         }
     }
 
@@ -217,7 +208,7 @@ mod tests {
         // What the quorum lacked was the leader's own copy, or the answer of one that synced.
         let late = disks(&[(0, 205, 230), (1, 220, 240)]);
         assert_eq!(told(&trace, &late), (10, vec![29, 40], 51 - 25, Some(25)));
-        trace.committing = Some(hop(210, 250, Some(hop(201, 210, None))));
+        trace.entry.committing = Some(hop(210, 250, Some(hop(201, 210, None))));
         assert_eq!(told(&trace, &late), (10, vec![29, 40], 51 - 10, Some(10)));
     }
 

@@ -4,17 +4,16 @@ use laconic_raft::{Deposed, Kind, To};
 use laconic_records::{Address, SIMULATOR};
 
 use super::*;
-use crate::phases::Phase;
+use crate::message::example::{between, sending};
 
 const REPLICAS: usize = 5;
 
 fn tell(led: &mut Leaderships, at: u64, source: Member, fact: Fact) {
-    led.record(&Record { at: Micros(at), source, fact }, REPLICAS);
+    led.record(&Record { at: Micros(at), source, fact });
 }
 
 fn leads(led: &mut Leaderships, at: u64, member: u8, term: Term, opened: Index) {
-    let event = Event::BecameLeader { term, heard_commit: 0, opened };
-    tell(led, at, Member(member), Fact::State(event));
+    event(led, at, member, Event::BecameLeader { term, heard_commit: 0, opened });
 }
 
 fn taken(led: &mut Leaderships, at: u64, member: u8, term: Term, index: Index) {
@@ -27,9 +26,7 @@ fn event(led: &mut Leaderships, at: u64, member: u8, event: Event) {
 }
 
 fn sides(members: &[u8]) -> MemberSet {
-    let mut set = MemberSet::EMPTY;
-    members.iter().for_each(|member| set.insert(Member(*member)));
-    set
+    members.iter().copied().map(Member).collect()
 }
 
 /// A leader of five is cut off together with another one, then the partition ends, then a follower
@@ -120,34 +117,12 @@ fn of_a_long_leadership_the_latest_entries_and_batches_are_remembered() {
 /// beginning, is no part of the proof.
 #[test]
 fn the_first_paths_of_f_followers_commit_a_batch() {
-    let sending = |at, number, why, kind, first| {
-        let (term, entries, bytes, phase) = (1, 0, 90, Phase::Steady);
-        let at = Micros(at);
-        Sending { at, number, kind, why, term, first, entries, bytes, phase }
-    };
     let answer = |by: u8, knows_beginning: bool| {
-        let (leader, to) = (Member(0), Member(by));
-        let there = sending(10, by.into(), Why::Own(Cause::Heartbeat), Kind::Append, 6);
-        let there = Hop {
-            from: leader,
-            to,
-            sending: there,
-            left_by: Micros(20),
-            received_at: Micros(20),
-            before: None,
-        };
-        let back = sending(20, 1, Why::Ack(Cause::Heartbeat), Kind::AppendReply, 5);
-        let before = knows_beginning.then(|| Rc::new(there));
-        Rc::new(Hop {
-            from: to,
-            to: leader,
-            sending: back,
-            left_by: Micros(30),
-            received_at: Micros(30),
-            before,
-        })
+        let there = Sending { number: by.into(), ..sending(10, Why::Own(Cause::Heartbeat), 6) };
+        let before = knows_beginning.then(|| between([0, by], there, 20, None));
+        between([by, 0], sending(20, Why::Ack(Cause::Heartbeat), 5), 30, before)
     };
-    let mut batch = BatchTrack::new(5, Micros(1));
+    let mut batch = BatchTrack { last: 5, ..BatchTrack::default() };
     batch.acknowledge(&answer(1, false), 2);
     for by in 2..=4 {
         batch.acknowledge(&answer(by, true), 2);

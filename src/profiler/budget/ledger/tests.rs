@@ -10,18 +10,9 @@ fn sent(ledger: &mut Ledger, at: u64, number: u64) {
 }
 
 fn sent_as(kind: Kind, ledger: &mut Ledger, at: u64, number: u64) {
-    let fact = Fact::Sent {
-        to: To::Member(Member(1)),
-        number,
-        kind,
-        why: Why::Own(Cause::Replicate),
-        term: 1,
-        first: 1,
-        entries: 1,
-        bytes: 100,
-    };
-    let record = Record { at: Micros(at), source: Member(0), fact };
-    ledger.record(&record, Phase::Steady);
+    let (to, why) = (To::Member(Member(1)), Why::Own(Cause::Replicate));
+    let fact = Fact::Sent { to, number, kind, why, term: 1, first: 1, entries: 1, bytes: 100 };
+    ledger.record(&Record { at: Micros(at), source: Member(0), fact }, Phase::Steady);
 }
 
 /// Feeds the ledger a record of member 1.

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::change::Change;
+use super::Change;
 
 /// What reruns showed about the change of one finding, apart from its saving.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
