@@ -11,7 +11,7 @@
 
 use std::sync::OnceLock;
 
-use laconic_budget::{turn, written};
+use laconic_budget::{with_values, written};
 use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::{Micros, Tuning};
@@ -160,7 +160,9 @@ fn profile(name: &str) -> Result<Tuning, String> {
 }
 
 fn turned(tuning: &Tuning, knobs: &[(String, Value)]) -> Result<Tuning, String> {
-    turn(tuning, knobs.iter().map(|(name, value)| (name.as_str(), value)))
+    let tuning = with_values(tuning, knobs.iter().map(|(name, value)| (name.as_str(), value)))?;
+    tuning.check().map_err(|violation| violation.to_string())?;
+    Ok(tuning)
 }
 
 /// The built-in scenario `name` with the overrides `keys`, and its warnings.

@@ -216,7 +216,7 @@ fn write(
             Way::Between(from, to) => (from, to),
             Way::Beside => {
                 let message = beside(at, &sighting.found);
-                return requests.pass(message, &mut |line| writer.take_in(line));
+                return requests.pass(message).try_for_each(|line| writer.take_in(line));
             }
             Way::Unknown => {
                 unplaced += 1;
@@ -225,11 +225,11 @@ fn write(
         };
         timers.take_in(at, from, to, &sighting.found);
         let message = translator.translate(at, from, to, &sighting.found);
-        requests.take_in(message, &sighting.found, &mut |line| writer.take_in(line))
+        requests.take_in(message, &sighting.found).try_for_each(|line| writer.take_in(line))
     });
     let (overview, cut_off) = read.inspect_err(|_| give_up(out))?;
     let writes = requests.seen;
-    requests.finish(&mut |line| writer.take_in(line))?;
+    requests.finish().try_for_each(|line| writer.take_in(line))?;
     let (learnt, live) = writer.finish()?;
     let gaps = Gaps::of(&overview, unplaced, cut_off);
     Ok(is_known.then_some(Imported { learnt, live, timers, overview, gaps, writes }))

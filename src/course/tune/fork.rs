@@ -1,11 +1,9 @@
 //! What-if analysis: repeats a virtual run twice, once unchanged and once with new knobs from a
 //! given moment.
 
-use std::collections::BTreeMap;
-
 use laconic_budget::BudgetReport;
+use laconic_raft::Micros;
 use laconic_raft::tuning::Control;
-use laconic_raft::{Member, Micros};
 use laconic_records::Record;
 use laconic_sim::virtual_time::{Keep, Retuning};
 
@@ -62,29 +60,20 @@ fn check_same(
     repeated: &[Record],
     until: Micros,
 ) -> Result<(), ForkError> {
-    let by_source = |records: &mut dyn Iterator<Item = Record>| {
-        let mut sources: BTreeMap<Member, Vec<Record>> = BTreeMap::new();
-        for record in records.filter(|record| record.at < until) {
-            sources.entry(record.source).or_default().push(record);
-        }
-        sources
-    };
-    let kept = by_source(&mut { kept });
-    let repeated = by_source(&mut repeated.iter().copied());
-    let none = Vec::new();
-    let differences = kept.keys().chain(repeated.keys()).filter_map(|source| {
-        let [one, other] = [&kept, &repeated].map(|records| records.get(source).unwrap_or(&none));
-        let place = (0..one.len().max(other.len())).find(|at| one.get(*at) != other.get(*at))?;
-        Some((one.get(place).copied(), other.get(place).copied()))
+    let [kept, repeated] = [Vec::from_iter(kept), repeated.to_vec()].map(|mut records| {
+        records.retain(|record| record.at < until);
+        records.sort_by_key(|record| (record.at, record.source));
+        records
     });
-    let at = |(one, other): &(Option<Record>, Option<Record>)| {
-        [one, other].into_iter().flatten().map(|record| record.at).min().unwrap_or(until)
-    };
-    let Some(first) = differences.min_by_key(at) else {
+    if kept == repeated {
         return Ok(());
-    };
-    let told = |record: Option<Record>| record.map_or("nothing".into(), |r| r.to_string());
-    Err(ForkError::Differs { at: at(&first), kept: told(first.0), repeated: told(first.1) })
+    }
+
+    let same = kept.iter().zip(&repeated).take_while(|(one, other)| one == other).count();
+    let first = [kept.get(same), repeated.get(same)];
+    let at = first.iter().flatten().map(|record| record.at).min().unwrap_or(until);
+    let [kept, repeated] = first.map(|record| record.map_or("nothing".into(), Record::to_string));
+    Err(ForkError::Differs { at, kept, repeated })
 }
 
 #[cfg(test)]

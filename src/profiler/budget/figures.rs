@@ -9,7 +9,7 @@ use laconic_records::Fate;
 use super::disks::Disks;
 use super::idle::IdleTime;
 use super::leaderships::{PastLeaderships, PutArrival};
-use super::ledger::Closed;
+use super::ledger::{Closed, MessageCount};
 use super::minimum::{Minimum, Noticed, detection};
 use super::phases::Phase;
 use super::report::{
@@ -36,21 +36,13 @@ impl Figure {
         (self.floor, self.watched_floor, self.ratio) = (None, None, None);
     }
 
-    /// Sets the value, the floor for the run's knobs, and the floor with f idle watchers.
-    fn with(
-        mut self,
-        value: f64,
-        floor: f64,
-        watched: f64,
-        by_cause: [(f64, f64); Cause::ALL.len()],
-    ) -> Figure {
+    /// Sets the value, the floor for the run's knobs, and the floor with f idle watchers. `excess`
+    /// gives each cause's share of the difference between value and floor.
+    fn with(mut self, value: f64, floor: f64, watched: f64, excess: impl Fn(Cause) -> f64) -> Self {
         (self.value, self.floor, self.watched_floor) = (Some(value), Some(floor), Some(watched));
         self.ratio = (floor > 0.0).then(|| value / floor);
-        let shares = Cause::ALL.into_iter().zip(by_cause);
-        self.excess = shares
-            .map(|(cause, (spent, least))| CauseShare { cause: cause.name(), value: spent - least })
-            .filter(|share| share.value != 0.0)
-            .collect();
+        let shares = Cause::ALL.map(|it| CauseShare { cause: it.name(), value: excess(it) });
+        self.excess = shares.into_iter().filter(|share| share.value != 0.0).collect();
         self.excess.sort_by(|one, other| other.value.total_cmp(&one.value));
         self
     }
@@ -69,16 +61,16 @@ fn a_commit(run: &RunData) -> Figure {
     }
     let puts = run.puts as f64;
     let replicate = (batches * per_batch).min(floor);
-    let by_cause = Cause::ALL.map(|cause| {
+    let excess = |cause| {
         let least = match cause {
             Cause::Replicate => replicate,
             Cause::Heartbeat => floor - replicate,
             _ => 0,
         };
-        (run.ledger.charged(cause) as f64 / puts, least as f64 / puts)
-    });
+        run.ledger.charged(cause) as f64 / puts - least as f64 / puts
+    };
     let all = run.messages() as f64;
-    figure.with(all / puts, floor as f64 / puts, watched_messages as f64 / puts, by_cause)
+    figure.with(all / puts, floor as f64 / puts, watched_messages as f64 / puts, excess)
 }
 
 fn a_read(run: &RunData) -> Figure {
@@ -88,12 +80,8 @@ fn a_read(run: &RunData) -> Figure {
     if run.reads == 0 {
         return figure;
     }
-    let reads = run.reads as f64;
-    let by_cause = Cause::ALL.map(|cause| match cause {
-        Cause::Confirm => (run.ledger.charged(cause) as f64 / reads, 0.0),
-        _ => (0.0, 0.0),
-    });
-    figure.with(run.ledger.charged(Cause::Confirm) as f64 / reads, 0.0, 0.0, by_cause)
+    let value = run.ledger.charged(Cause::Confirm) as f64 / run.reads as f64;
+    figure.with(value, 0.0, 0.0, |cause| if cause == Cause::Confirm { value } else { 0.0 })
 }
 
 fn idle(run: &RunData) -> Figure {
@@ -116,10 +104,8 @@ fn idle(run: &RunData) -> Figure {
             return Figure { value: Some(value), floor_means, ..figure };
         }
     };
-    let shares = Cause::ALL.map(|cause| {
-        (per_second[cause as usize], if cause == Cause::Heartbeat { floor } else { 0.0 })
-    });
-    figure.with(value, floor, watched, shares)
+    let least = |cause| if cause == Cause::Heartbeat { floor } else { 0.0 };
+    figure.with(value, floor, watched, |cause| per_second[cause as usize] - least(cause))
 }
 
 /// The fewest messages with which a dead leader is noticed in the idle `time`. A part of a
@@ -145,7 +131,7 @@ fn stored(disks: &Disks, puts: u64, minimum: &Minimum, copies: u64) -> Vec<Figur
     let min_bytes = format!("key and value of each put on {copies} disks, and nothing else");
     let a_commit = |figure: Figure, value: u64, floor: u64| {
         let floor = floor as f64 / puts as f64;
-        figure.with(value as f64 / puts as f64, floor, floor, Default::default())
+        figure.with(value as f64 / puts as f64, floor, floor, |_| 0.0)
     };
     let syncs = figure("syncs_per_commit", "Syncs per commit", min_syncs);
     let bytes = figure("stored_bytes_per_commit", "Bytes stored per commit", min_bytes);
@@ -257,13 +243,9 @@ pub fn phases(run: &RunData, durations: &[Micros; 5]) -> Vec<PhaseRow> {
 /// Messages by their fate.
 pub fn fates(run: &RunData) -> Vec<FateRow> {
     let row = |fate: Fate| {
-        let sum = run.ledger.sum(|cell| cell.fate == fate);
-        FateRow {
-            fate: fate.name(),
-            count: sum.count,
-            bytes: sum.bytes,
-            by_cause: run.ledger.by_cause(|cell| cell.fate == fate),
-        }
+        let MessageCount { count, bytes } = run.ledger.sum(|cell| cell.fate == fate);
+        let by_cause = run.ledger.by_cause(|cell| cell.fate == fate);
+        FateRow { fate: fate.name(), count, bytes, by_cause }
     };
     Fate::ALL.into_iter().map(row).collect()
 }

@@ -3,6 +3,7 @@
 
 use laconic_model::tuning_file::number_hint;
 use laconic_raft::Tuning;
+use laconic_raft::tuning::Reads;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -21,6 +22,21 @@ pub fn longest_heartbeat_us(tuning: &Tuning) -> u64 {
         probe => probe,
     };
     by_timeout.min(by_promise).min(by_probe).max(tuning.heartbeat_interval_us)
+}
+
+/// Turns on reads under a lease, with the settings that a lease needs.
+pub fn use_lease(tuning: &mut Tuning) {
+    if tuning.reads == Reads::Lease {
+        return;
+    }
+    tuning.reads = Reads::Lease;
+    // Otherwise a leader without a quorum renews promises that block elections (rule R24).
+    tuning.check_quorum = true;
+    if tuning.promise_us == 0 {
+        tuning.promise_us =
+            tuning.election_timeout_min_us.saturating_sub(tuning.heartbeat_interval_us);
+    }
+    tuning.lease_margin_us = tuning.lease_margin_us.max(tuning.promise_us / 16);
 }
 
 /// `tuning` with `changes`.

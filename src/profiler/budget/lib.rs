@@ -84,7 +84,7 @@ pub use diff::{Difference, DifferenceRow, Gate, ValueChange, diff};
 pub use document::{document, summary};
 pub use findings::subject;
 pub use html::{html, html_of_difference};
-pub use knobs::{apply, with_values, written};
+pub use knobs::{apply, use_lease, with_values, written};
 pub use markdown::markdown;
 pub use markup::escaped;
 pub use page::{fill, page, page_below, sections, side_by_side};

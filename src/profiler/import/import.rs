@@ -3,8 +3,7 @@
 mod silence;
 mod unknowns;
 
-use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_raft::{Deposed, Disposition, Event, Index, Kind, Member, Micros, Term, To};
 use laconic_records::archive::{Ground, Unknown};
@@ -51,38 +50,14 @@ enum Later {
     Answered(Request),
 }
 
-#[derive(Debug)]
-struct Pending {
-    at: Micros,
-    sequence: u64,
-    what: Later,
-}
-
-impl PartialEq for Pending {
-    fn eq(&self, other: &Pending) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-impl Eq for Pending {}
-impl PartialOrd for Pending {
-    fn partial_cmp(&self, other: &Pending) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for Pending {
-    /// Reversed, so that the max-heap returns the earliest event.
-    fn cmp(&self, other: &Pending) -> Ordering {
-        (other.at, other.sequence).cmp(&(self.at, self.sequence))
-    }
-}
-
 /// Turns lines, in time order, into records, in time order.
 #[derive(Debug)]
 pub struct Importer {
     inference: Inference,
     /// `None` if the log includes every state change.
     states: Option<States>,
-    pending: BinaryHeap<Pending>,
+    /// The coming events by time, and then by `sequence`, the order in which they were added.
+    pending: BTreeMap<(Micros, u64), Later>,
     sequence: u64,
     numbers: Vec<u64>,
     /// The leader and the number of its leadership, where messages name no terms.
@@ -94,41 +69,7 @@ pub struct Importer {
     pace: Pace,
     symptoms: Symptoms,
     fields: Fields,
-    reign: Reign,
     unknowns: Unknowns,
-}
-
-/// An ordinary election is shorter than this.
-const LONG: Micros = Micros::from_seconds(3);
-
-/// The current leader, and the longest time without one.
-#[derive(Clone, Copy, Debug, Default)]
-struct Reign {
-    leader: Option<Member>,
-    since: Micros,
-    longest: Micros,
-}
-
-impl Reign {
-    fn turn(&mut self, at: Micros, leader: Option<Member>) {
-        if self.leader.is_none() {
-            self.longest = self.longest.max(at.since(self.since));
-        }
-        (self.leader, self.since) = (leader, at);
-    }
-
-    fn record(&mut self, record: &Record) {
-        match record.fact {
-            Fact::State(Event::BecameLeader { .. }) => self.turn(record.at, Some(record.source)),
-            Fact::State(Event::SteppedDown { .. }) if self.leader == Some(record.source) => {
-                self.turn(record.at, None);
-            }
-            Fact::Killed { member, .. } if self.leader == Some(member) => {
-                self.turn(record.at, None);
-            }
-            _ => {}
-        }
-    }
 }
 
 /// The result of analysing a program's messages.
@@ -148,15 +89,11 @@ pub struct Learnt {
 struct Watched<'a, S> {
     records: &'a mut S,
     symptoms: &'a mut Symptoms,
-    reign: &'a mut Reign,
 }
 
 impl<S: Sink> Sink for Watched<'_, S> {
     fn record(&mut self, record: &Record) {
-        if let Fact::State(Event::BecameLeader { term, .. }) = record.fact {
-            self.symptoms.on_leader(record.at, record.source, term);
-        }
-        self.reign.record(record);
+        self.symptoms.on_record(record);
         self.records.record(record);
     }
 }
@@ -167,7 +104,7 @@ impl Importer {
         Importer {
             inference: Inference::new(replicas, timing),
             states: (!states).then(|| States::new(replicas)),
-            pending: BinaryHeap::new(),
+            pending: BTreeMap::new(),
             sequence: 0,
             numbers: vec![0; replicas],
             unnamed: (None, 0),
@@ -177,7 +114,6 @@ impl Importer {
             pace: Pace::new(replicas),
             symptoms: Symptoms::new(replicas),
             fields: Fields::default(),
-            reign: Reign::default(),
             unknowns: Unknowns::default(),
         }
     }
@@ -212,12 +148,9 @@ impl Importer {
     pub fn finish(mut self, records: &mut impl Sink) -> Learnt {
         self.until(Micros::NEVER, records);
         self.tally.ended_at = self.now;
-        let Importer { tally, pace, symptoms, fields, mut reign, unknowns, .. } = self;
+        let Importer { tally, pace, symptoms, fields, unknowns, .. } = self;
         let others = tally.others.values().sum();
         let mut symptoms = symptoms.finish(&fields, tally.ended_at, &pace, others);
-        reign.turn(tally.ended_at, None);
-        // A failed or late vote request does not end a leadership.
-        symptoms.retain(|found| found.disease != SymptomKind::NoLeader || reign.longest > LONG);
         if unknowns.are_causes_guessed() {
             symptoms.retain(|found| !needs_entries(found.disease));
         }
@@ -226,10 +159,8 @@ impl Importer {
 
     /// Processes the pending events up to `at`.
     fn until(&mut self, at: Micros, records: &mut impl Sink) {
-        while self.pending.peek().is_some_and(|pending| pending.at <= at) {
-            let Some(Pending { at, what, .. }) = self.pending.pop() else {
-                return;
-            };
+        while let Some(first) = self.pending.first_entry().filter(|first| first.key().0 <= at) {
+            let ((at, _), what) = first.remove_entry();
             self.now = self.now.max(at);
             match what {
                 Later::Ended { message, sent_for, number } => {
@@ -242,8 +173,7 @@ impl Importer {
 
     fn later(&mut self, at: Micros, what: Later) {
         self.sequence += 1;
-        let (at, sequence) = (at.max(self.now), self.sequence);
-        self.pending.push(Pending { at, sequence, what });
+        self.pending.insert((at.max(self.now), self.sequence), what);
     }
 
     fn on_message(
@@ -274,8 +204,7 @@ impl Importer {
         *self.tally.grounds.entry(sent_for.ground).or_default() += 1;
         self.pace.on_sent(&message, sent_for.why);
         if let Some(states) = &mut self.states {
-            let mut watched =
-                Watched { records, symptoms: &mut self.symptoms, reign: &mut self.reign };
+            let mut watched = Watched { records, symptoms: &mut self.symptoms };
             states.before_sent(&message, sent_for.why, &mut watched);
         }
         self.symptoms.on_sent(&message, sent_for);
@@ -314,11 +243,7 @@ impl Importer {
             *named = term.max(*named);
             return;
         }
-        let asker = if matches!(kind, Kind::Append | Kind::PreVote | Kind::Vote) {
-            message.from
-        } else {
-            message.to
-        };
+        let asker = if message.question().is_some() { message.to } else { message.from };
         let newest = self.named.iter().copied().max();
         if let Some(newest) = newest.filter(|term| *term > 0) {
             let own = self.named[asker.rank()];
@@ -362,10 +287,9 @@ impl Importer {
         records.record(&Record { at, source: to, fact });
         self.inference.on_received(at, message, sent_for);
         self.pace.on_received(at, message);
-        self.symptoms.on_received(at, message, sent_for);
+        self.symptoms.on_received(message, sent_for);
         if let Some(states) = &mut self.states {
-            let mut watched =
-                Watched { records, symptoms: &mut self.symptoms, reign: &mut self.reign };
+            let mut watched = Watched { records, symptoms: &mut self.symptoms };
             states.on_received(at, message, why, &mut watched);
         }
     }
@@ -401,18 +325,17 @@ impl Importer {
         let id = request_id(&request.mid);
         let is_put = request.operation == OperationKind::Put && outcome.name() == "ok";
         let states = self.states.as_mut().filter(|_| is_put);
-        let (holders, place) = states.map_or((None, (0, 0)), |states| {
+        let (holders, (term, index)) = states.map_or((None, (0, 0)), |states| {
             let entry = request.entry.as_ref();
             (entry.map(|entry| entry.holders(at)), states.place_of(id, by))
         });
         self.symptoms.on_answered(at, by, request, holders);
-        let (term, index) = place;
         let fact = Fact::Answered { client: request.client, request: id, outcome, index, term };
         records.record(&Record { at, source: by, fact });
     }
 
     fn on_fact(&mut self, record: Record, records: &mut impl Sink) {
-        self.reign.record(&record);
+        self.symptoms.on_record(&record);
         match record.fact {
             Fact::Asked { operation, .. } => {
                 self.inference.on_request(record.at, record.source, operation);
@@ -420,16 +343,12 @@ impl Importer {
             Fact::Answered { index: 0, .. } => {
                 self.inference.on_answered(record.source, OperationKind::Get);
             }
-            Fact::State(Event::BecameLeader { term, .. }) => {
-                self.symptoms.on_leader(record.at, record.source, term);
-            }
             Fact::State(Event::SteppedDown { reason: Deposed::Silent, .. }) => {
                 if let Some(states) = &mut self.states {
                     states.on_killed(record.source);
                 }
             }
             Fact::Killed { member, .. } => {
-                self.symptoms.on_killed(record.at, member);
                 if let Some(states) = &mut self.states {
                     states.on_killed(member);
                 }

@@ -11,6 +11,7 @@ use laconic_records::OperationKind;
 use laconic_records::archive::Ground;
 
 use super::message::SeenMessage;
+use crate::bounded::push_bounded;
 
 /// How many messages of each member are remembered until they are answered or passed on.
 const REMEMBERED: usize = 256;
@@ -25,6 +26,23 @@ pub struct Inferred {
     pub why: Why,
     /// The evidence.
     pub ground: Ground,
+}
+
+impl Inferred {
+    /// The cause of a `reply`. `asked` is that of the message which it answers, if that was seen.
+    pub(crate) fn of_reply(reply: &SeenMessage, asked: Option<Inferred>) -> Inferred {
+        let form = if reply.yes == Some(false) { Why::Reject } else { Why::Ack };
+        let is_of_append = reply.kind == Some(Kind::AppendReply);
+        let usual = if is_of_append { Cause::Heartbeat } else { Cause::Campaign };
+        let (cause, ground) =
+            asked.map_or((usual, Ground::Unseen), |it| (it.why.cause(), it.ground));
+        Inferred { why: form(cause), ground }
+    }
+
+    /// The cause that the sender has `stated`, or else this one.
+    pub(crate) fn unless(self, stated: Option<Why>) -> Inferred {
+        stated.map_or(self, |why| Inferred { why, ground: Ground::Stated })
+    }
 }
 
 /// A message that a member received.
@@ -48,8 +66,6 @@ struct Received {
 struct Follower {
     /// The last index sent to it, directly or by a relay.
     sent: Index,
-    /// Last index that it has confirmed.
-    held: Index,
     /// The highest commit index sent to it.
     commit: Index,
     /// When it was sent an append last.
@@ -65,22 +81,6 @@ impl Follower {
     fn owes_for(&self, at: Micros) -> Micros {
         self.waits_since.map_or(Micros(0), |since| at.since(since))
     }
-}
-
-/// The context in which an append is sent.
-#[derive(Clone, Copy, Debug)]
-struct Seen {
-    /// The message received just before.
-    trigger: Option<Trigger>,
-    /// Whether reads wait for a proof of leadership.
-    has_reads: bool,
-    /// When the newest put came to the sender.
-    put_at: Option<Micros>,
-    timing: Timing,
-    /// How long answers take.
-    trip: Micros,
-    /// The time from one empty append to the next.
-    beat: Micros,
 }
 
 /// The tracked state of a term's leader.
@@ -104,13 +104,6 @@ struct Candidacy {
     asked_at: Micros,
 }
 
-/// The message that began the present step of a member.
-#[derive(Clone, Copy, Debug)]
-struct Trigger {
-    kind: Kind,
-    from: Member,
-}
-
 /// The reads that wait at a member.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reads {
@@ -131,7 +124,8 @@ impl Reads {
 #[derive(Clone, Debug, Default)]
 struct View {
     received: VecDeque<Received>,
-    trigger: Option<(Micros, Trigger)>,
+    /// When its present step began, and the kind and the sender of the message that began it.
+    trigger: Option<(Micros, Kind, Member)>,
     /// Reads that were not answered at once wait for a proof of leadership, until one is asked for.
     reads: Reads,
     /// When the newest put came.
@@ -144,7 +138,6 @@ struct View {
 /// Infers causes from a stream of events.
 #[derive(Clone, Debug)]
 pub struct Inference {
-    replicas: usize,
     members: Vec<View>,
     terms: BTreeMap<Term, Led>,
     timing: Timing,
@@ -184,7 +177,7 @@ impl Inference {
     pub fn new(replicas: usize, timing: Timing) -> Inference {
         let members = vec![View::default(); replicas];
         let (terms, trip, beat) = (BTreeMap::new(), MIN_TRIP, Micros(0));
-        Inference { replicas, members, terms, timing, trip, beat }
+        Inference { members, terms, timing, trip, beat }
     }
 
     /// A client's request came to `member`.
@@ -208,15 +201,12 @@ impl Inference {
 
     /// The message was sent. Messages come in time order.
     pub fn on_sent(&mut self, message: &SeenMessage) -> Inferred {
-        let found = match message.kind {
-            Some(Kind::Append) | None => self.on_append(message),
-            Some(Kind::PreVote | Kind::Vote) => self.on_candidacy(message),
-            Some(question) => self.on_answer(message, question),
+        let found = match (message.question(), message.kind) {
+            (Some(question), _) => self.on_answer(message, question),
+            (None, Some(kind @ (Kind::PreVote | Kind::Vote))) => self.on_candidacy(message, kind),
+            _ => self.on_append(message),
         };
-        match message.why {
-            Some(why) => Inferred { why, ground: Ground::Stated },
-            None => found,
-        }
+        found.unless(message.why)
     }
 
     /// The message was received. `sent_for` is its inferred cause.
@@ -239,14 +229,11 @@ impl Inference {
             self.on_append_reply(at, message, why);
         }
         let view = &mut self.members[to.rank()];
-        view.trigger = Some((at, Trigger { kind, from }));
+        view.trigger = Some((at, kind, from));
         let is_answered = false;
         let taken =
             Received { from, origin, kind, number, term, through, sent_for, visited, is_answered };
-        view.received.push_back(taken);
-        if view.received.len() > REMEMBERED {
-            view.received.pop_front();
-        }
+        push_bounded(&mut view.received, taken, REMEMBERED);
     }
 
     /// The matching append that the sender of `message` received, if `message` is a relay.
@@ -267,47 +254,98 @@ impl Inference {
         let is_led = self.terms.get(&term).is_some_and(|led| led.leader == from);
         let relay = if is_led { None } else { self.passed_on(message).map(|taken| taken.sent_for) };
         if !is_led && relay.is_none() {
-            self.terms.insert(term, Led::new(from, at, self.replicas));
+            self.terms.insert(term, Led::new(from, at, self.members.len()));
             if self.terms.len() > TERMS {
                 self.terms.pop_first();
             }
         }
-        let (timing, trip, beat) = (self.timing, self.trip, self.beat);
-        let view = &mut self.members[from.rank()];
-        let trigger = view.trigger.filter(|(since, _)| at.since(*since) <= timing.reaction);
-        let Some(led) = self.terms.get_mut(&term) else {
+        let Some(led) = self.terms.get(&term) else {
             return Inferred { why: Why::Own(Cause::Heartbeat), ground: Ground::Nothing };
         };
         let found = match relay {
             Some(Inferred { why, ground }) => Inferred { why: Why::Relay(why.cause()), ground },
             None => {
-                let seen = Seen {
-                    trigger: trigger.map(|(_, trigger)| trigger),
-                    has_reads: view.reads.are_asked_for(at, timing.burst),
-                    put_at: view.put_at,
-                    timing,
-                    trip,
-                    beat,
-                };
-                let (cause, ground) = led.why(message, seen);
+                let (cause, ground) = self.why(led, message);
                 Inferred { why: Why::Own(cause), ground }
             }
         };
+
         let before = led.followers[message.to.rank()].sent_at;
         if let Some(before) = before.filter(|_| message.entries.unwrap_or_default() == 0) {
             self.beat = Micros((self.beat.0 * 7 + at.since(before).0) / 8);
         }
-        led.note(message);
-        if view.reads.since.take().is_some() {
+        self.terms.entry(term).and_modify(|led| led.note(message));
+        let reads = &mut self.members[from.rank()].reads;
+        if reads.since.take().is_some() {
             // The same round goes to others in the same step.
-            view.reads.asked_at = Some(at);
+            reads.asked_at = Some(at);
         }
         found
     }
 
-    fn on_candidacy(&mut self, message: &SeenMessage) -> Inferred {
+    /// Why the leader of `led` sent this append.
+    fn why(&self, led: &Led, message: &SeenMessage) -> (Cause, Ground) {
+        let follower = &led.followers[message.to.rank()];
+        let entries = message.entries.unwrap_or_default();
+        let through = message.through().unwrap_or_default();
+        let (at, view) = (message.at, &self.members[message.from.rank()]);
+        let trigger = view.trigger.filter(|(since, ..)| at.since(*since) <= self.timing.reaction);
+        let reads_wait = view.reads.are_asked_for(at, self.timing.burst);
+
+        if at.since(led.since) <= self.timing.burst && follower.waits_since.is_none() {
+            return (Cause::Heartbeat, Ground::Opening);
+        }
+        if matches!(trigger, Some((_, Kind::PreVote | Kind::Vote, from)) if from == message.to) {
+            return (Cause::Inquiry, Ground::LifeAsked);
+        }
+        // A leader that has counted entries before only leaves out a zero.
+        let may_carry_put = led.newest.0 == 0 && view.put_at > follower.sent_at;
+        if message.has_unknown_entries() && (entries > 0 || may_carry_put) {
+            return (Cause::Replicate, Ground::Incomplete);
+        }
+        if entries > 0 {
+            let (newest, newest_at) = led.newest;
+            let is_late = |follower: &Follower| follower.owes_for(at) > Micros(self.trip.0 / 2);
+            return if follower.refused {
+                (Cause::CatchUp, Ground::Refused)
+            } else if through > newest || at.since(newest_at) <= self.timing.burst {
+                (Cause::Replicate, Ground::NewEntries)
+            } else if through <= follower.sent {
+                (Cause::Resend, Ground::SentBefore)
+            } else if reads_wait {
+                (Cause::Confirm, Ground::ReadWaits)
+            } else if through <= led.committed {
+                (Cause::CatchUp, Ground::Behind)
+            } else if led.followers.iter().any(is_late) {
+                (Cause::Resend, Ground::AnotherWay)
+            } else {
+                (Cause::CatchUp, Ground::Behind)
+            };
+        }
+        let knows_commit = message.commit.unwrap_or_default() <= follower.commit;
+        let since = follower.sent_at.map(|before| at.since(before).0);
+        let is_on_time = since.is_none_or(|since| since * 4 >= self.beat.0 * 3);
+        // Where times are not exact a heartbeat that is due may follow a read by chance, and many
+        // programs do not answer heartbeats.
+        let is_special = self.timing == Timing::EXACT || !is_on_time;
+        let (has_reads, is_silent) =
+            (reads_wait && is_special, follower.waits_since.is_some() && is_special);
+        let is_gone = follower.owes_for(at) > Micros(self.trip.0 * GONE_AFTER);
+        let follows_reply = matches!(trigger, Some((_, Kind::AppendReply, _)));
+        if has_reads {
+            (Cause::Confirm, Ground::ReadWaits)
+        } else if follows_reply && !knows_commit && !is_gone {
+            (Cause::Commit, Ground::CommitIndex)
+        } else if is_silent {
+            (Cause::Probe, Ground::Silent)
+        } else {
+            (Cause::Heartbeat, Ground::Nothing)
+        }
+    }
+
+    fn on_candidacy(&mut self, message: &SeenMessage, kind: Kind) -> Inferred {
         let SeenMessage { at, from, to, .. } = *message;
-        let (kind, term) = (message.kind.unwrap_or(Kind::Vote), message.term.unwrap_or_default());
+        let term = message.term.unwrap_or_default();
         let (burst, restart_after) = (self.timing.burst, Micros(self.trip.0 * RESTART_AFTER));
         let view = &mut self.members[from.rank()];
         let goes_on = |current: &Candidacy| {
@@ -330,12 +368,7 @@ impl Inference {
     }
 
     /// An answer is charged to the newest message that it can answer.
-    fn on_answer(&mut self, message: &SeenMessage, kind: Kind) -> Inferred {
-        let question = match kind {
-            Kind::AppendReply => Kind::Append,
-            Kind::PreVoteReply => Kind::PreVote,
-            _ => Kind::Vote,
-        };
+    fn on_answer(&mut self, message: &SeenMessage, question: Kind) -> Inferred {
         let view = &mut self.members[message.from.rank()];
         let can_be = |taken: &Received| taken.kind == question && taken.origin == message.to;
         let named = |taken: &Received| match message.answers {
@@ -357,26 +390,20 @@ impl Inference {
                 break;
             }
         }
-        let place = places.into_iter().flatten().next();
-        let is_yes = message.yes != Some(false);
-        let form = if is_yes { Why::Ack } else { Why::Reject };
-        let Some(taken) = place.map(|place| &mut view.received[place]) else {
-            let cause = if question == Kind::Append { Cause::Heartbeat } else { Cause::Campaign };
-            return Inferred { why: form(cause), ground: Ground::Unseen };
+        let Some(place) = places.into_iter().flatten().next() else {
+            return Inferred::of_reply(message, None);
         };
-        taken.is_answered = true;
-        let Inferred { why, ground } = taken.sent_for;
-        Inferred { why: form(why.cause()), ground }
+        view.received[place].is_answered = true;
+        Inferred::of_reply(message, Some(view.received[place].sent_for))
     }
 
-    /// The leader learns what the answerer, and those before it in a chain, hold.
+    /// The leader hears from the answerer, and from those before it in a chain.
     fn on_append_reply(&mut self, at: Micros, message: &SeenMessage, why: Why) {
         let received = &self.members[message.from.rank()].received;
         let answered = received.iter().rev().find(|taken| {
             taken.kind == Kind::Append && taken.is_answered && taken.origin == message.to
         });
         let visited = answered.map_or(MemberSet::only(message.from), |taken| taken.visited);
-        let through = message.through().or(answered.and_then(|taken| taken.through));
         let Some(led) = self.terms.get_mut(&message.term.unwrap_or_default()) else {
             return;
         };
@@ -386,84 +413,15 @@ impl Inference {
                 let trip = at.since(since).min(Micros(self.trip.0 * 4));
                 self.trip = Micros((self.trip.0 * 7 + trip.0) / 8).max(MIN_TRIP);
             }
-            if let Why::Reject(_) = why {
-                follower.refused |= member == message.from;
-            } else {
-                follower.held = follower.held.max(through.unwrap_or_default());
-            }
+            follower.refused |= matches!(why, Why::Reject(_)) && member == message.from;
         }
     }
 }
 
 impl Led {
     fn new(leader: Member, since: Micros, replicas: usize) -> Led {
-        Led {
-            leader,
-            since,
-            newest: (0, since),
-            committed: 0,
-            followers: vec![Follower::default(); replicas],
-        }
-    }
-
-    /// Why the leader sent this append.
-    fn why(&self, message: &SeenMessage, seen: Seen) -> (Cause, Ground) {
-        let follower = &self.followers[message.to.rank()];
-        let entries = message.entries.unwrap_or_default();
-        let through = message.through().unwrap_or_default();
-        let at = message.at;
-        if at.since(self.since) <= seen.timing.burst && follower.waits_since.is_none() {
-            return (Cause::Heartbeat, Ground::Opening);
-        }
-        let asks = |trigger: &Trigger| {
-            matches!(trigger.kind, Kind::PreVote | Kind::Vote) && trigger.from == message.to
-        };
-        if seen.trigger.as_ref().is_some_and(asks) {
-            return (Cause::Inquiry, Ground::LifeAsked);
-        }
-        // A leader that has counted entries before only leaves out a zero.
-        let may_carry_put = self.newest.0 == 0 && seen.put_at > follower.sent_at;
-        if message.has_unknown_entries() && (entries > 0 || may_carry_put) {
-            return (Cause::Replicate, Ground::Incomplete);
-        }
-        if entries > 0 {
-            let (newest, newest_at) = self.newest;
-            let is_late = |follower: &Follower| follower.owes_for(at) > Micros(seen.trip.0 / 2);
-            return if follower.refused {
-                (Cause::CatchUp, Ground::Refused)
-            } else if through > newest || at.since(newest_at) <= seen.timing.burst {
-                (Cause::Replicate, Ground::NewEntries)
-            } else if through <= follower.sent {
-                (Cause::Resend, Ground::SentBefore)
-            } else if seen.has_reads {
-                (Cause::Confirm, Ground::ReadWaits)
-            } else if through <= self.committed {
-                (Cause::CatchUp, Ground::Behind)
-            } else if self.followers.iter().any(is_late) {
-                (Cause::Resend, Ground::AnotherWay)
-            } else {
-                (Cause::CatchUp, Ground::Behind)
-            };
-        }
-        let knows_commit = message.commit.unwrap_or_default() <= follower.commit;
-        let since = follower.sent_at.map(|before| at.since(before).0);
-        let is_on_time = since.is_none_or(|since| since * 4 >= seen.beat.0 * 3);
-        // Where times are not exact a heartbeat that is due may follow a read by chance, and many
-        // programs do not answer heartbeats.
-        let is_special = seen.timing == Timing::EXACT || !is_on_time;
-        let (has_reads, is_silent) =
-            (seen.has_reads && is_special, follower.waits_since.is_some() && is_special);
-        let is_gone = follower.owes_for(at) > Micros(seen.trip.0 * GONE_AFTER);
-        let follows_reply = seen.trigger.is_some_and(|trigger| trigger.kind == Kind::AppendReply);
-        if has_reads {
-            (Cause::Confirm, Ground::ReadWaits)
-        } else if follows_reply && !knows_commit && !is_gone {
-            (Cause::Commit, Ground::CommitIndex)
-        } else if is_silent {
-            (Cause::Probe, Ground::Silent)
-        } else {
-            (Cause::Heartbeat, Ground::Nothing)
-        }
+        let followers = vec![Follower::default(); replicas];
+        Led { leader, since, newest: (0, since), committed: 0, followers }
     }
 
     /// Notes what the receiver has been sent by now.

@@ -11,8 +11,9 @@
 //! - [`etcd`]: etcd's messages from a packet capture; `raft_text`: messages logged by etcd's Raft
 //!   library;
 //! - [`symptoms`]: a program's bugs and inefficiencies;
-//! - `import`: converts lines to records.
+//! - `import`: converts lines to records; `bounded`: queues with a limit.
 
+mod bounded;
 pub mod course;
 pub mod etcd;
 pub mod hindsight;

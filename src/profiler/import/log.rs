@@ -13,7 +13,9 @@ mod words;
 mod write;
 
 pub use keys::{Header, VERSION};
+pub(crate) use line::messages;
 pub use line::{Entry, Line, Request};
 pub use read::{LogError, LogReader};
 pub use words::kind_called;
+pub(crate) use words::parse_word;
 pub use write::{header, line as json_line};

@@ -78,6 +78,16 @@ impl SeenMessage {
         self.kind == Some(Kind::Append) && may_carry && self.through().is_none()
     }
 
+    /// The kind of message that it answers; `None` if it is no reply.
+    pub fn question(&self) -> Option<Kind> {
+        match self.kind? {
+            Kind::AppendReply => Some(Kind::Append),
+            Kind::PreVoteReply => Some(Kind::PreVote),
+            Kind::VoteReply => Some(Kind::Vote),
+            _ => None,
+        }
+    }
+
     /// Whether it was received.
     pub fn is_received(&self) -> bool {
         self.fate.is_none_or(Fate::is_received)

@@ -22,7 +22,7 @@ enum Slot {
 type Handled = (u64, Index);
 
 /// Turns records, in time order, into lines, in time order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct LogExporter {
     replicas: usize,
     slots: VecDeque<Slot>,
@@ -42,13 +42,10 @@ impl LogExporter {
     pub fn new(replicas: usize) -> LogExporter {
         LogExporter {
             replicas,
-            slots: VecDeque::new(),
-            gone: 0,
-            open: FxHashMap::default(),
             read: vec![0; replicas],
             commits: vec![0; replicas],
             triggers: vec![Trigger::NONE; replicas],
-            unknown: BTreeSet::new(),
+            ..LogExporter::default()
         }
     }
 

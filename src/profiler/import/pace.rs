@@ -1,6 +1,7 @@
 //! Estimates a program's heartbeat interval and election timeout.
 
 use laconic_raft::{Cause, Kind, MemberSet, Micros, Why};
+use laconic_util::percentile;
 
 use super::message::SeenMessage;
 
@@ -8,7 +9,7 @@ use super::message::SeenMessage;
 const MAX_SAMPLES: usize = 10_000;
 
 /// What was seen of a program's timers.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Pace {
     replicas: usize,
     /// By sender and receiver: when the last append was sent, and the last heartbeat.
@@ -33,10 +34,7 @@ impl Pace {
             sent_at: vec![(None, None); replicas * replicas],
             heard_at: vec![None; replicas],
             stood_at: vec![None; replicas],
-            have_led: MemberSet::EMPTY,
-            after_append_us: Vec::new(),
-            after_heartbeat_us: Vec::new(),
-            silences_us: Vec::new(),
+            ..Pace::default()
         }
     }
 
@@ -83,14 +81,9 @@ impl Pace {
     /// The heartbeat interval; `None` without heartbeats. If appends reset the timer, it is the
     /// time from an append to the next heartbeat. Otherwise it is the time between heartbeats.
     pub fn heartbeat_interval(&self) -> Option<Micros> {
-        let after_append = Steady::of(&self.after_append_us)?;
-        let after_heartbeat = Steady::of(&self.after_heartbeat_us).unwrap_or(after_append);
-        let steadier = if after_append.share >= after_heartbeat.share {
-            after_append
-        } else {
-            after_heartbeat
-        };
-        Some(steadier.median)
+        let (after_append, steady) = median_and_steadiness(&self.after_append_us)?;
+        let steadier = median_and_steadiness(&self.after_heartbeat_us).filter(|it| it.1 > steady);
+        Some(steadier.map_or(after_append, |(after_heartbeat, _)| after_heartbeat))
     }
 
     /// The shortest silence after which a replica started an election, if any did.
@@ -99,22 +92,11 @@ impl Pace {
     }
 }
 
-/// How much samples differ.
-#[derive(Clone, Copy, Debug)]
-struct Steady {
-    median: Micros,
-    /// The percentage of samples near the median.
-    share: usize,
-}
-
-impl Steady {
-    fn of(samples_us: &[u64]) -> Option<Steady> {
-        let mut samples = samples_us.to_vec();
-        samples.sort_unstable();
-        let median = *samples.get(samples.len() / 2)?;
-        let near = samples.iter().filter(|sample| sample.abs_diff(median) * 8 <= median).count();
-        Some(Steady { median: Micros(median), share: near * 100 / samples.len() })
-    }
+/// The median of the samples, and the percentage of them that are near it.
+fn median_and_steadiness(samples_us: &[u64]) -> Option<(Micros, usize)> {
+    let median = percentile::of_unsorted(&mut samples_us.to_vec(), 0.5)?;
+    let near = samples_us.iter().filter(|sample| sample.abs_diff(median) * 8 <= median).count();
+    Some((Micros(median), near * 100 / samples_us.len()))
 }
 
 fn keep(samples: &mut Vec<u64>, since: Option<Micros>, at: Micros) {

@@ -39,7 +39,7 @@ const LAST_APPENDS: Micros = Micros::from_millis(100);
 const MAX_PLACES: usize = 1 << 20;
 
 /// Infers the changes of state.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct States {
     others_needed: usize,
     members: Vec<State>,
@@ -52,12 +52,7 @@ impl States {
     /// For `replicas` replicas.
     pub fn new(replicas: usize) -> States {
         let state = State { matched: vec![0; replicas], ..State::default() };
-        States {
-            others_needed: replicas / 2,
-            members: vec![state; replicas],
-            votes: BTreeMap::new(),
-            places: FxHashMap::default(),
-        }
+        States { others_needed: replicas / 2, members: vec![state; replicas], ..<_>::default() }
     }
 
     /// The message is about to be sent for `why`.
@@ -200,10 +195,9 @@ impl States {
     fn lead(&mut self, at: Micros, member: Member, term: Term, out: &mut impl Sink) {
         let heard_commit = self.members.iter().map(|state| state.committed).max();
         let heard_commit = heard_commit.unwrap_or_default();
-        let replicas = self.members.len();
         let state = &mut self.members[member.rank()];
         state.leads = Some(term);
-        state.matched = vec![0; replicas];
+        state.matched.fill(0);
         (state.batched, state.given) = (state.held, state.held);
         let (opened, through) = (state.held, state.committed);
         let mut tell = |event| out.record(&Record { at, source: member, fact: Fact::State(event) });

@@ -2,11 +2,12 @@
 
 use laconic_advice::Measure;
 use laconic_budget::report::Change;
+use laconic_budget::use_lease;
 use laconic_campaign::random_stream::RandomStream;
 use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
-use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
+use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
 use laconic_records::{KnobChange, changed_knobs};
 
 /// Changes one setting, together with those without which it has no effect.
@@ -164,19 +165,6 @@ fn hasten_under_load(tuning: &mut Tuning) {
         tuning.promise_under_load_us =
             tuning.promise_under_load().0.min(course.promise_under_load_us);
     }
-}
-
-fn use_lease(tuning: &mut Tuning) {
-    if tuning.reads == Reads::Lease {
-        return;
-    }
-    tuning.reads = Reads::Lease;
-    tuning.check_quorum = true;
-    if tuning.promise_us == 0 {
-        tuning.promise_us =
-            tuning.election_timeout_min_us.saturating_sub(tuning.heartbeat_interval_us);
-    }
-    tuning.lease_margin_us = tuning.lease_margin_us.max(tuning.promise_us / 16);
 }
 
 /// Followers that get no heartbeats must ask the leader before they campaign (R30).

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::check::turn;
 use crate::heartbeat_model::Variation;
-use crate::knobs::longest_heartbeat_us;
+use crate::knobs::{longest_heartbeat_us, use_lease};
 use crate::report::Finding;
 use crate::run_data::RunData;
 
@@ -108,19 +108,10 @@ pub fn confirm_rounds(run: &RunData) -> Finding {
         // With leases on, rounds come from a leader that has no lease yet, or lost it.
         return Finding::nothing(summary);
     }
-    let max_us = tuning.election_timeout_min_us - tuning.heartbeat_interval_us;
-    let promise_us = match tuning.promise_us {
-        0 => max_us,
-        promise_us => promise_us,
-    };
-    let margin_us = tuning.lease_margin_us.max(promise_us / 16);
-    let changes = [
-        turn(tuning, "reads", json!(Reads::Lease)),
-        turn(tuning, "promise_us", promise_us),
-        turn(tuning, "lease_margin_us", margin_us),
-        // Otherwise a leader without a quorum renews promises that block elections (rule R24).
-        turn(tuning, "check_quorum", true),
-    ];
+    let mut leased = tuning.clone();
+    use_lease(&mut leased);
+    let knobs = ["reads", "promise_us", "lease_margin_us", "check_quorum"];
+    let changes = knobs.map(|knob| turn(tuning, knob, json!(leased)[knob].take()));
     let added = added_heartbeats(run, Variation::Without(Cause::Confirm));
     let saving = rounds as f64 - added;
     Finding::saving(run, saving, changes.into_iter().flatten(), summary)

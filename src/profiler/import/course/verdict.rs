@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::printed::last_error;
 use crate::lexicon::Lexicon;
 use crate::lexicon::path::{entries_at, texts};
-use crate::symptoms::{Symptom, SymptomKind, seconds};
+use crate::symptoms::{Symptom, SymptomKind, seconds, symptom};
 
 /// What is wrong with the program of a run, as far as its `outcome` in `run.json` shows it.
 /// `printed` is what the replicas printed; `found` has what is known already.
@@ -42,11 +42,6 @@ fn time(value: &Value, key: &str) -> Micros {
     Micros(value[key].as_u64().unwrap_or_default())
 }
 
-fn symptom(disease: SymptomKind, what: String, example: Option<String>, change: &str) -> Symptom {
-    let (example, change) = (example.into_iter().collect(), change.to_owned());
-    Symptom { disease, what, example, change, saving: 0 }
-}
-
 /// Replicas that exited without being killed.
 fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Symptom> {
     let ends: Vec<&Value> =
@@ -55,16 +50,14 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
     let (replica, at) = (first["replica"].as_str()?, seconds(time(first, "at_us")));
     let count = counted(ends.len() as u64, "replica", "replicas");
     if let Some((sender, kind)) = before_hello(datagrams, replica) {
-        return Some(symptom(
-            SymptomKind::LateHello,
-            format!("{count} counted as dead from the beginning."),
-            Some(format!(
-                "{sender} sent {replica} a message of type {kind:?} before {replica} had said \
-                 hello, and the simulator treats an unreachable replica as dead."
-            )),
-            "Say hello first of all, before the program loads or prepares anything. Start the \
-             first election only after the election timeout.",
-        ));
+        let what = format!("{count} counted as dead from the beginning.");
+        let example = format!(
+            "{sender} sent {replica} a message of type {kind:?} before {replica} had said hello, \
+             and the simulator treats an unreachable replica as dead."
+        );
+        let change = "Say hello first of all, before the program loads or prepares anything. Start \
+                      the first election only after the election timeout.";
+        return Some(symptom(SymptomKind::LateHello, what, &[example], change));
     }
     let (why, change) = match last_error(printed, replica) {
         Some(error) => (format!("Last error: {error}."), "Fix this error first."),
@@ -75,7 +68,7 @@ fn ended(outcome: &Value, printed: &str, datagrams: &[Datagram]) -> Option<Sympt
         ),
     };
     let what = format!("{count} ended without being killed, the first one ({replica}) at {at}.");
-    Some(symptom(SymptomKind::Exited, what, Some(why), change))
+    Some(symptom(SymptomKind::Exited, what, &[why], change))
 }
 
 /// The sender and type of the first message sent to `replica` before its hello.
@@ -117,7 +110,7 @@ fn silent(printed: &str, datagrams: &[Datagram]) -> Option<Symptom> {
         ),
     };
     let what = format!("None of {requests} requests was answered. {state}");
-    Some(symptom(SymptomKind::Failed, what, error, change))
+    Some(symptom(SymptomKind::Failed, what, error.as_slice(), change))
 }
 
 fn is_answer(datagram: &Datagram) -> bool {
@@ -154,18 +147,14 @@ fn empty_entries(datagrams: &[Datagram], lexicon: &Lexicon) -> Option<Symptom> {
             example.get_or_insert_with(|| format!("An entry is {}.", entry));
         }
     }
-    (entries >= ENOUGH_ENTRIES).then(|| {
-        symptom(
-            SymptomKind::EmptyEntries,
-            format!(
-                "None of {entries} entries that were sent has a key or a value. When the leader \
-                 dies, the next one knows nothing of what clients have put."
-            ),
-            example,
-            "Look at an append as JSON before you send it: fields may be missing because they are \
-             private, or because their type cannot be written as JSON.",
-        )
-    })
+    let what = format!(
+        "None of {entries} entries that were sent has a key or a value. When the leader dies, the \
+         next one knows nothing of what clients have put."
+    );
+    let change = "Look at an append as JSON before you send it: fields may be missing because they \
+                  are private, or because their type cannot be written as JSON.";
+    let found = symptom(SymptomKind::EmptyEntries, what, example.as_slice(), change);
+    (entries >= ENOUGH_ENTRIES).then_some(found)
 }
 
 /// A new leader may repeat this many answers, for requests in flight at the crash.
@@ -174,8 +163,7 @@ const UNDER_WAY: usize = 3;
 fn answered_twice(outcome: &Value) -> Option<Symptom> {
     let all = list(outcome, "duplicates");
     let by_next = |request: &Value| request["first_by"] != request["second_by"];
-    let again: Vec<&Value> = all.iter().filter(|request| by_next(request)).collect();
-    let alone: Vec<&Value> = all.iter().filter(|request| !by_next(request)).collect();
+    let (again, alone): (Vec<_>, Vec<_>) = all.iter().partition(|request| by_next(request));
     let (found, how, change) = if again.len() >= alone.len() {
         (
             again,
@@ -199,7 +187,7 @@ fn answered_twice(outcome: &Value) -> Option<Symptom> {
         seconds(time(first, "second_at_us"))
     );
     let what = format!("{} requests were answered {how}.", found.len());
-    Some(symptom(SymptomKind::AnsweredTwice, what, Some(example), change))
+    Some(symptom(SymptomKind::AnsweredTwice, what, &[example], change))
 }
 
 /// The course's worst tier.
@@ -280,7 +268,7 @@ fn unanswered(outcome: &Value, datagrams: &[Datagram]) -> Option<Symptom> {
     );
     let what =
         format!("{} requests were never answered. {count} of them came to {place}.", open.len());
-    Some(symptom(SymptomKind::Unanswered, what, Some(example), change))
+    Some(symptom(SymptomKind::Unanswered, what, &[example], change))
 }
 
 /// A failed run that nothing else explains.
@@ -302,7 +290,12 @@ fn failed(outcome: &Value) -> Option<Symptom> {
     });
     (is_failed && !told.is_empty()).then(|| {
         let what = format!("The run failed: {}.", told.join("; "));
-        symptom(SymptomKind::FailedCheck, what, incident, "Begin with the first of these checks.")
+        symptom(
+            SymptomKind::FailedCheck,
+            what,
+            incident.as_slice(),
+            "Begin with the first of these checks.",
+        )
     })
 }
 

@@ -9,6 +9,7 @@ use rustc_hash::FxHashMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::tcp::Segment;
+use crate::bounded::push_bounded;
 
 /// Sender and receiver.
 type Way = (SocketAddr, SocketAddr);
@@ -65,10 +66,7 @@ impl Copies {
             }
             return original;
         }
-        self.latest.push_back((print, way));
-        if self.latest.len() > REMEMBERED {
-            self.latest.pop_front();
-        }
+        push_bounded(&mut self.latest, (print, way), REMEMBERED);
         None
     }
 }

@@ -39,43 +39,31 @@ impl Gaps {
     /// has the warnings about truncated files.
     pub fn of(overview: &Overview, unplaced: u64, cut_off: Vec<String>) -> Gaps {
         let mut told = cut_off;
-        let mut add = |count: u64, words: String| {
-            if count > 0 {
-                told.push(words);
-            }
-        };
-        let sealed = u64::from(overview.is_estimated);
-        add(
-            sealed,
-            "The members speak TLS: message types are estimated from their lengths, with about 95 \
-             % accuracy. Terms, indexes and entries are unknown, and so are the puts and all \
-             figures per commit."
-                .to_owned(),
-        );
-        let cut = overview.cut_segments;
-        add(
-            cut,
-            format!(
+        if overview.is_estimated {
+            told.push(
+                "The members speak TLS: message types are estimated from their lengths, with about \
+                 95 % accuracy. Terms, indexes and entries are unknown, and so are the puts and \
+                 all figures per commit."
+                    .to_owned(),
+            );
+        }
+
+        let (cut, skipped) = (overview.cut_segments, overview.skipped);
+        if cut > 0 {
+            told.push(format!(
                 "{} captured only in part, and the rest is unknown: tcpdump -s 0 keeps whole \
                  packets.",
                 counted(cut, "packet was", "packets were")
-            ),
-        );
-        let skipped = if cut > 0 { 0 } else { overview.skipped };
-        add(
-            skipped,
-            format!(
-                "{} between members could not be read: packets are missing.",
-                counted(skipped, "byte", "bytes")
-            ),
-        );
-        add(
-            unplaced,
-            format!(
-                "{} not counted, because the sender or receiver is unknown.",
-                counted(unplaced, "message is", "messages are")
-            ),
-        );
+            ));
+        } else if skipped > 0 {
+            let bytes = counted(skipped, "byte", "bytes");
+            told.push(format!("{bytes} between members could not be read: packets are missing."));
+        }
+        if unplaced > 0 {
+            let are = counted(unplaced, "message is", "messages are");
+            told.push(format!("{are} not counted, because the sender or receiver is unknown."));
+        }
+
         let are_wide = cut > 0 || skipped * 100 > overview.read || unplaced > 0;
         Gaps { told, are_wide }
     }

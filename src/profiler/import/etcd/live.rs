@@ -9,7 +9,6 @@ use super::tap::Sighting;
 use super::translate::Translator;
 use crate::import::Importer;
 use crate::infer::Timing;
-use crate::log::Line;
 
 /// Every member sends at least one message within this time.
 const LEARNING_US: u64 = 2_000_000;
@@ -101,12 +100,7 @@ impl Following {
         };
         let at = Micros(sighting.at_us.saturating_sub(members.began_us));
         let message = translator.translate(at, from, to, &sighting.found);
-        let mut told = Vec::new();
-        let mut import = |line: Line| {
-            told.extend(importer.take_in(line, None, records));
-            Ok::<(), std::convert::Infallible>(())
-        };
-        let Ok(()) = requests.take_in(message, &sighting.found, &mut import);
-        told
+        let lines = requests.take_in(message, &sighting.found);
+        lines.filter_map(|line| importer.take_in(line, None, records)).collect()
     }
 }

@@ -77,15 +77,11 @@ pub struct Survey {
 /// The members of a cluster.
 #[derive(Clone, Debug)]
 pub struct Members {
-    ids: BTreeSet<u64>,
+    /// What the members were learned from. A later change of the cluster is not known.
+    survey: Survey,
     tenures: Vec<Tenure>,
-    ranks: usize,
     /// Their addresses, or what they were called, by rank.
     names: Vec<String>,
-    addresses: BTreeMap<u64, SocketAddr>,
-    listeners: BTreeMap<SocketAddr, u64>,
-    /// The IP addresses that each member dials from.
-    dialling: BTreeSet<(IpAddr, u64)>,
     /// Sender and receiver of each stream.
     streams: FxHashMap<u64, (u64, u64)>,
     /// Streams whose receiver is one of several on the same machine.
@@ -94,8 +90,6 @@ pub struct Members {
     pub began_us: u64,
     /// The term in which that was.
     pub began_in: Term,
-    /// The last entry when the members were learned: a later change is not known.
-    newest: u64,
 }
 
 /// The sender and receiver of a message.
@@ -194,19 +188,16 @@ impl Survey {
     ///
     /// # Errors
     /// If that is not one cluster that a budget can be made for.
-    pub fn finish(self, learners: &[String]) -> Result<Members, MembersError> {
+    pub fn finish(mut self, learners: &[String]) -> Result<Members, MembersError> {
         match (self.clusters(), self.members.len()) {
             (0, _) => return Err(MembersError::None),
             (1, 2) => return Err(MembersError::Few),
             (1, _) => {}
             (count, _) => return Err(MembersError::Several(count)),
         }
-        let known = || {
-            let name = |id: &u64| name_of(&self.addresses, *id);
-            self.members.iter().map(name).collect::<Vec<_>>().join(", ")
-        };
+        let known = || Vec::from_iter(self.members.iter().map(|id| self.name_of(*id))).join(", ");
         let find = |wanted: &String| {
-            let found = self.members.iter().find(|id| is_called(&self.addresses, **id, wanted));
+            let found = self.members.iter().find(|id| self.is_called(**id, wanted));
             let unknown = || MembersError::Unknown { wanted: wanted.clone(), known: known() };
             found.copied().ok_or_else(unknown)
         };
@@ -222,26 +213,18 @@ impl Survey {
         }
         let names = (0..ranks as u8).map(|rank| {
             let held = tenures.iter().filter(|tenure| tenure.rank == Member(rank));
-            let names = held.map(|tenure| name_of(&self.addresses, tenure.member));
+            let names = held.map(|tenure| self.name_of(tenure.member));
             names.collect::<Vec<_>>().join(" or its successor ")
         });
-        let mut members = Members {
-            names: names.collect(),
-            ids: self.members,
-            tenures,
-            ranks,
-            addresses: self.addresses,
-            listeners: self.listeners,
-            dialling: self.dialling,
-            streams: FxHashMap::default(),
-            guessed: 0,
-            began_us,
-            began_in: self.term,
-            newest: self.newest,
-        };
+        let names = names.collect();
+        let (seen, began_in) = (std::mem::take(&mut self.streams), self.term);
+        let streams = FxHashMap::default();
+        let mut members =
+            Members { survey: self, tenures, names, streams, guessed: 0, began_us, began_in };
+
         let mut unknown = Vec::new();
-        for (stream, Ends { members: (from, to), way, .. }) in self.streams {
-            if members.ids.contains(&from) && members.ids.contains(&to) {
+        for (stream, Ends { members: (from, to), way, .. }) in seen {
+            if [from, to].iter().all(|id| members.survey.members.contains(id)) {
                 members.streams.insert(stream, (from, to));
             } else {
                 unknown.push((stream, way));
@@ -253,22 +236,22 @@ impl Survey {
         }
         Ok(members)
     }
-}
 
-/// The default name of a member.
-fn name_of(addresses: &BTreeMap<u64, SocketAddr>, id: u64) -> String {
-    addresses.get(&id).map_or_else(|| format!("{id:x}"), SocketAddr::to_string)
-}
+    /// The default name of a member.
+    fn name_of(&self, id: u64) -> String {
+        self.addresses.get(&id).map_or_else(|| format!("{id:x}"), SocketAddr::to_string)
+    }
 
-/// Whether `wanted` is a member's address or its number.
-fn is_called(addresses: &BTreeMap<u64, SocketAddr>, id: u64, wanted: &str) -> bool {
-    name_of(addresses, id) == wanted || u64::from_str_radix(wanted, 16) == Ok(id)
+    /// Whether `wanted` is a member's address or its number.
+    fn is_called(&self, id: u64, wanted: &str) -> bool {
+        self.name_of(id) == wanted || u64::from_str_radix(wanted, 16) == Ok(id)
+    }
 }
 
 impl Members {
     /// How many vote.
     pub fn count(&self) -> usize {
-        self.ranks
+        self.names.len()
     }
 
     fn rank(&self, id: u64, at_us: u64) -> Option<Member> {
@@ -281,9 +264,9 @@ impl Members {
     /// Whether a message names only members that are known, and changes nothing.
     pub fn know(&self, sighting: &Sighting) -> bool {
         let message = &sighting.found.message;
-        let is_known = |id: &u64| *id == 0 || self.ids.contains(id);
+        let is_known = |id: &u64| *id == 0 || self.survey.members.contains(id);
         [message.from, message.to].iter().all(is_known)
-            && message.changes.iter().all(|change| change.index <= self.newest)
+            && message.changes.iter().all(|change| change.index <= self.survey.newest)
     }
 
     /// The sender and receiver of a message.
@@ -307,13 +290,13 @@ impl Members {
         sender: SocketAddr,
         receiver: SocketAddr,
     ) -> Option<(u64, u64)> {
-        let from = *self.listeners.get(&sender)?;
-        let others: Vec<u64> = self.ids.iter().copied().filter(|to| *to != from).collect();
+        let Survey { members, listeners, dialling, .. } = &self.survey;
+        let from = *listeners.get(&sender)?;
+        let others: Vec<u64> = members.iter().copied().filter(|to| *to != from).collect();
         // Several members may connect from the same machine, or through one.
-        let dials = |to: &u64| self.dialling.contains(&(receiver.ip(), *to));
-        let listens = |to: &u64| {
-            self.listeners.iter().any(|(at, member)| member == to && at.ip() == receiver.ip())
-        };
+        let dials = |to: &u64| dialling.contains(&(receiver.ip(), *to));
+        let listens =
+            |to: &u64| listeners.iter().any(|(at, id)| id == to && at.ip() == receiver.ip());
         let mut there: Vec<u64> = others.iter().copied().filter(dials).collect();
         if there.is_empty() {
             there = others.iter().copied().filter(listens).collect();
@@ -340,16 +323,13 @@ impl Members {
     /// If there is no such member.
     pub fn rename(&mut self, names: &[(String, String)]) -> Result<(), MembersError> {
         for (name, wanted) in names {
-            let held = self
-                .tenures
-                .iter()
-                .find(|tenure| is_called(&self.addresses, tenure.member, wanted));
-            let Some(tenure) = held else {
+            let is_wanted = |tenure: &&Tenure| self.survey.is_called(tenure.member, wanted);
+            let Some(tenure) = self.tenures.iter().find(is_wanted) else {
                 let (wanted, known) = (wanted.clone(), self.names.join(", "));
                 return Err(MembersError::Unknown { wanted, known });
             };
             let called = &mut self.names[tenure.rank.rank()];
-            *called = called.replace(&name_of(&self.addresses, tenure.member), name);
+            *called = called.replace(&self.survey.name_of(tenure.member), name);
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ type Place = u64;
 
 /// Adds requests to messages. Lines wait, in time order, until the requests before them have their
 /// answers.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Requests {
     others_needed: usize,
     lines: VecDeque<Line>,
@@ -43,24 +43,11 @@ pub struct Requests {
 impl Requests {
     /// For `replicas` members.
     pub fn new(replicas: usize) -> Requests {
-        Requests {
-            others_needed: replicas / 2,
-            lines: VecDeque::new(),
-            gone: 0,
-            writes: BTreeMap::new(),
-            newest: 0,
-            seen: (0, 0),
-            round: None,
-        }
+        Requests { others_needed: replicas / 2, ..Requests::default() }
     }
 
-    /// Adds `message`, the translation of `found`. Complete lines go to `out`.
-    pub fn take_in<E>(
-        &mut self,
-        message: SeenMessage,
-        found: &Found,
-        out: &mut impl FnMut(Line) -> Result<(), E>,
-    ) -> Result<(), E> {
+    /// Adds `message`, the translation of `found`. Returns the lines that are complete.
+    pub fn take_in(&mut self, message: SeenMessage, found: &Found) -> impl Iterator<Item = Line> {
         let SeenMessage { at, from, to, .. } = message;
         let etcd = &found.message;
         match etcd.kind {
@@ -109,23 +96,27 @@ impl Requests {
             }
             _ => {}
         }
-        self.pass(message, out)
+        self.pass(message)
     }
 
-    /// Processes a message that no request waits for.
-    pub fn pass<E>(
-        &mut self,
-        message: SeenMessage,
-        out: &mut impl FnMut(Line) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let at = message.at;
+    /// Adds a message that no request waits for. Returns the lines that are complete.
+    pub fn pass(&mut self, message: SeenMessage) -> impl Iterator<Item = Line> {
+        let now = message.at;
         self.lines.push_back(Line::Message(message));
-        self.release(at, out)
+
+        let is_complete = |line: &&Line| match line {
+            Line::Request(request) => request.answer.is_some() || now.since(request.at) >= PATIENCE,
+            _ => true,
+        };
+        let excess = (self.lines.len() + 1).saturating_sub(MAX_LINES);
+        let released = excess + self.lines.range(excess..).take_while(is_complete).count();
+        self.gone += released as Place;
+        self.lines.drain(..released)
     }
 
-    /// The capture is over: what is left goes to `out`.
-    pub fn finish<E>(self, out: &mut impl FnMut(Line) -> Result<(), E>) -> Result<(), E> {
-        self.lines.into_iter().try_for_each(out)
+    /// The capture is over. Returns the lines that are left.
+    pub fn finish(self) -> impl Iterator<Item = Line> {
+        self.lines.into_iter()
     }
 
     fn ask(
@@ -174,24 +165,5 @@ impl Requests {
             let place = first.remove();
             self.answer(at, place);
         }
-    }
-
-    fn release<E>(
-        &mut self,
-        now: Micros,
-        out: &mut impl FnMut(Line) -> Result<(), E>,
-    ) -> Result<(), E> {
-        while let Some(line) = self.lines.front() {
-            if let Line::Request(request) = line
-                && request.answer.is_none()
-                && now.since(request.at) < PATIENCE
-                && self.lines.len() < MAX_LINES
-            {
-                break;
-            }
-            self.gone += 1;
-            self.lines.pop_front().map_or(Ok(()), &mut *out)?;
-        }
-        Ok(())
     }
 }

@@ -67,7 +67,7 @@ pub struct Overview {
     pub under_way: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Connection {
     number: u64,
     orders: [Order; 2],
@@ -133,17 +133,7 @@ fn place(from: SocketAddr, to: SocketAddr) -> ((SocketAddr, SocketAddr), usize) 
 impl Connection {
     fn new(number: u64, segment: &Segment<'_>) -> Connection {
         let talk = || if segment.begins { Talk::default() } else { Talk::from_within() };
-        Connection {
-            number,
-            orders: Default::default(),
-            talks: [talk(), talk()],
-            asked: VecDeque::new(),
-            under_way: Default::default(),
-            ended: [false; 2],
-            seen_us: segment.at_us,
-            looked_at: 0,
-            records: None,
-        }
+        Connection { number, talks: [talk(), talk()], seen_us: segment.at_us, ..<_>::default() }
     }
 
     /// Whether `segment`, which comes from `side`, continues what was seen.

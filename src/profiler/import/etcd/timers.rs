@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use laconic_raft::{Member, Micros};
 use laconic_timers::{self as model, Conditions, Origin, Stalls, TimerAdvice, Verdict};
+use laconic_util::percentile;
 use laconic_util::words::number;
 
 use super::frames::{Found, kind};
+use crate::bounded::push_bounded;
 use crate::symptoms::{Symptom, SymptomKind};
 
 /// etcd's default election timeout.
@@ -56,7 +58,7 @@ struct Link {
 }
 
 /// A fold over heartbeats and their answers.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Timers {
     replicas: usize,
     links: Vec<Link>,
@@ -73,14 +75,7 @@ impl Timers {
     /// For `replicas` members.
     pub fn new(replicas: usize) -> Timers {
         let links = vec![Link::default(); replicas * replicas];
-        Timers {
-            replicas,
-            links,
-            gaps: BTreeMap::new(),
-            terms: BTreeSet::new(),
-            has_pre_vote: false,
-            ended_at: Micros(0),
-        }
+        Timers { replicas, links, ..Timers::default() }
     }
 
     /// Processes a message. Messages come in time order.
@@ -92,10 +87,7 @@ impl Timers {
             let link = if is_answer { place(to, from) } else { place(from, to) };
             let link = &mut self.links[link];
             if !is_answer {
-                link.asked.push_back((question, at));
-                if link.asked.len() > MAX_ASKED {
-                    link.asked.pop_front();
-                }
+                push_bounded(&mut link.asked, (question, at), MAX_ASKED);
             } else if let Some(place) = link.asked.iter().position(|(asked, _)| *asked == question)
                 && let Some((_, asked_at)) = link.asked.drain(..=place).next_back()
             {
@@ -124,14 +116,9 @@ impl Timers {
 
     /// The heartbeat interval: the median gap, in whole milliseconds.
     pub fn interval(&self) -> Option<Micros> {
-        let half = self.gaps.values().sum::<u64>().div_ceil(2);
-        let mut seen = 0;
-        let is_middle = |(_, count): &(&u64, &u64)| {
-            seen += **count;
-            seen >= half
-        };
-        let (interval, _) = self.gaps.iter().find(is_middle)?;
-        Some(Micros::from_millis(*interval)).filter(|interval| interval.0 > 0)
+        let gaps = self.gaps.iter().map(|(millis, count)| (*millis, *count as f64));
+        let interval = percentile::of_histogram(gaps, 0.5)?.bucket;
+        Some(Micros::from_millis(interval)).filter(|interval| interval.0 > 0)
     }
 
     /// The average round trip to the follower that is farthest away.

@@ -9,6 +9,7 @@ use laconic_raft::{Cause, Index, Kind, Member, Micros, Term, Why};
 
 use super::frames::{Found, kind};
 use super::protobuf::Estimate;
+use crate::bounded::push_bounded;
 use crate::message::SeenMessage;
 
 /// What etcd calls its types, by number.
@@ -104,10 +105,11 @@ impl Translator {
                 let link = &mut self.links[place(from, to)];
                 let newest = &mut self.newest[from.rank()];
                 message.why = link.why(&message, newest).map(Why::Own).or(message.why);
-                link.open.push_back((self.number, message.through().unwrap_or_default()));
-                if link.open.len() > MAX_OPEN {
-                    link.open.pop_front();
-                }
+                push_bounded(
+                    &mut link.open,
+                    (self.number, message.through().unwrap_or_default()),
+                    MAX_OPEN,
+                );
             }
             kind::APPEND_REPLY => {
                 let link = &mut self.links[place(to, from)];
@@ -152,10 +154,7 @@ impl Link {
         };
         self.sent = self.sent.max(through);
         if newest.back().is_none_or(|(last, _)| *last < through) {
-            newest.push_back((through, append.at));
-            if newest.len() > MAX_OPEN {
-                newest.pop_front();
-            }
+            push_bounded(newest, (through, append.at), MAX_OPEN);
         }
         cause
     }

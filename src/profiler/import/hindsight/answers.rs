@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use laconic_raft::{Kind, Member, Micros};
+use strum::EnumCount;
 
 use super::contents::Content;
-use crate::log::Line;
+use crate::log::{Line, messages};
 use crate::message::SeenMessage;
 
 /// After this long a silence between two replicas, no reply is outstanding.
@@ -39,17 +40,12 @@ pub(super) fn matched(lines: &[Line], contents: &[Option<Content>]) -> Vec<Optio
     let accepted = accepted(lines, contents);
     // By requester, responder and kind.
     let mut links: BTreeMap<(Member, Member, Kind), Vec<Event>> = BTreeMap::new();
-    for (place, line) in lines.iter().enumerate() {
-        let Line::Message(message) = line else {
-            continue;
-        };
+    for (place, message) in messages(lines) {
         let SeenMessage { at, from, to, .. } = *message;
         let reply = What::Reply { is_yes: message.yes != Some(false) };
-        let (link, what) = match message.kind {
-            Some(Kind::AppendReply) => ((to, from, Kind::Append), reply),
-            Some(Kind::PreVoteReply) => ((to, from, Kind::PreVote), reply),
-            Some(Kind::VoteReply) => ((to, from, Kind::Vote), reply),
-            Some(kind) if message.is_received() => {
+        let (link, what) = match (message.question(), message.kind) {
+            (Some(question), _) => ((to, from, question), reply),
+            (None, Some(kind)) if message.is_received() => {
                 let is_accepted = contents[place].is_none_or(|of| accepted.contains(&of));
                 if contents[place] == Some(Content::Stated) && !is_accepted {
                     // This is a notification and cannot be rejected.
@@ -99,12 +95,9 @@ fn match_talk(talk: &[Event], answers: &mut [Option<usize>]) {
 /// an empty append only to reject it.
 fn accepted(lines: &[Line], contents: &[Option<Content>]) -> Vec<Content> {
     let (mut yes, mut no) = (0, 0);
-    let mut sent = [0; Content::ALL.len()];
-    for (line, content) in lines.iter().zip(contents) {
-        let Line::Message(message) = line else {
-            continue;
-        };
-        if let Some(content) = content.filter(|_| message.is_received()) {
+    let mut sent = [0; Content::COUNT];
+    for (place, message) in messages(lines) {
+        if let Some(content) = contents[place].filter(|_| message.is_received()) {
             sent[content as usize] += 1;
         } else if message.kind == Some(Kind::AppendReply) {
             *if message.yes == Some(false) { &mut no } else { &mut yes } += 1;

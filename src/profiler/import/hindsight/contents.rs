@@ -6,7 +6,7 @@ use crate::log::Line;
 use crate::message::SeenMessage;
 
 /// What an append carries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumCount)]
 pub(super) enum Content {
     /// At least one entry that its receiver was not sent before by this leader.
     New,
@@ -19,10 +19,6 @@ pub(super) enum Content {
 }
 
 impl Content {
-    /// All variants, from the most to the least likely to be answered.
-    pub const ALL: [Content; 4] =
-        [Content::New, Content::Repeated, Content::Stated, Content::Nothing];
-
     /// Whether there are entries.
     pub const fn has_entries(self) -> bool {
         matches!(self, Content::New | Content::Repeated)

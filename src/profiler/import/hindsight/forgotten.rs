@@ -1,7 +1,7 @@
 //! Entries that followers had confirmed and then lacked.
 
 use super::leaderships::Leadership;
-use crate::symptoms::{Symptom, SymptomKind, seconds};
+use crate::symptoms::{Symptom, SymptomKind, seconds, symptom};
 
 /// The finding, if that happened more than by chance.
 pub(super) fn finding(leaderships: &[Leadership]) -> Option<Symptom> {
@@ -13,21 +13,17 @@ pub(super) fn finding(leaderships: &[Leadership]) -> Option<Symptom> {
     let change = "Each time it had been sent an append without entries in between, which begins \
                   earlier in the log. Such an append must not delete anything. Delete entries only \
                   if one in the append has the same index and another term.";
-    Some(Symptom {
-        disease: SymptomKind::ForgottenEntries,
-        what: format!(
-            "{times} times a follower refused an append because it lacked the entry that it had \
+    let what = format!(
+        "{times} times a follower refused an append because it lacked the entry that it had \
              confirmed last. A majority may have counted on that entry, so a put that was answered \
              ok can be lost."
-        ),
-        example: vec![format!(
-            "{} confirmed entry {} at {} and lacked it at {}.",
-            example.by,
-            example.index,
-            seconds(example.confirmed_at),
-            seconds(example.refused_at)
-        )],
-        change: change.to_owned(),
-        saving: 0,
-    })
+    );
+    let example = format!(
+        "{} confirmed entry {} at {} and lacked it at {}.",
+        example.by,
+        example.index,
+        seconds(example.confirmed_at),
+        seconds(example.refused_at)
+    );
+    Some(symptom(SymptomKind::ForgottenEntries, what, &[example], change))
 }

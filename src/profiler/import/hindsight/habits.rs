@@ -4,8 +4,9 @@
 //! be a heartbeat. One message does not show which, but a whole run does: a program that announces
 //! commits does so after each one, while a timer fires regardless of events.
 
-use laconic_raft::{Cause, Micros, Why};
+use laconic_raft::{Cause, MAX_RANKS, MemberSet, Micros, Why};
 use laconic_records::archive::Ground;
+use laconic_util::percentile;
 
 use super::contents::Content;
 use super::leaderships::{Append, Leadership};
@@ -49,11 +50,8 @@ pub(super) fn causes(leaderships: &[Leadership], lines: usize) -> Vec<Option<Inf
     for led in leaderships {
         for append in &led.appends {
             let (cause, ground) = led.cause(append, habits);
-            let inferred = match append.stated {
-                Some(why) => Inferred { why, ground: Ground::Stated },
-                None => Inferred { why: Why::Own(cause), ground },
-            };
-            causes[append.place] = Some(inferred);
+            let inferred = Inferred { why: Why::Own(cause), ground };
+            causes[append.place] = Some(inferred.unless(append.stated));
         }
     }
     causes
@@ -61,17 +59,14 @@ pub(super) fn causes(leaderships: &[Leadership], lines: usize) -> Vec<Option<Inf
 
 /// When a follower was last sent an append, and one without entries.
 #[derive(Clone, Debug, Default)]
-struct Links(Vec<(Option<Micros>, Option<Micros>)>);
+struct Links([(Option<Micros>, Option<Micros>); MAX_RANKS]);
 
 impl Links {
     fn of(&self, append: &Append) -> (Option<Micros>, Option<Micros>) {
-        self.0.get(append.to.rank()).copied().unwrap_or_default()
+        self.0[append.to.rank()]
     }
 
     fn note(&mut self, append: &Append) {
-        if self.0.len() <= append.to.rank() {
-            self.0.resize(append.to.rank() + 1, (None, None));
-        }
         let (any, empty) = &mut self.0[append.to.rank()];
         *any = Some(append.at);
         if append.content == Content::Nothing {
@@ -111,8 +106,7 @@ fn interval(leaderships: &[Leadership]) -> Option<Micros> {
         }
     }
     let gaps = if quiet.is_empty() { &mut all } else { &mut quiet };
-    gaps.sort_unstable();
-    gaps.get(gaps.len() / 2).copied()
+    percentile::of_unsorted(gaps, 0.5)
 }
 
 fn habits(leaderships: &[Leadership], interval: Option<Micros>) -> Habits {
@@ -152,6 +146,7 @@ impl Leadership {
 
     /// Whether appends go out because of gets.
     fn try_reads(&self, interval: Option<Micros>, reads: &mut Trials) {
+        let receivers = MemberSet::from_iter(self.appends.iter().map(|append| append.to));
         let mut links = Links::default();
         let mut appends = self.appends.iter().peekable();
         for read in &self.reads {
@@ -164,17 +159,9 @@ impl Leadership {
                 None => reads.note(false),
                 Some(append) if append.content == Content::New => {}
                 Some(append) if links.is_on_time(append, interval) => {}
-                Some(_) => reads.note(next.len() * 2 >= self.receivers()),
+                Some(_) => reads.note(next.len() * 2 >= receivers.len()),
             }
         }
-    }
-
-    /// How many replicas it sends appends to.
-    fn receivers(&self) -> usize {
-        let mut receivers: Vec<_> = self.appends.iter().map(|append| append.to).collect();
-        receivers.sort_unstable();
-        receivers.dedup();
-        receivers.len()
     }
 
     fn cause(&self, append: &Append, habits: Habits) -> (Cause, Ground) {

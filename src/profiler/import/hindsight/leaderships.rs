@@ -46,7 +46,7 @@ pub(super) struct Read {
 }
 
 /// What a replica did as the leader of a term.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Leadership {
     term: Option<Term>,
     /// Its appends, in time order.
@@ -114,7 +114,7 @@ pub(super) fn read(
                 if let (Some(led), Some(question)) = (led, answers[place])
                     && let Line::Message(asked) = &lines[question]
                 {
-                    all[led].hear(message, question, asked, replicas);
+                    all[led].hear(message, question, asked);
                 }
             }
             (Line::Request(request), _) => {
@@ -137,16 +137,7 @@ pub(super) fn read(
 
 impl Leadership {
     fn new(term: Option<Term>, replicas: usize) -> Leadership {
-        Leadership {
-            term,
-            appends: Vec::new(),
-            commits: Vec::new(),
-            reads: Vec::new(),
-            requests: Vec::new(),
-            forgotten: Vec::new(),
-            committed: 0,
-            followers: vec![Follower::default(); replicas],
-        }
+        Leadership { term, followers: vec![Follower::default(); replicas], ..<_>::default() }
     }
 
     fn send(&mut self, place: usize, message: &SeenMessage, content: Content) {
@@ -192,7 +183,7 @@ impl Leadership {
         if round.any(|append| append.to == to) { at } else { last.round_at }
     }
 
-    fn hear(&mut self, reply: &SeenMessage, place: usize, asked: &SeenMessage, replicas: usize) {
+    fn hear(&mut self, reply: &SeenMessage, place: usize, asked: &SeenMessage) {
         let question = self.appends.iter().rev().find(|append| append.place == place);
         let follows_cut = question.is_some_and(|append| append.follows_cut);
         let follower = &mut self.followers[reply.from.rank()];
@@ -216,7 +207,7 @@ impl Leadership {
         let mut confirmed: Vec<Index> =
             self.followers.iter().map(|follower| follower.confirmed.0).collect();
         confirmed.sort_unstable_by(|one, other| other.cmp(one));
-        let by_majority = confirmed[replicas / 2 - 1];
+        let by_majority = confirmed[confirmed.len() / 2 - 1];
         if by_majority > self.committed {
             self.committed = by_majority;
             self.commits.push(reply.at);

@@ -23,7 +23,7 @@ use laconic_raft::{Cause, Kind, Micros, Term, Why};
 use laconic_records::archive::Ground;
 
 use super::infer::Inferred;
-use super::log::Line;
+use super::log::{Line, messages};
 use super::symptoms::Symptom;
 
 /// What a whole run shows.
@@ -48,22 +48,11 @@ pub fn explain(lines: &[Line], replicas: usize) -> Explained {
     let leaderships = leaderships::read(lines, &contents, &answers, replicas);
     let mut causes = habits::causes(&leaderships, lines.len());
     campaigns(lines, replicas, &mut causes);
-    for (place, line) in lines.iter().enumerate() {
-        let Line::Message(message) = line else {
-            continue;
-        };
-        let Some(kind @ (Kind::AppendReply | Kind::PreVoteReply | Kind::VoteReply)) = message.kind
-        else {
-            continue;
-        };
-        let form = if message.yes == Some(false) { Why::Reject } else { Why::Ack };
-        let asked = answers[place].and_then(|question| causes[question]);
-        let nothing = if kind == Kind::AppendReply { Cause::Heartbeat } else { Cause::Campaign };
-        causes[place] = Some(match (message.why, asked) {
-            (Some(why), _) => Inferred { why, ground: Ground::Stated },
-            (None, Some(Inferred { why, ground })) => Inferred { why: form(why.cause()), ground },
-            (None, None) => Inferred { why: form(nothing), ground: Ground::Unseen },
-        });
+    for (place, message) in messages(lines) {
+        if message.question().is_some() {
+            let asked = answers[place].and_then(|question| causes[question]);
+            causes[place] = Some(Inferred::of_reply(message, asked).unless(message.why));
+        }
     }
     let symptoms = forgotten::finding(&leaderships).into_iter().collect();
     Explained { causes, symptoms }
@@ -77,10 +66,7 @@ const SAME_CAMPAIGN: Micros = Micros::from_seconds(1);
 fn campaigns(lines: &[Line], replicas: usize, causes: &mut [Option<Inferred>]) {
     // By candidate and receiver: what was asked last, for which term, and when.
     let mut asked: Vec<Option<(Kind, Option<Term>, Micros)>> = vec![None; replicas * replicas];
-    for (place, line) in lines.iter().enumerate() {
-        let Line::Message(message) = line else {
-            continue;
-        };
+    for (place, message) in messages(lines) {
         let Some(kind @ (Kind::PreVote | Kind::Vote)) = message.kind else {
             continue;
         };

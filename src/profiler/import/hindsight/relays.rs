@@ -2,7 +2,7 @@
 
 use laconic_raft::{Index, Kind, Member, Term};
 
-use crate::log::Line;
+use crate::log::{Line, messages};
 use crate::message::SeenMessage;
 
 /// How many appends that a replica got are remembered until it passes them on.
@@ -18,11 +18,7 @@ pub(super) fn are_a_rule(lines: &[Line], replicas: usize) -> bool {
     let with_entries = |message: &&SeenMessage| {
         message.kind == Some(Kind::Append) && message.entries.unwrap_or_default() > 0
     };
-    let messages = lines.iter().filter_map(|line| match line {
-        Line::Message(message) => Some(message),
-        _ => None,
-    });
-    for message in messages.filter(with_entries) {
+    for message in messages(lines).map(|(_, message)| message).filter(with_entries) {
         let SeenMessage { from, to, term, index, entries, .. } = *message;
         let is_same =
             |known: &Got| known.0 != to && (known.1, known.2, known.3) == (term, index, entries);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use laconic_raft::{Cause, Deposed, Event, Kind, Member, Micros, Term, Why};
 use laconic_records::{Fact, Record};
 
+use crate::bounded::push_bounded;
 use crate::log::Line;
 use crate::message::SeenMessage;
 
@@ -44,10 +45,7 @@ impl Leader {
             && message.entries.unwrap_or_default() == 0
             && message.why.is_none_or(|why| why == Why::Own(Cause::Heartbeat));
         if is_heartbeat && let Some(before) = self.beats.insert(message.to, message.at) {
-            self.gaps.push_back(message.at.since(before));
-            if self.gaps.len() > REMEMBERED {
-                self.gaps.pop_front();
-            }
+            push_bounded(&mut self.gaps, message.at.since(before), REMEMBERED);
         }
     }
 }

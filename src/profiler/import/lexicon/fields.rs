@@ -33,18 +33,8 @@ pub(super) fn form(
         |name: &str, _: &[Value]| (!shared.iter().any(|key| key == name), words(name).len());
     let term = columns.best_number(is_own_term, is_own).or_else(|| columns.rises_seldom(shared));
     let title = group.title();
-    let mut form = Form {
-        kind: kind.name().to_owned(),
-        cause: None,
-        when: BTreeMap::new(),
-        term: term.clone().map(Path),
-        entries: None,
-        whole_log: false,
-        index: None,
-        next_index: None,
-        commit: None,
-        yes: None,
-    };
+    let mut form =
+        Form { kind: kind.name().to_owned(), term: term.clone().map(Path), ..<_>::default() };
     let is_taken = |name: &str| term.as_deref() == Some(name) || is_term(name);
     match kind {
         Kind::Append => {
@@ -239,9 +229,7 @@ fn grows(group: &Group<'_>, path: &str) -> bool {
     let (mut same, mut other, mut longest) = (0, 0, 0);
     let mut last_sent = BTreeMap::new();
     for datagram in &group.datagrams {
-        let Some((to, _)) = datagram.to.first() else {
-            continue;
-        };
+        let (to, _) = &datagram.to[0];
         let Some(found) = path.of(&datagram.body, *to) else {
             continue;
         };

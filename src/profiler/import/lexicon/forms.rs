@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::groups::text_of;
 use super::path::{Path, entries, truth, whole};
+use crate::log::parse_word;
 use crate::message::SeenMessage;
 use crate::symptoms::Fields;
 
@@ -59,7 +60,7 @@ pub enum Yes {
 }
 
 /// How one kind of message is written. A kind can have several forms; the first that fits counts.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Form {
     /// `append`, `append_reply`, `pre_vote`, `pre_vote_reply`, `vote` or `vote_reply`.
@@ -126,17 +127,11 @@ impl Lexicon {
             return Err("has no [[message]]".to_owned());
         }
         for (place, form) in lexicon.message.iter().enumerate() {
-            if form.kind.parse::<Kind>().is_err() {
-                let kinds = Kind::ALL.map(Kind::name);
-                let hint = laconic_util::nearest::did_you_mean(&form.kind, kinds);
-                let line = line_of_message(text, place);
-                return Err(format!("line {line}: no kind is called {:?}{hint}", form.kind));
-            }
-            if let Some(cause) = form.cause.as_ref().filter(|cause| cause.parse::<Cause>().is_err())
-            {
-                let hint = laconic_util::nearest::did_you_mean(cause, Cause::ALL.map(Cause::name));
-                let line = line_of_message(text, place);
-                return Err(format!("line {line}: no cause is called {cause:?}{hint}"));
+            let at_line = |error| format!("line {}: {error}", line_of_message(text, place));
+            parse_word::<Kind>(&form.kind, "kind", &Kind::ALL.map(Kind::name)).map_err(at_line)?;
+            if let Some(cause) = &form.cause {
+                parse_word::<Cause>(cause, "cause", &Cause::ALL.map(Cause::name))
+                    .map_err(at_line)?;
             }
         }
         Ok(lexicon)
@@ -174,8 +169,8 @@ impl Lexicon {
             None => None,
         };
         // Records use a reply with `Why::Own` for messages of the store.
-        let why = match (kind, message.yes) {
-            (Kind::Append | Kind::PreVote | Kind::Vote, _) => Why::Own,
+        let why = match (message.question(), message.yes) {
+            (None, _) => Why::Own,
             (_, Some(false)) => Why::Reject,
             _ => Why::Ack,
         };

@@ -29,19 +29,20 @@ pub struct Group<'a> {
     pub sort: Option<(String, Value)>,
     /// The keys that they have.
     pub keys: BTreeSet<String>,
+    /// Each has a sender, and at least one receiver.
     pub datagrams: Vec<&'a Datagram>,
     /// How often each group was the last message in the opposite direction.
-    questions: BTreeMap<usize, usize>,
-    /// How many came promptly after a message of one of their receivers.
-    prompt: usize,
-    /// How many came when none of their receivers had said anything for a while.
-    opening: usize,
-    /// How many name their sender as the leader.
-    by_leader: usize,
-    /// How many have something in them that a client put.
-    with_data: usize,
-    /// How many go to all others, in one datagram or several at once.
-    to_all: usize,
+    pub questions: BTreeMap<usize, usize>,
+    /// The share sent promptly after a message from their receiver.
+    pub prompt: f64,
+    /// The share sent after all their receivers had been silent. Replies never are.
+    pub opening: f64,
+    /// The share that name their sender as the leader.
+    pub by_leader: f64,
+    /// The share that carry client data.
+    pub with_data: f64,
+    /// The share sent to all other replicas, in one datagram or in several at once.
+    pub to_all: f64,
 }
 
 /// Texts that clients have put: keys, values and names of requests.
@@ -52,40 +53,6 @@ impl Group<'_> {
     pub fn title(&self) -> String {
         let sort = self.sort.iter().map(|(_, value)| text_of(value));
         [text_of(&self.name)].into_iter().chain(sort).collect::<Vec<_>>().join(" ")
-    }
-
-    fn share(&self, count: usize) -> f64 {
-        count as f64 / self.datagrams.len().max(1) as f64
-    }
-
-    /// The share sent promptly after a message from their receiver.
-    pub fn prompt(&self) -> f64 {
-        self.share(self.prompt)
-    }
-
-    /// The share sent after all their receivers had been silent. Replies never are.
-    pub fn opening(&self) -> f64 {
-        self.share(self.opening)
-    }
-
-    /// The share that name their sender as the leader.
-    pub fn by_leader(&self) -> f64 {
-        self.share(self.by_leader)
-    }
-
-    /// The share that carry client data.
-    pub fn with_data(&self) -> f64 {
-        self.share(self.with_data)
-    }
-
-    /// The share sent to all other replicas.
-    pub fn to_all(&self) -> f64 {
-        self.share(self.to_all)
-    }
-
-    /// The groups that it may answer, each with how often.
-    pub fn questions(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
-        self.questions.iter().map(|(group, count)| (*group, *count))
     }
 }
 
@@ -211,23 +178,23 @@ pub fn groups<'a>(datagrams: &'a [Datagram], replicas: usize, data: &Data) -> Ve
         });
         let group = &mut groups[place];
         group.datagrams.push(datagram);
-        group.with_data += usize::from(has_data(body, data));
-        group.by_leader += usize::from(body["leader"].as_str() == Some(&from.to_string()));
+        group.with_data += f64::from(has_data(body, data));
+        group.by_leader += f64::from(body["leader"].as_str() == Some(&from.to_string()));
         let (begun, of, sent) = &mut at_once[from.rank()];
         if *of != place || datagram.at.since(*begun) > Micros::from_millis(5) {
             (*begun, *of, *sent) = (datagram.at, place, 0);
         }
         *sent += datagram.to.len();
         if *sent == replicas - 1 {
-            group.to_all += if datagram.to.len() > 1 { 1 } else { replicas - 1 };
+            group.to_all += if datagram.to.len() > 1 { 1.0 } else { *sent as f64 };
         }
         let links = |(to, _): &(Member, Fate)| from.rank() * replicas + to.rank();
         let is_recent = |at: Micros| datagram.at.since(at) <= PROMPT;
         let is_opening = |to: &(Member, Fate)| !heard[links(to)].is_some_and(is_recent);
-        group.opening += usize::from(datagram.to.iter().all(is_opening));
+        group.opening += f64::from(datagram.to.iter().all(is_opening));
         let asked = datagram.to.iter().filter_map(|to| last[links(to)]);
         if let Some((_, question)) = asked.filter(|(at, _)| is_recent(*at)).max() {
-            group.prompt += 1;
+            group.prompt += 1.0;
             *group.questions.entry(question).or_default() += 1;
         }
         // A broadcast from a follower is a reply, not a request.
@@ -240,6 +207,13 @@ pub fn groups<'a>(datagrams: &'a [Datagram], replicas: usize, data: &Data) -> Ve
             if asks {
                 last[link] = Some((datagram.at, place));
             }
+        }
+    }
+
+    // So far the shares are counts.
+    for Group { datagrams, prompt, opening, by_leader, with_data, to_all, .. } in &mut groups {
+        for count in [prompt, opening, by_leader, with_data, to_all] {
+            *count /= datagrams.len() as f64;
         }
     }
     groups

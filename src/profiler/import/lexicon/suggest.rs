@@ -61,7 +61,7 @@ pub fn suggest(datagrams: &[Datagram], replicas: usize) -> Suggestion {
         let carries = |other: &Sorted<'_, '_>| {
             other.kind == Some(Kind::Append)
                 && other.group.name != group.name
-                && other.group.with_data() > 0.1
+                && other.group.with_data > 0.1
         };
         let is_alone = !sorted.iter().any(carries);
         let form = Form {
@@ -94,10 +94,9 @@ pub fn suggest(datagrams: &[Datagram], replicas: usize) -> Suggestion {
 /// The keys that most groups have.
 fn shared_keys(groups: &[Group<'_>]) -> Vec<String> {
     let mut counts: BTreeMap<&String, usize> = BTreeMap::new();
-    groups
-        .iter()
-        .flat_map(|group| &group.keys)
-        .for_each(|key| *counts.entry(key).or_default() += 1);
+    for key in groups.iter().flat_map(|group| &group.keys) {
+        *counts.entry(key).or_default() += 1;
+    }
     let is_shared = |(_, count): &(&String, usize)| count * 3 >= groups.len() * 2;
     counts.into_iter().filter(is_shared).map(|(key, _)| key.clone()).collect()
 }
@@ -138,10 +137,9 @@ fn is_answer(group: &Group<'_>) -> bool {
     let asks = hints(&title, &["request", "req", "ask"]);
     // A leader's messages are not replies, even if they closely follow a received message. Replies
     // follow a silence only if replicas are very busy.
-    let score =
-        2.0 * group.prompt() - group.opening() - 1.5 * group.by_leader() - 0.5 * group.to_all()
-            + if named { 1.0 } else { 0.0 }
-            - if asks { 0.5 } else { 0.0 };
+    let score = 2.0 * group.prompt - group.opening - 1.5 * group.by_leader - 0.5 * group.to_all
+        + if named { 1.0 } else { 0.0 }
+        - if asks { 0.5 } else { 0.0 };
     score > 0.9
 }
 
@@ -159,21 +157,21 @@ fn question_kind(group: &Group<'_>) -> (Option<Kind>, String) {
     let title = group.title();
     let named_vote = hints(&title, &VOTE) || group.keys.iter().any(|key| hints(key, &["candida"]));
     let named_append = hints(&title, &APPEND);
-    let leads = group.by_leader() > 0.5;
+    let leads = group.by_leader > 0.5;
     let percent = |share: f64| format!("{:.0} %", share * 100.0);
-    if named_vote && !(leads && group.with_data() > 0.1) {
+    if named_vote && !(leads && group.with_data > 0.1) {
         let kind = if hints(&title, &PRE) { Kind::PreVote } else { Kind::Vote };
         return (Some(kind), "its name or fields suggest a vote request".to_owned());
     }
-    if leads || (named_append && group.to_all() > 0.3) {
-        let by = percent(group.by_leader());
-        let data = percent(group.with_data());
+    if leads || (named_append && group.to_all > 0.3) {
+        let by = percent(group.by_leader);
+        let data = percent(group.with_data);
         return (
             Some(Kind::Append),
             format!("{by} come from the leader, {data} with clients' data"),
         );
     }
-    if group.to_all() > 0.5 && group.with_data() < 0.1 && !named_append {
+    if group.to_all > 0.5 && group.with_data < 0.1 && !named_append {
         return (Some(Kind::Vote), "a non-leader sends it to all other replicas".to_owned());
     }
     (None, "not from a leader or a candidate, and not a reply".to_owned())
@@ -187,7 +185,7 @@ fn answer_kind(
     let title = group.title();
     let mut by_kind: BTreeMap<Kind, usize> = BTreeMap::new();
     let mut names: BTreeMap<usize, usize> = BTreeMap::new();
-    for (question, count) in group.questions() {
+    for (&question, count) in &group.questions {
         if let Some((Some(kind), _)) = &kinds[question] {
             *by_kind.entry(*kind).or_default() += count;
             *names.entry(question).or_default() += count;

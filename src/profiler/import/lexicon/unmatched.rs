@@ -12,16 +12,13 @@ impl Lexicon {
         let between: Vec<&Datagram> =
             datagrams.iter().filter(|sent| sent.from.is_some() && !sent.to.is_empty()).collect();
         self.message.iter().enumerate().find_map(|(place, form)| {
-            let fits = |sent: &&&Datagram| form.fits(&sent.body, sent.to[0].0);
-            let fitting: Vec<&&Datagram> = between.iter().filter(fits).collect();
+            let fits = |sent: &&Datagram| form.fits(&sent.body, sent.to[0].0);
+            let fitting = Vec::from_iter(between.iter().copied().filter(fits));
             // A form may be unused, such as votes in a run without elections. Then check only its
             // conditions.
-            let conditions = form.when.keys().map(|path| (path.0.as_str(), path));
-            let (paths, among): (Vec<_>, Vec<&Datagram>) = if fitting.is_empty() {
-                (conditions.collect(), between.clone())
-            } else {
-                (paths(form), fitting.into_iter().copied().collect())
-            };
+            let conditions = form.when.keys().map(|path| (path.0.as_str(), path)).collect();
+            let (paths, among) =
+                if fitting.is_empty() { (conditions, &between) } else { (paths(form), &fitting) };
             let is_nowhere = |(_, path): &(&str, &Path)| {
                 !among.is_empty()
                     && among.iter().all(|sent| path.of(&sent.body, sent.to[0].0).is_none())

@@ -1,154 +1,94 @@
 //! The keys of the lines of a message log.
 
-use std::collections::BTreeMap;
-
-use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::Value;
+use laconic_raft::Micros;
+use serde::Deserialize;
+use serde_json::{Map, Value};
 
 /// Version of the format.
 pub const VERSION: u32 = 1;
 
 /// The optional first line of a log.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
     /// Version of the format.
     pub message_log: u32,
     /// The replicas' names. Without it the replicas are those that the messages name.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default)]
     pub replicas: Vec<Value>,
     /// Whether each change of a replica's state has a line. Otherwise they are inferred.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub states: bool,
     /// `run.json` of the run that the log was made of, if it was one of ours.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Value>,
 }
 
-/// The keys of a message's line.
-#[derive(Debug, Default, Deserialize, Serialize)]
-pub(super) struct MessageLine {
-    #[serde(serialize_with = "time", deserialize_with = "moment")]
-    pub at_us: f64,
-    pub from: Value,
-    pub to: Value,
-    pub kind: String,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
-    pub n: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "position")]
-    pub term: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "position")]
-    pub index: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
-    pub entries: Option<u32>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "position")]
-    pub commit: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub yes: Option<bool>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
-    pub answers: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "count")]
-    pub bytes: Option<u32>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cause: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub form: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fate: Option<String>,
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        serialize_with = "time_if_any",
-        deserialize_with = "number"
-    )]
-    pub ended_at_us: Option<f64>,
-    #[serde(flatten)]
-    pub others: BTreeMap<String, Value>,
+/// Converts the value of a key, or says what is wrong with it.
+type Convert<T> = fn(&Value) -> Result<T, String>;
+
+/// The keys of one line. A key whose value is `null` counts as missing.
+pub(super) struct Keys<'a> {
+    pub object: &'a Map<String, Value>,
+    /// The event's name, if the line is an event.
+    pub event: Option<&'a str>,
 }
 
-/// The keys of a request's line.
-#[derive(Debug, Default, Deserialize, Serialize)]
-pub(super) struct RequestLine {
-    #[serde(serialize_with = "time", deserialize_with = "moment")]
-    pub at_us: f64,
-    pub client: Value,
-    pub request: Value,
-    pub operation: String,
-    #[serde(default)]
-    pub key: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub to: Option<Value>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub answer: Option<String>,
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        serialize_with = "time_if_any",
-        deserialize_with = "number"
-    )]
-    pub answered_at_us: Option<f64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub by: Option<Value>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub leader: Option<Value>,
-    #[serde(flatten)]
-    pub others: BTreeMap<String, Value>,
-}
+impl Keys<'_> {
+    /// The value of `key`, if the line has one.
+    pub fn optional<T>(&self, key: &str, convert: Convert<T>) -> Result<Option<T>, String> {
+        let value = self.object.get(key).filter(|value| !value.is_null());
+        value.map(convert).transpose().map_err(|error| format!("{key}: {error}"))
+    }
 
-/// A number, which may also be written as a string or with a decimal point.
-fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::Error> {
-    match Value::deserialize(deserializer)? {
-        Value::Null => Ok(None),
-        Value::Number(number) => Ok(number.as_f64()),
-        Value::String(text) => {
-            let number = text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
-            number.map(Some).ok_or_else(|| D::Error::custom(format!("{text:?} is not a number")))
-        }
-        other => Err(D::Error::custom(format!("{other} is not a number"))),
+    /// The value of a `key` without which the line means nothing.
+    pub fn required<T>(&self, key: &str, convert: Convert<T>) -> Result<T, String> {
+        self.optional(key, convert)?.ok_or_else(|| match self.event {
+            Some(event) => format!("the event {event} needs {key}"),
+            None => format!("missing field `{key}`"),
+        })
     }
 }
 
-pub(super) fn moment<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
-    number(deserializer)?.ok_or_else(|| D::Error::custom("a time is missing"))
+pub(super) fn text(value: &Value) -> Result<String, String> {
+    value.as_str().map(str::to_owned).ok_or_else(|| format!("{value} is not a string"))
 }
 
-fn count<'de, D: Deserializer<'de>, T: TryFrom<u64>>(
-    deserializer: D,
-) -> Result<Option<T>, D::Error> {
-    let value = Value::deserialize(deserializer)?;
-    // Try integers first, because large ones lose precision as floats.
+/// A name, which may be written as a number.
+pub(super) fn name(value: &Value) -> Result<String, String> {
+    if value.is_number() { Ok(value.to_string()) } else { text(value) }
+}
+
+pub(super) fn truth(value: &Value) -> Result<bool, String> {
+    value.as_bool().ok_or_else(|| format!("{value} is neither true nor false"))
+}
+
+/// A number, which may also be written as a string or with a decimal point.
+fn number(value: &Value) -> Result<f64, String> {
+    let number = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok());
+    number.filter(|number| number.is_finite()).ok_or_else(|| format!("{value} is not a number"))
+}
+
+pub(super) fn time(value: &Value) -> Result<Micros, String> {
+    let at = number(value)?;
+    let is_time = (0.0..1e18).contains(&at);
+    if is_time { Ok(Micros(at as u64)) } else { Err(format!("{at} is not a time in microseconds")) }
+}
+
+pub(super) fn count<T: TryFrom<u64>>(value: &Value) -> Result<T, String> {
+    let number = number(value)?;
+    if number < 0.0 || number.fract() != 0.0 {
+        return Err(format!("{number} is not a whole number"));
+    }
+
+    // Prefer the integer, because a large one loses precision as a float.
     let whole = value.as_u64().or_else(|| value.as_str()?.trim().parse().ok());
-    let number = match whole {
-        Some(whole) => whole,
-        None => match number(value).map_err(D::Error::custom)? {
-            None => return Ok(None),
-            Some(number) if number >= 0.0 && number.fract() == 0.0 => number as u64,
-            Some(number) => {
-                return Err(D::Error::custom(format!("{number} is not a whole number")));
-            }
-        },
-    };
-    let fits = T::try_from(number).ok();
-    fits.map(Some).ok_or_else(|| D::Error::custom(format!("{number} is too large")))
+    let whole = whole.unwrap_or(number as u64);
+    T::try_from(whole).map_err(|_| format!("{whole} is too large"))
 }
 
 /// A term or an index. Its limit leaves room to add a number of entries.
-pub(super) fn position<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<u64>, D::Error> {
-    Ok(count::<D, i64>(deserializer)?.map(i64::cast_unsigned))
-}
-
-/// A time is read with a fraction and written as whole microseconds.
-fn time<S: Serializer>(time: &f64, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_u64(*time as u64)
-}
-
-fn time_if_any<S: Serializer>(at: &Option<f64>, serializer: S) -> Result<S::Ok, S::Error> {
-    time(&at.unwrap_or_default(), serializer)
+pub(super) fn position(value: &Value) -> Result<u64, String> {
+    count(value).map(i64::cast_unsigned)
 }
 
 pub(super) const MESSAGE_KEYS: [&str; 16] = [
@@ -185,7 +125,7 @@ pub(super) const EVENT_KEYS: [&str; 14] = [
     "operation",
     "answer",
 ];
-pub(super) const REQUEST_KEYS: [&str; 12] = [
+pub(super) const REQUEST_KEYS: [&str; 11] = [
     "at_us",
     "client",
     "request",
@@ -197,5 +137,4 @@ pub(super) const REQUEST_KEYS: [&str; 12] = [
     "answered_at_us",
     "by",
     "leader",
-    "message_log",
 ];

@@ -78,6 +78,14 @@ pub enum Line {
     Fact(Record),
 }
 
+/// The messages among `lines`, each with its place.
+pub(crate) fn messages(lines: &[Line]) -> impl Iterator<Item = (usize, &SeenMessage)> {
+    lines.iter().enumerate().filter_map(|(place, line)| match line {
+        Line::Message(message) => Some((place, message)),
+        _ => None,
+    })
+}
+
 impl Line {
     /// When it happened.
     pub fn at(&self) -> Micros {

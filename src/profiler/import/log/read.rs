@@ -8,16 +8,16 @@ use laconic_records::{Address, AnswerKind, Fact, Record, SIMULATOR, Text, reques
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::printable;
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::keys::{
-    EVENT_KEYS, Header, MESSAGE_KEYS, MessageLine, REQUEST_KEYS, RequestLine, VERSION, moment,
-    position,
+    EVENT_KEYS, Header, Keys, MESSAGE_KEYS, REQUEST_KEYS, VERSION, count, name, position, text,
+    time, truth,
 };
 use super::line::{Line, Request};
-use super::words::{answer_called, fate, kind_called, micros, parse_word, short, why, word};
+use super::words::{answer_called, fate, kind_called, parse_word, short, why};
 use crate::message::SeenMessage;
-use crate::names::{Names, TooMany};
+use crate::names::Names;
 
 /// The maximum length of a line.
 const MAX_LINE_BYTES: u64 = 1 << 20;
@@ -88,9 +88,9 @@ impl<R: BufRead> LogReader<R> {
             return Err(reader.wrong(words));
         }
         (reader.states, reader.run) = (header.states, header.run);
-        for name in &header.replicas {
-            let name = word(name).ok_or_else(|| reader.wrong("a replica has no name"))?;
-            reader.names.add(&name).map_err(|error| reader.wrong(error))?;
+        for replica in &header.replicas {
+            let replica = name(replica).map_err(|_| reader.wrong("a replica has no name"))?;
+            reader.member(&replica).map_err(|error| reader.wrong(error))?;
         }
         reader.names.close_if_any();
         Ok(reader)
@@ -115,7 +115,7 @@ impl<R: BufRead> LogReader<R> {
     pub fn remarks(&self) -> Vec<String> {
         let known = || MESSAGE_KEYS.into_iter().chain(REQUEST_KEYS).chain(EVENT_KEYS);
         let tell = |(key, line): (&String, &u64)| {
-            let hint = did_you_mean(key, known());
+            let hint = did_you_mean(key, known().chain(["message_log"]));
             format!("line {line}: unknown key {:?} is ignored{hint}", printable(key))
         };
         self.unknown.iter().map(tell).collect()
@@ -136,13 +136,21 @@ impl<R: BufRead> LogReader<R> {
         let Value::Object(object) = value else {
             return Err(self.wrong("not an object"));
         };
-        let line = if object.contains_key("event") || object.contains_key("fact") {
-            self.fact(&object)
+        let event = object.get("event").or(object.get("fact"));
+        let keys = Keys { object: &object, event: event.and_then(Value::as_str) };
+        let (line, known) = if event.is_some() {
+            (self.fact(&keys).map(Line::Fact), &EVENT_KEYS[..])
         } else if object.contains_key("operation") {
-            self.request(object)
+            (self.request(&keys).map(Line::Request), &REQUEST_KEYS[..])
         } else {
-            self.message(object)
+            (self.message(&keys).map(Line::Message), &MESSAGE_KEYS[..])
         };
+
+        for key in object.keys().filter(|key| !known.contains(&key.as_str())) {
+            if self.unknown.len() < 20 {
+                self.unknown.entry(key.clone()).or_insert(self.line);
+            }
+        }
         line.map(Some).map_err(|reason| self.wrong(reason))
     }
 
@@ -176,175 +184,148 @@ impl<R: BufRead> LogReader<R> {
         LogError::Line { line: self.line, reason: printable(&reason.to_string()) }
     }
 
-    fn member(&mut self, name: &Value) -> Result<Member, String> {
-        let name = word(name).ok_or("a replica's name must be a string or a number")?;
-        self.names.add(&name).map_err(|error: TooMany| error.to_string())
+    fn member(&mut self, name: &str) -> Result<Member, String> {
+        self.names.add(name).map_err(|error| error.to_string())
     }
 
-    fn note(&mut self, others: impl IntoIterator<Item = String>) {
-        for key in others {
-            if self.unknown.len() < 20 {
-                self.unknown.entry(key).or_insert(self.line);
-            }
-        }
+    /// The replica that `key` names, if the line has that key.
+    fn member_at(&mut self, keys: &Keys<'_>, key: &str) -> Result<Option<Member>, String> {
+        keys.optional(key, name)?.map(|name| self.member(&name)).transpose()
     }
 
-    fn message(&mut self, object: Map<String, Value>) -> Result<Line, String> {
-        let line = MessageLine::deserialize(&object).map_err(|error| {
-            // serde does not name the key of a wrong value.
-            let mut reasons = ["term", "index", "commit"].map(|key| optional(&object, key).err());
-            reasons.iter_mut().find_map(Option::take).unwrap_or_else(|| short(&error))
-        })?;
-        let is_heartbeat = line.kind.to_lowercase().ends_with("heartbeat");
-        self.note(line.others.into_keys());
-        let why = match &line.cause {
-            Some(cause) => Some(why(cause, line.form.as_deref())?),
-            None => None,
-        };
-        let (from, to) = (self.member(&line.from)?, self.member(&line.to)?);
+    fn message(&mut self, keys: &Keys<'_>) -> Result<SeenMessage, String> {
+        let from = self.member(&keys.required("from", name)?)?;
+        let to = self.member(&keys.required("to", name)?)?;
         if from == to {
             return Err("from and to are the same replica".to_owned());
         }
-        Ok(Line::Message(SeenMessage {
-            called: kind_called(&line.kind).is_none().then(|| line.kind.as_str().into()),
-            kind: kind_called(&line.kind),
-            number: line.n,
-            term: line.term,
-            index: line.index,
-            entries: line.entries.or(is_heartbeat.then_some(0)),
-            commit: line.commit,
-            yes: line.yes,
-            answers: line.answers,
-            bytes: line.bytes,
-            why,
-            fate: line.fate.as_deref().map(fate).transpose()?,
-            ended_at: line.ended_at_us.map(micros).transpose()?,
-            ..SeenMessage::new(micros(line.at_us)?, from, to)
-        }))
+
+        let called = keys.required("kind", text)?;
+        let kind = kind_called(&called);
+        let is_heartbeat = called.to_lowercase().ends_with("heartbeat");
+        let (cause, form) = (keys.optional("cause", text)?, keys.optional("form", text)?);
+        Ok(SeenMessage {
+            at: keys.required("at_us", time)?,
+            from,
+            to,
+            kind,
+            called: kind.is_none().then(|| called.into()),
+            number: keys.optional("n", count)?,
+            term: keys.optional("term", position)?,
+            index: keys.optional("index", position)?,
+            entries: keys.optional("entries", count)?.or(is_heartbeat.then_some(0)),
+            commit: keys.optional("commit", position)?,
+            yes: keys.optional("yes", truth)?,
+            answers: keys.optional("answers", count)?,
+            bytes: keys.optional("bytes", count)?,
+            why: cause.map(|cause| why(&cause, form.as_deref())).transpose()?,
+            fate: keys.optional("fate", text)?.as_deref().map(fate).transpose()?,
+            ended_at: keys.optional("ended_at_us", time)?,
+        })
     }
 
-    fn request(&mut self, object: Map<String, Value>) -> Result<Line, String> {
-        let line = RequestLine::deserialize(Value::Object(object)).map_err(|e| short(&e))?;
-        self.note(line.others.into_keys());
-        let client = word(&line.client).ok_or("a client's name must be a string or a number")?;
+    fn request(&mut self, keys: &Keys<'_>) -> Result<Request, String> {
+        let client = keys.required("client", name)?;
         let next = Address((self.clients.len() as u16).saturating_add(0x100));
-        let client = match client.parse() {
-            Ok(address) => address,
-            Err(_) => *self.clients.entry(client).or_insert(next),
-        };
-        let operation = parse_word(&line.operation.to_lowercase(), "operation", &["get", "put"])?;
-        let answer = match (line.answered_at_us, &line.answer) {
+        let client = client.parse().unwrap_or_else(|_| *self.clients.entry(client).or_insert(next));
+
+        let operation = keys.required("operation", text)?.to_lowercase();
+        let answer = match (keys.optional("answered_at_us", time)?, keys.optional("answer", text)?)
+        {
             (None, _) => None,
-            (Some(at), None) => Some((micros(at)?, AnswerKind::Ok)),
-            (Some(at), Some(kind)) => Some((micros(at)?, answer_called(kind)?)),
+            (Some(at), None) => Some((at, AnswerKind::Ok)),
+            (Some(at), Some(kind)) => Some((at, answer_called(&kind)?)),
         };
-        let to = line.to.as_ref().map(|name| self.member(name)).transpose()?;
-        Ok(Line::Request(Request {
-            at: micros(line.at_us)?,
+        Ok(Request {
+            at: keys.required("at_us", time)?,
             client,
-            mid: word(&line.request).ok_or("a request's name must be a string or a number")?.into(),
-            operation,
-            key: line.key.into(),
-            value: line.value.map(Text::from),
-            to,
+            mid: keys.required("request", name)?.into(),
+            operation: parse_word(&operation, "operation", &["get", "put"])?,
+            key: keys.optional("key", text)?.unwrap_or_default().into(),
+            value: keys.optional("value", text)?.map(Text::from),
+            to: self.member_at(keys, "to")?,
             answer,
-            by: line.by.as_ref().map(|name| self.member(name)).transpose()?,
-            leader: line.leader.as_ref().map(|name| self.member(name)).transpose()?,
+            by: self.member_at(keys, "by")?,
+            leader: self.member_at(keys, "leader")?,
             entry: None,
-        }))
+        })
     }
 
     /// Parses a fault or a state change.
-    fn fact(&mut self, object: &Map<String, Value>) -> Result<Line, String> {
-        let name = object.get("event").or(object.get("fact")).and_then(Value::as_str);
-        let name = name.ok_or("an event's name must be a string")?;
-        self.note(object.keys().filter(|key| !EVENT_KEYS.contains(&key.as_str())).cloned());
-        let number = |key: &str| required(object, name, key);
-        let at = moment(object.get("at_us").ok_or("an event needs at_us")?);
-        let at = micros(at.map_err(|error| format!("at_us: {error}"))?)?;
-        let replica = object.get("replica");
-        let replica = replica.map(|name| self.member(name)).transpose()?;
-        let own = |fact: Fact| -> Result<Record, String> {
-            let source = replica.ok_or_else(|| needs(name, "replica"))?;
-            Ok(Record { at, source, fact })
-        };
-        let state = |event: Event| own(Fact::State(event));
-        let by_simulator = |fact| Ok(Record { at, source: SIMULATOR, fact });
-        let record = match name {
+    fn fact(&mut self, keys: &Keys<'_>) -> Result<Record, String> {
+        let event = keys.event.ok_or("an event's name must be a string")?;
+        let at = keys.required("at_us", time)?;
+
+        let fact = match event {
             "killed" | "ended" => {
-                let member = own(Fact::Woken)?.source;
-                by_simulator(Fact::Killed { member, by_itself: name == "ended" })
+                let member = self.member(&keys.required("replica", name)?)?;
+                Fact::Killed { member, by_itself: event == "ended" }
             }
-            "healed" => by_simulator(Fact::Partitioned { majority: MemberSet::EMPTY }),
+            "healed" => Fact::Partitioned { majority: MemberSet::EMPTY },
             "partitioned" => {
-                let names = object.get("majority").and_then(Value::as_array);
+                let names = keys.object.get("majority").and_then(Value::as_array);
                 let names = names.ok_or("a partition needs majority, a list of replicas")?;
-                let majority: Result<MemberSet, String> =
-                    names.iter().map(|name| self.member(name)).collect();
-                by_simulator(Fact::Partitioned { majority: majority? })
+                let members = names.iter().map(|replica| self.member(&name(replica)?));
+                Fact::Partitioned { majority: members.collect::<Result<_, _>>()? }
             }
-            "pre_candidate" => state(Event::BecamePreCandidate { term: number("term")? }),
-            "candidate" => state(Event::BecameCandidate { term: number("term")? }),
+            "woken" => Fact::Woken,
+            "asked" | "taken" | "answered" => request_fact(event, keys)?,
+            _ => Fact::State(self.state(event, keys)?),
+        };
+        let source = match fact {
+            Fact::Killed { .. } | Fact::Partitioned { .. } => SIMULATOR,
+            _ => self.member(&keys.required("replica", name)?)?,
+        };
+        Ok(Record { at, source, fact })
+    }
+
+    fn state(&mut self, event: &str, keys: &Keys<'_>) -> Result<Event, String> {
+        let number = |key| keys.required(key, position);
+        Ok(match event {
+            "pre_candidate" => Event::BecamePreCandidate { term: number("term")? },
+            "candidate" => Event::BecameCandidate { term: number("term")? },
             "leader" => {
                 // A new leader has at least the entries that are committed.
-                let heard_commit = optional(object, "commit")?.unwrap_or(self.committed);
-                let opened = optional(object, "index")?.unwrap_or(self.committed);
-                state(Event::BecameLeader { term: number("term")?, heard_commit, opened })
+                let heard_commit = keys.optional("commit", position)?.unwrap_or(self.committed);
+                let opened = keys.optional("index", position)?.unwrap_or(self.committed);
+                Event::BecameLeader { term: number("term")?, heard_commit, opened }
             }
             "stepped_down" => {
-                let lost = object.get("reason").and_then(Value::as_str) == Some("no_quorum");
+                let lost = keys.object.get("reason").is_some_and(|reason| reason == "no_quorum");
                 let reason = if lost { Deposed::NoQuorum } else { Deposed::HigherTerm };
-                state(Event::SteppedDown { term: number("term")?, reason })
+                Event::SteppedDown { term: number("term")?, reason }
             }
             "committed" => {
                 let through = number("index")?;
                 self.committed = self.committed.max(through);
-                state(Event::Committed { through })
+                Event::Committed { through }
             }
-            "batch" => state(Event::BatchSent { first: number("first")?, last: number("index")? }),
-            "woken" => own(Fact::Woken),
-            "asked" | "taken" | "answered" => own(request_fact(name, object)?),
+            "batch" => Event::BatchSent { first: number("first")?, last: number("index")? },
             other => {
                 let known = ["killed", "ended", "partitioned", "healed", "leader", "committed"];
-                Err(format!("no event is called {other:?}{}", did_you_mean(other, known)))
+                return Err(format!("no event is called {other:?}{}", did_you_mean(other, known)));
             }
-        };
-        record.map(Line::Fact)
+        })
     }
 }
 
 /// What a replica did with a client's request.
-fn request_fact(name: &str, object: &Map<String, Value>) -> Result<Fact, String> {
-    let number = |key: &str| required(object, name, key);
-    let text = |key: &str| object.get(key).and_then(word).ok_or_else(|| needs(name, key));
-    let client = text("client")?.parse().map_err(|error| format!("{error}"))?;
-    let request = text("request")?;
+fn request_fact(event: &str, keys: &Keys<'_>) -> Result<Fact, String> {
+    let number = |key| keys.required(key, position);
+    let word = |key| keys.required(key, name);
+    let client = word("client")?.parse().map_err(|error| format!("{error}"))?;
+    let request = word("request")?;
     let request = u64::from_str_radix(&request, 16).unwrap_or_else(|_| request_id(&request));
-    Ok(match name {
+    Ok(match event {
         "asked" => {
-            let operation = parse_word(&text("operation")?, "operation", &["get", "put"])?;
+            let operation = parse_word(&word("operation")?, "operation", &["get", "put"])?;
             Fact::Asked { client, request, operation }
         }
         "taken" => Fact::Taken { client, request, index: number("index")?, term: number("term")? },
         _ => {
-            let outcome = answer_called(&text("answer")?)?;
+            let outcome = answer_called(&word("answer")?)?;
             let (index, term) = (number("index")?, number("term")?);
             Fact::Answered { client, request, outcome, index, term }
         }
     })
-}
-
-/// The term or index under `key`, if the line has one.
-fn optional(object: &Map<String, Value>, key: &str) -> Result<Option<u64>, String> {
-    let value = object.get(key).unwrap_or(&Value::Null);
-    position(value).map_err(|error| format!("{key}: {error}"))
-}
-
-/// The term or index under `key`, without which the `event` means nothing.
-fn required(object: &Map<String, Value>, event: &str, key: &str) -> Result<u64, String> {
-    optional(object, key)?.ok_or_else(|| needs(event, key))
-}
-
-fn needs(event: &str, key: &str) -> String {
-    format!("the event {event} needs {key}")
 }

@@ -1,10 +1,9 @@
-//! The words and numbers in a message log, and what they mean.
+//! The words in a message log, and what they mean.
 
-use laconic_raft::{Cause, Form, Kind, Micros, Why};
+use laconic_raft::{Cause, Form, Kind, Why};
 use laconic_records::{AnswerKind, Fate};
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::json_reason;
-use serde_json::Value;
 
 /// serde's message without its place, which would be that in the line.
 pub(super) fn short(error: &serde_json::Error) -> String {
@@ -12,21 +11,7 @@ pub(super) fn short(error: &serde_json::Error) -> String {
     reason.split(" at line ").next().unwrap_or_default().to_owned()
 }
 
-/// A name, which may be written as a number.
-pub(super) fn word(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Number(number) => Some(number.to_string()),
-        _ => None,
-    }
-}
-
-pub(super) fn micros(at: f64) -> Result<Micros, String> {
-    let is_time = (0.0..1e18).contains(&at);
-    if is_time { Ok(Micros(at as u64)) } else { Err(format!("{at} is not a time in microseconds")) }
-}
-
-pub(super) fn parse_word<T: std::str::FromStr>(
+pub(crate) fn parse_word<T: std::str::FromStr>(
     text: &str,
     what: &str,
     known: &[&str],

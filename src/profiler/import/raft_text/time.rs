@@ -15,30 +15,24 @@ const YEAR_US: i64 = 365 * DAY_US;
 
 /// All times in `text`, in order.
 fn stamps(text: &str) -> Vec<Stamp> {
-    let mut found = Vec::new();
-    let mut from = 0;
-    while let Some((stamp, end)) = next_stamp(text, from) {
-        found.push(stamp);
-        from = end;
-    }
-    found
-}
-
-/// The next time in `text` from `from` on, and where it ends.
-fn next_stamp(text: &str, from: usize) -> Option<(Stamp, usize)> {
     let bytes = text.as_bytes();
-    let mut place = from;
+    let mut found = Vec::new();
+    // `from` is where the previous time ends.
+    let (mut from, mut place) = (0, 0);
     while place < bytes.len() {
         let is_begin =
             bytes[place].is_ascii_digit() && (place == from || !bytes[place - 1].is_ascii_digit());
         if is_begin
-            && let Some(found) = epoch::at(text, place).or_else(|| clock::at(text, place, from))
+            && let Some((stamp, end)) =
+                epoch::at(text, place).or_else(|| clock::at(text, place, from))
         {
-            return Some(found);
+            found.push(stamp);
+            (from, place) = (end, end);
+        } else {
+            place += 1;
         }
-        place += 1;
     }
-    None
+    found
 }
 
 /// Reads the times of a log's lines. Many lines have two: when they were written, and when they

@@ -4,7 +4,7 @@ use laconic_raft::{Member, Micros};
 use laconic_records::Address;
 use laconic_util::words::counted;
 
-use super::symptom::{Symptom, SymptomKind, seconds};
+use super::symptom::{Symptom, SymptomKind, seconds, symptom};
 use crate::log::Request;
 
 /// One replica's time as the leader.
@@ -65,20 +65,17 @@ impl Lost {
             self.exposed.iter().filter_map(|put| Some((put, self.successor_without(put)?)));
         let (put, next) = lost.next()?;
         let puts = counted(1 + lost.count() as u64, "acknowledged put is", "acknowledged puts are");
-        Some(Symptom {
-            disease: SymptomKind::LostPuts,
-            what: format!("{puts} missing from the next leader's log."),
-            example: vec![format!(
-                "At {} {} answered ok to a put of client {}. {} was elected at {} without that \
+        let what = format!("{puts} missing from the next leader's log.");
+        let example = format!(
+            "At {} {} answered ok to a put of client {}. {} was elected at {} without that \
                  entry.",
-                seconds(put.answered_at),
-                self.leaderships[put.leadership].leader,
-                put.client,
-                next.leader,
-                seconds(next.since)
-            )],
-            change: "Answer a put only when a majority has confirmed its entry.".to_owned(),
-            saving: 0,
-        })
+            seconds(put.answered_at),
+            self.leaderships[put.leadership].leader,
+            put.client,
+            next.leader,
+            seconds(next.since)
+        );
+        let change = "Answer a put only when a majority has confirmed its entry.";
+        Some(symptom(SymptomKind::LostPuts, what, &[example], change))
     }
 }

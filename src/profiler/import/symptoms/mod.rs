@@ -13,15 +13,16 @@ mod waiting;
 mod waste;
 mod wrong;
 
-use laconic_raft::{Kind, Member, Micros, Term};
+use laconic_raft::{Event, Kind, Member, Micros};
+use laconic_records::{Fact, Record};
 
 use super::infer::Inferred;
 use super::log::Request;
 use super::message::SeenMessage;
 use super::pace::Pace;
 
-pub(super) use symptom::seconds;
 pub use symptom::{Fields, Symptom, SymptomKind};
+pub(super) use symptom::{seconds, symptom};
 
 /// Runs all checks over a stream of events.
 #[derive(Clone, Debug)]
@@ -56,7 +57,7 @@ impl Symptoms {
     }
 
     /// A message was received.
-    pub fn on_received(&mut self, _: Micros, message: &SeenMessage, sent_for: Inferred) {
+    pub fn on_received(&mut self, message: &SeenMessage, sent_for: Inferred) {
         self.waste.on_received(message, sent_for);
     }
 
@@ -66,17 +67,18 @@ impl Symptoms {
         self.waste.on_request(request);
     }
 
-    /// `leader` leads from now on.
-    pub fn on_leader(&mut self, at: Micros, leader: Member, term: Term) {
-        self.trouble.on_leader(at, leader);
-        self.wrong.on_leader(at, leader, term);
-    }
-
-    /// `member` is dead.
-    pub fn on_killed(&mut self, at: Micros, member: Member) {
-        self.trouble.on_killed(at, member);
-        self.wrong.on_killed(at, member);
-        self.waiting.on_killed(at, member);
+    /// A replica's state has changed, or a fault has happened.
+    pub fn on_record(&mut self, record: &Record) {
+        let Record { at, source, fact } = *record;
+        self.trouble.reign.record(record);
+        if let Fact::State(Event::BecameLeader { term, .. }) = fact {
+            self.trouble.on_leader(at, source);
+            self.wrong.on_leader(at, source, term);
+        } else if let Fact::Killed { member, .. } = fact {
+            self.trouble.on_killed(at, member);
+            self.wrong.on_killed(at, member);
+            self.waiting.on_killed(at, member);
+        }
     }
 
     /// A request was answered by `by`. `holders`: if it is a put that was answered `ok`, how many

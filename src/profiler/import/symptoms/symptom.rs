@@ -37,6 +37,16 @@ impl Seen {
     }
 }
 
+/// A finding that claims no saving of messages.
+pub(crate) fn symptom(
+    disease: SymptomKind,
+    what: String,
+    example: &[String],
+    change: &str,
+) -> Symptom {
+    Symptom { disease, what, example: example.to_vec(), change: change.to_owned(), saving: 0 }
+}
+
 /// A time within a run, as people read it.
 pub(crate) fn seconds(at: Micros) -> String {
     format!("{:.3} s", at.as_seconds())

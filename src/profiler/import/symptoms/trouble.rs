@@ -1,10 +1,10 @@
 //! Finds problems with elections and redirects.
 
-use laconic_raft::{Cause, Kind, Member, MemberSet, Micros, Term};
-use laconic_records::{AnswerKind, Fate};
+use laconic_raft::{Cause, Event, Kind, Member, MemberSet, Micros, Term};
+use laconic_records::{AnswerKind, Fact, Fate, Record};
 use laconic_util::words::{count, counted};
 
-use super::symptom::{Seen, Symptom, SymptomKind, seconds};
+use super::symptom::{Seen, Symptom, SymptomKind, seconds, symptom};
 use crate::infer::Inferred;
 use crate::log::Request;
 use crate::message::SeenMessage;
@@ -19,9 +19,40 @@ const AMPLE_HEARTBEATS: u64 = 3;
 /// An ordinary election is shorter than this.
 const LONG: Micros = Micros::from_seconds(3);
 
+/// The current leader, and the longest time without one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reign {
+    leader: Option<Member>,
+    since: Micros,
+    longest: Micros,
+}
+
+impl Reign {
+    fn turn(&mut self, at: Micros, leader: Option<Member>) {
+        if self.leader.is_none() {
+            self.longest = self.longest.max(at.since(self.since));
+        }
+        (self.leader, self.since) = (leader, at);
+    }
+
+    pub fn record(&mut self, record: &Record) {
+        match record.fact {
+            Fact::State(Event::BecameLeader { .. }) => self.turn(record.at, Some(record.source)),
+            Fact::State(Event::SteppedDown { .. }) if self.leader == Some(record.source) => {
+                self.turn(record.at, None);
+            }
+            Fact::Killed { member, .. } if self.leader == Some(member) => {
+                self.turn(record.at, None);
+            }
+            _ => {}
+        }
+    }
+}
+
 /// Tracks elections and redirects.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Trouble {
+    pub reign: Reign,
     living: MemberSet,
     leader: Option<Member>,
     /// The last leader, even if it no longer leads.
@@ -199,16 +230,11 @@ impl Trouble {
         found.extend(self.needless_fails());
         if self.circles.times > 10 {
             let times = count(self.circles.times);
-            found.push(Symptom {
-                disease: SymptomKind::RedirectCircle,
-                what: format!("{times} redirects named a replica that also redirected clients."),
-                example: self.circles.example.clone(),
-                change: "Name a leader only after an append of its present term, forget it when \
-                         you start an election, and answer fail (or wait) while no leader is \
-                         known."
-                    .to_owned(),
-                saving: 0,
-            });
+            let what = format!("{times} redirects named a replica that also redirected clients.");
+            let change = "Name a leader only after an append of its present term, forget it when \
+                          you start an election, and answer fail (or wait) while no leader is \
+                          known.";
+            found.push(symptom(SymptomKind::RedirectCircle, what, &self.circles.example, change));
         }
         if self.has_losses && has_ample_timeout(pace) {
             // Lost heartbeats have caused these elections, and the timers are as we would advise.
@@ -242,17 +268,16 @@ impl Trouble {
             });
         }
         let (since, until) = self.longest;
-        if until.since(since) > LONG && self.living.len() * 2 > self.sent_on.len() {
-            found.push(Symptom {
-                disease: SymptomKind::NoLeader,
-                what: format!("For {:.1} s there was no leader.", until.since(since).as_seconds()),
-                example: vec![format!("From {} to {}.", seconds(since), seconds(until))],
-                change: "A follower that hears no leader for its election timeout must start an \
-                         election, and retry if there is no winner. If messages are lost, repeat \
-                         unanswered vote requests before that."
-                    .to_owned(),
-                saving: 0,
-            });
+        self.reign.turn(end, None);
+        // A failed or late vote request does not end a leadership.
+        let is_long = until.since(since).min(self.reign.longest) > LONG;
+        if is_long && self.living.len() * 2 > self.sent_on.len() {
+            let what = format!("For {:.1} s there was no leader.", until.since(since).as_seconds());
+            let example = format!("From {} to {}.", seconds(since), seconds(until));
+            let change = "A follower that hears no leader for its election timeout must start an \
+                          election, and retry if there is no winner. If messages are lost, repeat \
+                          unanswered vote requests before that.";
+            found.push(symptom(SymptomKind::NoLeader, what, &[example], change));
         }
         found
     }
@@ -267,13 +292,9 @@ impl Trouble {
                 "Keep such requests until there is a leader, then redirect them to it.",
             )
         };
-        (all > 2).then(|| Symptom {
-            disease: SymptomKind::FailsWithoutLeader,
-            what: format!("{all} requests were answered fail, most of them by {by}."),
-            example: self.fails.example.clone(),
-            change: change.to_owned(),
-            saving: 0,
-        })
+        let what = format!("{all} requests were answered fail, most of them by {by}.");
+        (all > 2)
+            .then(|| symptom(SymptomKind::FailsWithoutLeader, what, &self.fails.example, change))
     }
 
     fn needless_election(&self, pace: &Pace) -> Symptom {
@@ -287,16 +308,11 @@ impl Trouble {
             ),
             _ => "An election timeout must be several heartbeats long.".to_owned(),
         };
-        Symptom {
-            disease: SymptomKind::NeedlessElection,
-            what: format!(
-                "{times} took place although the leader was alive and no message was lost. Puts \
+        let what = format!(
+            "{times} took place although the leader was alive and no message was lost. Puts \
                  in flight at that moment wait longer, or are answered twice."
-            ),
-            example: self.needless.example.clone(),
-            change,
-            saving: 0,
-        }
+        );
+        symptom(SymptomKind::NeedlessElection, what, &self.needless.example, &change)
     }
 }
 

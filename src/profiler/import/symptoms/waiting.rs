@@ -4,7 +4,7 @@ use laconic_raft::{Member, Micros};
 use laconic_records::{AnswerKind, OperationKind};
 use laconic_util::words::counted;
 
-use super::symptom::{Symptom, SymptomKind, seconds};
+use super::symptom::{Symptom, SymptomKind, seconds, symptom};
 use crate::log::Request;
 
 /// A delay this long cannot come from the network.
@@ -36,7 +36,7 @@ impl Put {
 }
 
 /// Tracks the delays of puts.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Waiting {
     others_needed: usize,
     puts: Vec<Put>,
@@ -46,8 +46,7 @@ pub(super) struct Waiting {
 
 impl Waiting {
     pub fn new(replicas: usize) -> Waiting {
-        let others_needed = replicas / 2;
-        Waiting { others_needed, puts: Vec::new(), killed: Vec::new(), most_entries: 0 }
+        Waiting { others_needed: replicas / 2, ..Waiting::default() }
     }
 
     /// Notes the number of entries in an append.
@@ -108,33 +107,21 @@ impl Waiting {
         let change =
             "Send the entry as soon as the put arrives, and keep the timer for heartbeats.";
         let lost = self.lost_waiting();
-        found.push(match lost.first() {
-            Some(put) if lost.len() > 1 => Symptom {
-                disease: SymptomKind::LostWaiting,
-                what: format!(
-                    "{} waited at the leader when it died, and were lost. {what}",
-                    counted(lost.len() as u64, "put", "puts")
-                ),
-                example: vec![format!(
-                    "At {} a put came to {}, which died before it sent the entry to any follower.",
-                    seconds(put.at),
-                    put.to
-                )],
-                change: change.to_owned(),
-                saving: 0,
-            },
-            _ => Symptom {
-                disease: if count * 2 > all {
-                    SymptomKind::MostWaitForTimer
-                } else {
-                    SymptomKind::WaitsForTimer
-                },
-                what,
-                example: self.longest_wait(),
-                change: change.to_owned(),
-                saving: 0,
-            },
-        });
+        if let [put, _, ..] = lost[..] {
+            let puts = counted(lost.len() as u64, "put", "puts");
+            let what = format!("{puts} waited at the leader when it died, and were lost. {what}");
+            let example = format!(
+                "At {} a put came to {}, which died before it sent the entry to any follower.",
+                seconds(put.at),
+                put.to
+            );
+            found.push(symptom(SymptomKind::LostWaiting, what, &[example], change));
+        } else {
+            let is_most = count * 2 > all;
+            let kind =
+                if is_most { SymptomKind::MostWaitForTimer } else { SymptomKind::WaitsForTimer };
+            found.push(symptom(kind, what, &self.longest_wait(), change));
+        }
         found
     }
 
@@ -151,18 +138,13 @@ impl Waiting {
             0 => String::new(),
             count => format!(" {count} of {} were never answered.", self.puts.len()),
         };
-        Symptom {
-            disease: SymptomKind::OneEntryAtATime,
-            what: format!(
-                "No append has more than one entry, so puts queue at the leader: {count} waited \
+        let what = format!(
+            "No append has more than one entry, so puts queue at the leader: {count} waited \
                  before they were sent, with a median of {median_ms} ms.{unanswered}"
-            ),
-            example: self.longest_wait(),
-            change: "Send each follower all entries that it lacks, and send them as soon as a put \
-                     arrives."
-                .to_owned(),
-            saving: 0,
-        }
+        );
+        let change = "Send each follower all entries that it lacks, and send them as soon as a put \
+                      arrives.";
+        symptom(SymptomKind::OneEntryAtATime, what, &self.longest_wait(), change)
     }
 
     fn longest_wait(&self) -> Vec<String> {
@@ -209,22 +191,18 @@ impl Waiting {
             count => format!(" {} never answered.", counted(count as u64, "put was", "puts were")),
         };
         let waited_ms = longest.waited_for_answer().unwrap_or_default().0 / 1_000;
-        Some(Symptom {
-            disease: SymptomKind::LateAnswers,
-            what: format!(
-                "{} of {} puts were answered only when a majority had the next entry too.{never}",
-                late.len(),
-                answered.len()
-            ),
-            example: vec![format!(
-                "A majority had the entry of the put of {}, but its client waited {waited_ms} ms \
+        let what = format!(
+            "{} of {} puts were answered only when a majority had the next entry too.{never}",
+            late.len(),
+            answered.len()
+        );
+        let example = format!(
+            "A majority had the entry of the put of {}, but its client waited {waited_ms} ms \
                  more.",
-                seconds(longest.at)
-            )],
-            change: "The commit index is probably one too low. An entry is committed as soon as a \
-                     majority has it, the leader included: answer its client then."
-                .to_owned(),
-            saving: 0,
-        })
+            seconds(longest.at)
+        );
+        let change = "The commit index is probably one too low. An entry is committed as soon as a \
+                      majority has it, the leader included: answer its client then.";
+        Some(symptom(SymptomKind::LateAnswers, what, &[example], change))
     }
 }

@@ -5,7 +5,7 @@ use laconic_records::archive::Ground;
 use rustc_hash::FxHashMap;
 
 use super::heartbeats::Heartbeats;
-use super::symptom::{Fields, Seen, Symptom, SymptomKind, called, seconds};
+use super::symptom::{Fields, Seen, Symptom, SymptomKind, called, seconds, symptom};
 use crate::infer::Inferred;
 use crate::log::Request;
 use crate::message::SeenMessage;
@@ -33,26 +33,12 @@ struct Link {
     batch_due_at: Option<Micros>,
 }
 
-/// Appends by cause, and how many of them were answered.
-#[derive(Clone, Copy, Debug, Default)]
-struct Traffic {
-    sent: [u64; Cause::ALL.len()],
-    answered: [u64; Cause::ALL.len()],
-}
-
-impl Traffic {
-    /// How many messages `times` appends of this cause are with their answers. Many programs do not
-    /// answer all that they get, so each cause has its own share.
-    fn with_answers(&self, times: u64, cause: Cause) -> u64 {
-        let sent = self.sent[cause as usize].max(1);
-        times + times * self.answered[cause as usize].min(sent) / sent
-    }
-}
-
 /// Counts avoidable messages.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Waste {
-    traffic: Traffic,
+    /// Appends by cause, and how many of them were answered.
+    sent: [u64; Cause::ALL.len()],
+    answered: [u64; Cause::ALL.len()],
     replicas: usize,
     links: Vec<Link>,
     heartbeats: Heartbeats,
@@ -72,7 +58,6 @@ pub(super) struct Waste {
     refused: Seen,
     answers: u64,
     entries_sent: u64,
-    entries_new: u64,
     longest: (u32, Vec<String>),
     /// Appends that begin with the first entry of all.
     from_start: u64,
@@ -102,7 +87,7 @@ impl Waste {
     pub fn on_sent(&mut self, message: &SeenMessage, sent_for: Inferred) {
         match (message.kind, sent_for.why) {
             (Some(Kind::Append), Why::Own(cause)) => {
-                self.traffic.sent[cause as usize] += 1;
+                self.sent[cause as usize] += 1;
                 if message.entries.unwrap_or_default() > 0 {
                     self.on_entries(message, cause);
                 } else {
@@ -119,7 +104,7 @@ impl Waste {
         self.answers += 1;
         // A reply to a replica that did not ask is not counted as an answer.
         let is_answer = sent_for.ground != Ground::Unseen;
-        self.traffic.answered[sent_for.why.cause() as usize] += u64::from(is_answer);
+        self.answered[sent_for.why.cause() as usize] += u64::from(is_answer);
         if !is_answer {
             self.to_others.note(|| {
                 format!("At {} {from} replied to {to}, which had sent it nothing.", seconds(at))
@@ -161,10 +146,7 @@ impl Waste {
         let through = message.through().unwrap_or_default();
         let link = *self.link(from, to);
         self.entries_sent += u64::from(count);
-        if through > self.newest {
-            self.entries_new += through - self.newest;
-            self.newest = through;
-        }
+        self.newest = self.newest.max(through);
         if count > self.longest.0 {
             let example = format!("At {} {from} sent {to} {count} entries.", seconds(at));
             self.longest = (count, vec![example]);
@@ -219,7 +201,7 @@ impl Waste {
         let refusals = self.refusals_first();
         // If rejected heartbeats trigger replication, they are not wasted.
         let heartbeats = if refusals.is_none() {
-            let with_answers = |times| self.traffic.with_answers(times, Cause::Heartbeat);
+            let with_answers = |times| self.with_answers(times, Cause::Heartbeat);
             self.heartbeats.finish(pace, with_answers)
         } else {
             Vec::new()
@@ -237,25 +219,28 @@ impl Waste {
         found.into_iter().flatten().chain(heartbeats).collect()
     }
 
+    /// How many messages `times` appends of this cause are with their answers. Many programs do not
+    /// answer all that they get, so each cause has its own share.
+    fn with_answers(&self, times: u64, cause: Cause) -> u64 {
+        let sent = self.sent[cause as usize].max(1);
+        times + times * self.answered[cause as usize].min(sent) / sent
+    }
+
     fn whole_log(&self) -> Option<Symptom> {
-        let times = self.entries_sent / self.entries_new.max(1);
+        let times = self.entries_sent / self.newest.max(1);
         let enough = self.replicas as u64 - 1;
         let begins_anew = self.from_start * 2 > self.appends;
-        (times > enough * 3 && self.longest.0 > 10 && begins_anew).then(|| Symptom {
-            disease: SymptomKind::WholeLog,
-            what: format!(
-                "Each entry was sent {times} times, where {enough} are enough: up to {} in one \
+        let what = format!(
+            "Each entry was sent {times} times, where {enough} are enough: up to {} in one \
                  datagram. That costs bytes, not messages. But a datagram holds at most 65,507 \
                  bytes, so a longer run loses them all.",
-                self.longest.0
-            ),
-            example: self.longest.1.clone(),
-            change: "Remember for each follower what it has confirmed (matchIndex), and send only \
-                     the entries after that."
-                .to_owned(),
-            // The same number of messages is sent without it.
-            saving: 0,
-        })
+            self.longest.0
+        );
+        let change = "Remember for each follower what it has confirmed (matchIndex), and send only \
+                      the entries after that.";
+        // The same number of messages is sent without it.
+        (times > enough * 3 && self.longest.0 > 10 && begins_anew)
+            .then(|| symptom(SymptomKind::WholeLog, what, &self.longest.1, change))
     }
 
     fn refusals_first(&self) -> Option<Symptom> {
@@ -301,7 +286,7 @@ impl Waste {
                  {soon_ms} ms.",
                 fields.entries
             ),
-            saving: self.traffic.with_answers(times, Cause::Resend),
+            saving: self.with_answers(times, Cause::Resend),
         })
     }
 
@@ -321,15 +306,15 @@ impl Waste {
                  then takes up to that much longer.",
                 BATCH_WAIT.0 / 1_000
             ),
-            saving: self.traffic.with_answers(self.merged, Cause::Replicate),
+            saving: self.with_answers(self.merged, Cause::Replicate),
         })
     }
 
     /// The messages that are saved without `times` empty appends of this `cause`.
     fn saved_without(&self, times: u64, cause: Cause, pace: &Pace) -> u64 {
         let heartbeats = self.heartbeats.added_without(cause, pace);
-        let added = self.traffic.with_answers(heartbeats, Cause::Heartbeat);
-        self.traffic.with_answers(times, cause).saturating_sub(added)
+        let added = self.with_answers(heartbeats, Cause::Heartbeat);
+        self.with_answers(times, cause).saturating_sub(added)
     }
 
     fn commits_alone(&self, fields: &Fields, pace: &Pace) -> Option<Symptom> {
@@ -365,14 +350,10 @@ impl Waste {
 }
 
 fn other_messages(others: u64) -> Option<Symptom> {
-    (others > 20).then(|| Symptom {
-        disease: SymptomKind::OtherMessages,
-        what: format!("{others} messages are neither appends nor votes nor replies to them."),
-        example: Vec::new(),
-        change: "See what they are for, and whether an append can carry it.".to_owned(),
-        // Their purpose is unknown, so no saving is claimed.
-        saving: 0,
-    })
+    let what = format!("{others} messages are neither appends nor votes nor replies to them.");
+    let change = "See what they are for, and whether an append can carry it.";
+    // Their purpose is unknown, so no saving is claimed.
+    (others > 20).then(|| symptom(SymptomKind::OtherMessages, what, &[], change))
 }
 
 #[cfg(test)]

@@ -7,14 +7,14 @@ use laconic_records::{AnswerKind, OperationKind, Text};
 use laconic_util::words::counted;
 
 use super::lost::Lost;
-use super::symptom::{Seen, Symptom, SymptomKind, seconds};
+use super::symptom::{Seen, Symptom, SymptomKind, seconds, symptom};
 use crate::log::Request;
 
 /// A put that was answered `ok`.
 #[derive(Clone, Debug)]
 struct Put {
     client: laconic_records::Address,
-    value: Option<Text>,
+    value: Text,
     answered_at: Micros,
     by: Member,
     holders: Option<usize>,
@@ -78,17 +78,9 @@ impl Wrong {
                 )
             });
         }
-        if request.value.is_none() {
-            // Without a value, no get can be checked against it.
-            return;
-        }
-        let put = Put {
-            client: request.client,
-            value: request.value.clone(),
-            answered_at: at,
-            by,
-            holders,
-        };
+        // Without a value, no get can be checked against it.
+        let Some(value) = request.value.clone() else { return };
+        let put = Put { client: request.client, value, answered_at: at, by, holders };
         self.puts.entry(request.key.clone()).or_default().push(put);
     }
 
@@ -103,14 +95,8 @@ impl Wrong {
         let Some(latest) = before.clone().max_by_key(|put| put.answered_at) else {
             return;
         };
-        let is_older = match told {
-            None => true,
-            Some(value) => {
-                let same = |put: &&Put| put.value.as_ref() == Some(value);
-                latest.value.as_ref() != Some(value) && before.clone().any(|put| same(&put))
-            }
-        };
-        if !is_older || latest.value.is_none() {
+        let was_put = before.clone().any(|put| Some(&put.value) == told);
+        if told == Some(&latest.value) || (told.is_some() && !was_put) {
             return;
         }
         self.old.times += 1;
@@ -136,36 +122,26 @@ impl Wrong {
     pub fn finish(self) -> Vec<Symptom> {
         let mut found = Vec::new();
         if self.old.times > 0 {
-            found.push(Symptom {
-                disease: SymptomKind::OldValue,
-                what: format!(
-                    "{} returned a value that had been overwritten.",
-                    counted(self.old.times, "get", "gets")
-                ),
-                example: self.old.example,
-                change: "Answer a put only when a majority has its entry; vote only for a \
-                         candidate whose log is at least as up to date; answer gets only as a \
-                         leader that has applied all that is committed."
-                    .to_owned(),
-                saving: 0,
-            });
+            let what = format!(
+                "{} returned a value that had been overwritten.",
+                counted(self.old.times, "get", "gets")
+            );
+            let change = "Answer a put only when a majority has its entry; vote only for a \
+                          candidate whose log is at least as up to date; answer gets only as a \
+                          leader that has applied all that is committed.";
+            found.push(symptom(SymptomKind::OldValue, what, &self.old.example, change));
         }
         if self.early.times * 50 > self.all {
             // In other programs, a put that seems to lack a majority was only not recognised.
             found.extend(self.lost.finish());
-            found.push(Symptom {
-                disease: SymptomKind::EarlyOk,
-                what: format!(
-                    "{} of {} puts were answered ok before a majority had them. If the leader \
+            let what = format!(
+                "{} of {} puts were answered ok before a majority had them. If the leader \
                      dies then, they are lost.",
-                    self.early.times, self.all
-                ),
-                example: self.early.example,
-                change: "Keep the client waiting until a majority has confirmed the entry, and \
-                         answer then."
-                    .to_owned(),
-                saving: 0,
-            });
+                self.early.times, self.all
+            );
+            let change = "Keep the client waiting until a majority has confirmed the entry, and \
+                          answer then.";
+            found.push(symptom(SymptomKind::EarlyOk, what, &self.early.example, change));
         }
         found
     }

@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::lengths::{ALIVE, CHUNK, FOR_READS, Mix, NOTICES, Stream};
 use super::pieces::Pieces;
+use crate::bounded::push_bounded;
 use crate::etcd::frames::kind;
 use crate::etcd::protobuf::{Estimate, RaftMessage};
 
@@ -95,10 +96,7 @@ impl Unsealer {
 
     fn ask(&mut self, Stream { from, to, .. }: Stream, question: Asked) {
         let asked = &mut self.link(from, to).asked;
-        asked.push_back(question);
-        if asked.len() > MAX_ASKED {
-            asked.pop_front();
-        }
+        push_bounded(asked, question, MAX_ASKED);
     }
 
     /// Classifies a record of an append stream. Its sender is the leader.
