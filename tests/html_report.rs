@@ -213,6 +213,8 @@ fn check_charts(runs: &Runs, missing: &[&str]) {
             }
         }
     }
+    // Only a report with reruns has the frontier's points.
+    assert!(seen.remove("frontier.mark") > Some(4), "{seen:?}");
     assert_eq!(seen, expected(report));
     for name in missing {
         assert_eq!(told(name), (Some(2), String::new()), "{name}");
@@ -273,7 +275,10 @@ fn a_chart_that_is_unknown_or_missing_is_refused_in_a_line_with_the_list() {
     };
     let list = chart_names().join(", ");
     for (arguments, wanted) in [
-        (vec!["--format", "svg"], format!("--format svg needs --chart NAME, one of {list}")),
+        (
+            vec!["--format", "svg", "--seeds", "0"],
+            "the frontier is unknown, because this report could not try other settings".to_owned(),
+        ),
         (
             vec!["--format", "svg", "--chart", "pie"],
             format!("unknown chart pie; the charts are {list}"),
@@ -281,7 +286,7 @@ fn a_chart_that_is_unknown_or_missing_is_refused_in_a_line_with_the_list() {
         (vec!["--chart", "seconds"], "--chart is for --format svg".to_owned()),
         (
             vec!["--format", "svg", "--chart", "matrix", run],
-            "--format svg draws one run at a time".to_owned(),
+            "--format svg and csv take one run at a time".to_owned(),
         ),
     ] {
         assert_eq!(told(&arguments), (Some(2), format!("laconic: {wanted}\n")));

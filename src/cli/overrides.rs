@@ -148,19 +148,23 @@ impl Overrides {
         Ok((changed, warnings))
     }
 
-    /// Adds the overrides to the `command` that repeats a run.
-    pub fn add_to(&self, command: &str) -> String {
+    /// The overrides as flags, each after a space.
+    pub fn flags(&self) -> String {
         let flag = |(key, new): &(String, Value)| {
             format!(" --set {}", shell_word(&printable(&format!("{key}={}", value(new)))))
         };
-        let flags = String::from_iter(self.scenario.iter().chain(&self.settings).map(flag));
+        self.scenario.iter().chain(&self.settings).map(flag).collect()
+    }
+
+    /// Adds the overrides to the `command` that repeats a run.
+    pub fn add_to(&self, command: &str) -> String {
         // The command may end with a remark, so the flags cannot go to its end.
-        command.replacen(" --seed ", &format!("{flags} --seed "), 1)
+        command.replacen(" --seed ", &format!("{} --seed ", self.flags()), 1)
     }
 }
 
 /// The key that `name` stands for: `linger_us` for `batch-wait`.
-pub fn key_of(name: &str) -> &str {
+fn key_of(name: &str) -> &str {
     SharedSetting::called(name).map_or(name, |setting| setting.key().unwrap_or(setting.name()))
 }
 

@@ -6,15 +6,18 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use laconic_budget::{frontier_chart, page};
 use laconic_model::limits::Limits;
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_tune::{
     AcceptedPrice, FINALISTS, Judge, LongSearch, MergeError, Reruns, Weights, finalists_text,
     gather, is_finished,
 };
 use laconic_util::interrupt;
-use laconic_util::journal::JournalError;
+use laconic_util::journal::{self, JournalError, Shard};
 use laconic_util::terminal::text;
 use laconic_util::text_file::shell_word;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::budget::check_beside_runs;
@@ -175,16 +178,21 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
     let base = load_profile(&profile, &overrides)?;
 
     let variable = |name: &str| std::env::var(name).ok();
-    let search = LongSearch {
+    let mut search = LongSearch {
         scenarios: load_scenarios(scenarios, &overrides)?,
         profile,
         base: base.tuning,
+        set_flags: overrides.flags(),
         precise: arguments.precise || saved.is_some_and(|saved| saved.experiment.precise),
         seed: arguments.seed,
         runs: arguments.runs,
         objective: arguments.objective,
         shard: shard_of(arguments.shard, variable).map_err(Failure::input)?,
     };
+    // A built-in profile can change with the version, but a search goes on as it has begun.
+    if !arguments.force && EMBEDDED.iter().any(|(name, _)| *name == search.profile) {
+        search.base = base_of_journal(&ending.directory_of(&search)).unwrap_or(search.base);
+    }
     let job = Job { search, limits: base.budget, force: arguments.force };
     if job.search.shard.of == 1 { ending.conclude(&job, None) } else { ending.search_shard(&job) }
 }
@@ -192,6 +200,11 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
 /// The files that a search has in `directory`, or will have.
 fn files_of_a_search(directory: &Path) -> impl Iterator<Item = PathBuf> {
     [JOURNAL, FINALISTS].into_iter().chain(FRONT).map(|name| directory.join(name))
+}
+
+fn base_of_journal(directory: &Path) -> Option<Tuning> {
+    let (head, _) = journal::read::<IgnoredAny>(&directory.join(JOURNAL)).ok()?;
+    Tuning::deserialize(&head["base"]).ok().filter(|base| base.check().is_ok())
 }
 
 struct Job {
@@ -211,6 +224,14 @@ impl Ending {
         check_directory(&self.out)?;
         let others = Vec::from_iter(inputs.chain(files_of_a_search(&self.out)));
         check_beside_runs(self.output.as_deref().as_slice(), &others)
+    }
+
+    /// The directory with the journal of `search`.
+    fn directory_of(&self, search: &LongSearch) -> PathBuf {
+        match search.shard {
+            Shard { of: 1, .. } => self.out.clone(),
+            Shard { number, of } => self.out.join(format!("shard-{number}-of-{of}")),
+        }
     }
 
     const fn accepted(&self) -> AcceptedPrice {
@@ -264,8 +285,7 @@ impl Ending {
     /// Searches one shard, and saves its result for the merge.
     fn search_shard(&self, job: &Job) -> Result<ExitStatus, Failure> {
         let search = &job.search;
-        let directory =
-            self.out.join(format!("shard-{}-of-{}", search.shard.number, search.shard.of));
+        let directory = self.directory_of(search);
         let path = directory.join(FINALISTS);
         if !is_finished(&directory, search) {
             let journal = (directory.as_path(), search.head_of_shard());

@@ -111,7 +111,13 @@ fn r29_a_candidate_is_as_patient_as_the_round_trip_that_was_told_within_bounds()
 #[test]
 fn r29_on_long_ways_a_dead_leader_is_replaced_at_the_first_try() {
     for seed in 0..test_seeds::count(20) {
-        let mut cluster = Cluster::new(5, seed, course());
+        // The timers under load of `course` are too short for such a network.
+        let patient = Tuning {
+            promise_under_load_us: 400_000,
+            election_timeout_under_load_us: 0,
+            ..course()
+        };
+        let mut cluster = Cluster::new(5, seed, patient);
         cluster.obeys(|_| Fate::After(ms(45)));
         let leader = cluster.elect();
         for put in 0..30 {

@@ -180,7 +180,7 @@ fn wrong_usage_is_refused_in_one_line_that_names_what_may_be_meant() {
         ("simm", "unrecognized subcommand 'simm'; a similar subcommand exists: 'sim'\n"),
         (
             "budget run --format htm",
-            "[possible values: text, json, markdown, html, svg]; a similar",
+            "[possible values: text, json, markdown, html, svg, csv]; a similar",
         ),
     ] {
         workdir.run(words).assert_refused(2, &[line]);

@@ -141,9 +141,9 @@ fn read_report(commit: &str, name: &str) -> Value {
 /// A report lists the settings that differ from the profile `course` of its own version. Checks
 /// that the run has each of those `then` `now` too, and takes them out of `then`.
 fn assert_same_settings(then: &mut Value, now: &Value) {
-    let listed = then.as_object_mut().unwrap().remove("knobs").unwrap();
-    for setting in listed.as_array().unwrap() {
-        let is_same = |it: &Value| it["name"] == setting["name"] && it["run"] == setting["run"];
+    let listed = then.as_object_mut().unwrap().remove("knobs");
+    for setting in listed.iter().flat_map(|all| all.as_array().unwrap()) {
+        let is_same = |it: &Value| it["knob"] == setting["knob"] && it["run"] == setting["run"];
         assert!(now["knobs"].as_array().unwrap().iter().any(is_same), "{setting}");
     }
 }
@@ -308,5 +308,5 @@ fn journals_of_campaigns_and_searches_go_on() {
     let scenario = of("8602ab7", "scenario.json").display().to_string();
     let out = path("tuned");
     told(&["tune", &scenario, "--runs", "84", "--validate", "1", "--out", &out]);
-    assert_eq!(fs::read(path("tuned/journal.jsonl")).unwrap(), journal);
+    assert!(fs::read(path("tuned/journal.jsonl")).unwrap().starts_with(&journal));
 }

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use crate::cli::failure::Failure;
 use crate::cli::output::file_name;
-use crate::cli::overrides::{Overrides, key_of, parse_override};
+use crate::cli::overrides::{Overrides, parse_override};
 use crate::cli::subject::{load_profile, load_scenarios};
 
 /// A sweep has at most this many combinations.
@@ -27,9 +27,9 @@ pub fn parse_values(text: &str) -> Result<Values, String> {
     {
         return parse_override(text).map(|(key, value)| (key, vec![value]));
     }
-    let values =
-        list.split(',').map(|value| Ok(parse_override(&format!("{key}={}", value.trim()))?.1));
-    Ok((key.to_owned(), values.collect::<Result<_, String>>()?))
+    let parse = |value: &str| parse_override(&format!("{key}={}", value.trim()));
+    let parsed = list.split(',').map(parse).collect::<Result<Vec<_>, _>>()?;
+    Ok((parsed[0].0.clone(), parsed.into_iter().map(|(_, value)| value).collect()))
 }
 
 /// The keys of `--set`, each once.
@@ -40,7 +40,7 @@ impl Sweep {
     pub fn new(given: &[Values]) -> Result<Sweep, Failure> {
         let mut keys: Vec<Values> = Vec::new();
         for (key, values) in given {
-            match keys.iter_mut().find(|(other, _)| key_of(other) == key_of(key)) {
+            match keys.iter_mut().find(|(other, _)| other == key) {
                 Some((_, known)) => known.extend_from_slice(values),
                 None => keys.push((key.clone(), values.clone())),
             }
@@ -104,7 +104,7 @@ impl Sweep {
         }));
 
         let swept = self.0.iter().find(|(_, values)| values.len() > 1);
-        let (setting, length) = swept.map_or(("profile", 1), |it| (key_of(&it.0), it.1.len()));
+        let (setting, length) = swept.map_or(("profile", 1), |it| (it.0.as_str(), it.1.len()));
         let prices = vec![Measure::P50LatencyUs, Measure::SilentFailoverUs];
         let curve = |own: &[Point]| {
             let differs = |(name, value): &(&String, &Value)| {
@@ -136,9 +136,8 @@ impl Sweep {
     }
 }
 
-/// A change with the key's own name. A setting has its value as the `tuning` has it.
-fn named((name, given): &(String, Value), tuning: &Value) -> (String, Value) {
-    let key = key_of(name);
+/// A change. A setting has its value as the `tuning` has it, without a unit.
+fn named((key, given): &(String, Value), tuning: &Value) -> (String, Value) {
     (key.to_owned(), tuning.get(key).unwrap_or(given).clone())
 }
 

@@ -38,6 +38,8 @@ pub struct LongSearch {
     pub profile: String,
     /// The base profile's settings.
     pub base: Tuning,
+    /// The flags `--set` that the base and the scenarios already have.
+    pub set_flags: String,
     /// Whether events fire exactly when they are due.
     pub precise: bool,
     /// The first seed, of the runs and of all that is drawn.
@@ -71,7 +73,7 @@ impl LongSearch {
     pub fn head(&self) -> Value {
         let scenario =
             |scenario: &Scenario| json!({"name": scenario.name, "scenario": scenario.to_json()});
-        json!({
+        let mut head = json!({
             "schema": JOURNAL_SCHEMA,
             "laconic_version": env!("CARGO_PKG_VERSION"),
             "scenarios": self.scenarios.iter().map(scenario).collect::<Vec<_>>(),
@@ -82,7 +84,11 @@ impl LongSearch {
             "runs": self.runs,
             "weights": self.objective.unwrap_or(Weights::UNSTATED),
             "shards": self.shard.of,
-        })
+        });
+        if !self.set_flags.is_empty() {
+            head["set"] = json!(self.set_flags);
+        }
+        head
     }
 
     /// As [`LongSearch::head`], with the shard.
@@ -200,6 +206,7 @@ impl LongSearch {
         let names = Vec::from_iter(self.scenarios.iter().map(|it| shell_word(&it.name))).join(" ");
         let mut flags =
             format!("--profile {} --runs {runs} --seed {seed}", shell_word(&self.profile));
+        flags += &self.set_flags;
         flags.extend(self.objective.map(|weights| format!(" --objective {}", weights.told())));
         flags.extend(self.precise.then_some(" --precise"));
 

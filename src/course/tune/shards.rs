@@ -117,6 +117,8 @@ fn search_of(head: &Value) -> Result<LongSearch, String> {
         scenarios: Vec<NamedScenario>,
         profile: String,
         base: Tuning,
+        #[serde(default)]
+        set: String,
         precise: bool,
         seed: u64,
         runs: u64,
@@ -140,6 +142,7 @@ fn search_of(head: &Value) -> Result<LongSearch, String> {
         scenarios: head.scenarios.iter().map(scenario).collect::<Result<_, _>>()?,
         profile: head.profile,
         base: head.base,
+        set_flags: head.set,
         precise: head.precise,
         seed: head.seed,
         runs: head.runs,

@@ -62,7 +62,7 @@ impl Point {
 
     /// The value of the setting `name`, with its unit.
     pub fn setting(&self, name: &str) -> String {
-        self.settings.get(name).map(|value| knob_value(name, value)).unwrap_or_default()
+        self.settings.get(name).map_or("none".to_owned(), |value| knob_value(name, value))
     }
 }
 

@@ -164,3 +164,11 @@ fn failures(row: &VerifiedRow) -> String {
 fn spread(spread: &Spread, told: fn(f64) -> String) -> String {
     format!("{} ({} to {})", told(spread.mean), told(spread.least), told(spread.most))
 }
+
+/// A finding in a few lines.
+pub fn item(report: &BudgetReport, finding: &Finding) -> String {
+    if finding.changes.is_empty() {
+        return told(report, finding);
+    }
+    format!("{}. {}", finding.title, expected_effect(report, finding))
+}

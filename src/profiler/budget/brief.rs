@@ -5,7 +5,7 @@ use laconic_util::blocks::{Block, heading, list};
 use laconic_util::terminal::text;
 use laconic_util::words::{capital, counted, time};
 
-use super::advice::{expected_effect, findings_with, overlap, told};
+use super::advice::{findings_with, item, overlap};
 use super::document::{accounting, figures, limits, opening, partial, problems};
 use super::external::{self, has_gaps};
 use super::findings::MIN_MESSAGES;
@@ -166,12 +166,4 @@ fn no_change(report: &BudgetReport) -> String {
             "Nothing: {passed} found no messages worth saving, and {others} had too little data."
         ),
     }
-}
-
-/// A finding in a few lines.
-pub(super) fn item(report: &BudgetReport, finding: &Finding) -> String {
-    if finding.changes.is_empty() {
-        return told(report, finding);
-    }
-    format!("{}. {}", finding.title, expected_effect(report, finding))
 }

@@ -7,8 +7,8 @@ use laconic_util::words::{
     bytes, capital, count, counted, failed_check, limited, number, percent, spaced, time, value,
 };
 
+use super::advice::item;
 use super::advice::{findings, overlap, verification};
-use super::brief::item;
 use super::external::{self, is_external};
 use super::foreign;
 use super::report::{

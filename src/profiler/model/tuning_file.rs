@@ -17,15 +17,12 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, ValueDeserializer};
 
 use crate::limits::Limits;
+use explain::{BASE, BUDGET_TABLE};
 use hint::hint;
 pub use hint::{in_unit_of, number_hint};
 
 pub use explain::{ExplainedKnob, ExplainedProfile};
 
-/// The key that names the base, whose values hold where a file has none.
-const BASE: &str = "base";
-/// The key of the table of limits.
-const BUDGET_TABLE: &str = "budget";
 const TIMEOUT_UNDER_LOAD: &str = "election_timeout_under_load_us";
 /// The embedded profiles, the default first.
 pub const EMBEDDED: [(&str, &str); 9] = [

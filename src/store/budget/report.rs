@@ -24,7 +24,7 @@ use super::findings::{Finding, findings};
 use super::in_force::BudgetsInForce;
 use super::minimum::{MESSAGE_CATEGORIES, MessageCategory, SURPLUSES, min_messages};
 use super::price::{Latency, Settings};
-use super::replays::{ReplayOptions, Replays, timers_finding};
+use super::replays::{Baseline, ReplayOptions, Replays, timers_finding};
 use super::shares::{HotKey, READ_PURPOSES, Share, WRITE_PURPOSES};
 use super::totals::{Totals, leader_of};
 
@@ -286,7 +286,7 @@ impl Report {
     /// # Errors
     /// If a change does not fit the cluster, or a replay fails.
     pub fn replay(&mut self, all: &[Observation], question: &ReplayOptions) -> Result<(), String> {
-        let (replays, findings) = Replays::of(all, self, question)?;
+        let (replays, findings) = Replays::of(all, self.baseline(), question)?;
         self.findings.splice(..0, findings);
         self.replays = Some(replays);
         Ok(())
@@ -298,7 +298,14 @@ impl Report {
         if evidence.etcd.is_some() || !self.settings.goals.has_pinned_timers() {
             return None;
         }
-        timers_finding(&evidence.observations(self.diagnosis.verdict.period), self)
+        timers_finding(&evidence.observations(self.diagnosis.verdict.period), self.baseline())
+    }
+
+    const fn baseline(&self) -> Baseline {
+        let Report { settings, seconds, timeout_share, .. } = *self;
+        let Costs { messages, syncs, .. } = self.costs;
+        let (messages, min_messages, syncs) = (messages.spent, messages.minimum, syncs.spent);
+        Baseline { settings, seconds, messages, min_messages, syncs, timeout_share }
     }
 
     /// The trade-off, if replays or the model of etcd's timers have measured it.

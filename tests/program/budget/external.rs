@@ -35,7 +35,7 @@ fn the_courses_run_has_the_messages_that_its_simulator_counted() {
     let run = &report["run"];
     assert_eq!(json!([run["messages"], run["puts"], run["reads"]]), json!([1198, 397, 103]));
     // The profile `course` of that version had other timers under load.
-    let changed = Vec::from_iter(run["knobs"].as_array().unwrap().iter().map(|it| &it["name"]));
+    let changed = Vec::from_iter(run["knobs"].as_array().unwrap().iter().map(|it| &it["knob"]));
     assert_eq!(changed, ["election_timeout_under_load_us", "promise_under_load_us"]);
     assert_eq!(run["replicas"], 5);
     let events = report["events"].as_array().unwrap();

@@ -64,7 +64,7 @@ fn slow_a_page_has_the_verdict_the_waterfall_the_price_and_then_the_curves_that_
         "With the advice",
         "Minimum at the advised timers",
         "The price",
-        "failover: leader freezes",
+        "failover of a silent leader",
         "Flat curves are left out: batch wait",
         "data-chart=\"heartbeat_interval_us\"",
     ];

@@ -55,6 +55,7 @@ const OWN_SWEEPS: &[&[Step]] = &[
         |it| it.heartbeat_interval_us = it.heartbeat_interval_us * 3 / 2,
         |it| it.heartbeat_interval_us = it.election_timeout_min_us,
     ],
+    &[|it| it.election_timeout_under_load_us = 0],
     &[|it| it.promise_under_load_us = 0],
     &[|it| it.quiet = true],
 ];

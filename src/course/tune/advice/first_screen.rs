@@ -25,8 +25,6 @@ const TILES: [Measure; 7] = [
 ];
 /// A run that can save less than this share of its messages is good as it is.
 const SMALL_SAVING: f64 = 0.1;
-/// A figure that gets worse by this share is marked, although it is no price yet.
-const NOTABLE: f64 = 0.05;
 
 /// The first screen for `report`, whose `advice` comes from a search with `judge`.
 pub fn first_screen(
@@ -156,24 +154,10 @@ fn tile(figure: Measure, before: &Scorecard, choice: Option<&Choice>) -> Option<
     let after = choice.map(|choice| choice.after[&figure]);
     before.or(after.flatten())?;
 
+    // Unlucky seeds can make a figure a price, although its value on all seeds is none.
     let is_price = choice.is_some_and(|it| it.prices.iter().any(|price| price.figure == figure));
-    let tone = match (before, after.flatten()) {
-        _ if is_price => Tone::Bad,
-        (Some(before), Some(after)) if Price::of(figure, after, before).is_some() => Tone::Good,
-        (Some(before), Some(after)) if figure.worsening(before, after) > before * NOTABLE => {
-            Tone::Fair
-        }
-        _ => Tone::Neutral,
-    };
-    let title = match figure {
-        Measure::P50LatencyUs => "median latency",
-        Measure::P99LatencyUs => "p99 latency",
-        Measure::FailoverUs => "failover: leader crashes",
-        Measure::SilentFailoverUs => "failover: leader freezes",
-        other => other.title(),
-    };
-    let show = |value: Option<f64>| figure.cell(value);
-    Some(PriceTile { title: title.to_owned(), before: show(before), after: after.map(show), tone })
+    let tile = PriceTile::of(figure, before, after);
+    Some(if is_price { PriceTile { tone: Tone::Bad, ..tile } } else { tile })
 }
 
 fn notes(advice: &Advice) -> Vec<String> {

@@ -185,7 +185,9 @@ impl Advice {
         } else if self.searched {
             let price = if self.second_choice.is_some() { " at a low price" } else { "" };
             items.push(format!(
-"Recommended: nothing. No tried change saves messages{price}, or is clearly faster for the same messages."));
+                "Recommended: nothing. No tried change saves messages{price}, or is clearly \
+                 faster for the same messages."
+            ));
         } else {
             items.push("Only the report of a single run searches for better settings.".to_owned());
         }

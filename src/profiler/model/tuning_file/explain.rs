@@ -4,7 +4,10 @@ use serde::Serialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{BASE, BUDGET_TABLE};
+/// The key that names the base, whose values hold where a file has none.
+pub(super) const BASE: &str = "base";
+/// The key of the table of limits.
+pub(super) const BUDGET_TABLE: &str = "budget";
 
 /// A value of a profile, and why it is that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

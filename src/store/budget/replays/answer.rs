@@ -5,7 +5,7 @@ use laconic_history::counts::Observation;
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use super::choice::Chooser;
+use super::choice::{Baseline, Chooser};
 use super::curves::{BatchWaitPoint, failover_curve, frontier};
 use super::figures::Figures;
 use super::measure::Accuracy;
@@ -13,7 +13,6 @@ use super::observed::ObservedCluster;
 use super::replayer::{Idle, Replayer};
 use super::what_if::{self, Change, WhatIf};
 use crate::findings::Finding;
-use crate::report::Report;
 
 /// What the user wants to know beyond the usual.
 #[derive(Clone, Debug, Default)]
@@ -67,19 +66,19 @@ impl Replays {
     /// If a change does not fit the cluster, or a replay fails.
     pub(crate) fn of(
         all: &[Observation],
-        report: &Report,
+        baseline: Baseline,
         question: &ReplayOptions,
     ) -> Result<(Replays, Vec<Finding>), String> {
         let ReplayOptions { may_relax_goals, ref changes } = *question;
-        let replayer = &Replayer::of(all, report.settings.latency_goal)?;
-        let choice = Chooser { report, replayer, may_relax_goals }.choose()?;
+        let replayer = &Replayer::of(all, baseline.settings.latency_goal)?;
+        let choice = Chooser { baseline, replayer, may_relax_goals }.choose()?;
 
         let batch_wait_curve = choice.waits.iter().map(|trial| BatchWaitPoint {
             batch_wait_us: trial.setup.goals.batch_wait,
             figures: replayer.figures(trial),
         });
         let failover_curve = failover_curve(replayer, choice.advised.setup);
-        let minimum = report.costs.messages.minimum as f64 / report.seconds;
+        let minimum = baseline.min_messages as f64 / baseline.seconds;
         let replays = Replays {
             observed: replayer.observed.figures.clone(),
             unchanged: replayer.figures(&replayer.present),
@@ -96,8 +95,8 @@ impl Replays {
 }
 
 /// The finding about the timers of the members in `all`. It needs only two replays.
-pub(crate) fn timers_finding(all: &[Observation], report: &Report) -> Option<Finding> {
-    let replayer = &Replayer::of(all, report.settings.latency_goal).ok()?;
-    let chooser = Chooser { report, replayer, may_relax_goals: false };
+pub(crate) fn timers_finding(all: &[Observation], baseline: Baseline) -> Option<Finding> {
+    let replayer = &Replayer::of(all, baseline.settings.latency_goal).ok()?;
+    let chooser = Chooser { baseline, replayer, may_relax_goals: false };
     chooser.timers(&replayer.present).ok()?.map(|(finding, _)| finding)
 }

@@ -12,10 +12,10 @@ use laconic_store_sim::Request;
 use laconic_util::percentile::of_sorted;
 use laconic_util::words::{count, number, percent, rough};
 
-use super::figures::median_range;
+use super::figures::{FAILING_SHARE, median_range};
 use super::replayer::{Replayer, Setup, Trial};
 use crate::findings::{Finding, MIN_SAVING_SHARE, ReplayedCosts};
-use crate::report::Report;
+use crate::price::Settings;
 
 /// The batch waits that are tried, in milliseconds.
 const BATCH_WAITS_MS: [u64; 7] = [0, 5, 10, 20, 30, 50, 100];
@@ -32,8 +32,6 @@ const MIN_REQUESTS: usize = 50;
 const SATURATED_WRITE_RATE: f64 = 200.0;
 /// The fewest election messages that count as an election storm. A single election takes fewer.
 const MIN_STORM_MESSAGES: u64 = 30;
-/// A cluster fails its clients if this share of their requests times out.
-pub const FAILING_SHARE: f64 = 0.01;
 /// Another leader must shorten the median by this share and by this time.
 const MIN_LEADER_GAIN: (f64, Micros) = (0.25, Micros::from_millis(5));
 /// The p99 of two equal replays can differ by this factor.
@@ -81,9 +79,21 @@ fn shown(length: Micros) -> String {
     rough(length.0 as f64)
 }
 
+/// What the observed cluster has spent, and with which settings.
+#[derive(Clone, Copy)]
+pub struct Baseline {
+    pub settings: Settings,
+    pub seconds: f64,
+    pub messages: u64,
+    pub min_messages: u64,
+    pub syncs: u64,
+    /// The share of the requests whose time has run out.
+    pub timeout_share: f64,
+}
+
 /// The policy of a served cluster: the cheapest settings that meet its goals.
 pub struct Chooser<'a> {
-    pub report: &'a Report,
+    pub baseline: Baseline,
     pub may_relax_goals: bool,
     pub replayer: &'a Replayer,
 }
@@ -103,7 +113,7 @@ impl Chooser<'_> {
         }
 
         let waits = self.batch_waits(&advised)?;
-        let mut latency_goal = self.report.settings.latency_goal;
+        let mut latency_goal = self.baseline.settings.latency_goal;
         if let Some(((finding, next), goal)) = self.try_batch_wait(&advised, &waits) {
             findings.push(finding);
             (advised, latency_goal) = (next, goal);
@@ -115,7 +125,7 @@ impl Chooser<'_> {
     /// for the report's period.
     fn step(&self, finding: Finding, change: String, before: &Trial, after: &Arc<Trial>) -> Step {
         let (next, after) = (after.clone(), &**after);
-        let both = |of: fn(&Trial) -> f64| [before, after].map(|it| of(it) * self.report.seconds);
+        let both = |of: fn(&Trial) -> f64| [before, after].map(|it| of(it) * self.baseline.seconds);
         let (messages, syncs) = (both(Trial::messages), both(Trial::syncs));
         let mean_us = |trial: &Trial| {
             let times = &trial.result.latencies;
@@ -131,8 +141,8 @@ impl Chooser<'_> {
         };
         let finding = Finding {
             change,
-            saved_messages: saved(messages, self.report.costs.messages.spent),
-            saved_syncs: saved(syncs, self.report.costs.syncs.spent),
+            saved_messages: saved(messages, self.baseline.messages),
+            saved_syncs: saved(syncs, self.baseline.syncs),
             goals: (after.goals() != before.goals()).then_some(after.goals()),
             verified: Some(ReplayedCosts {
                 messages: messages.map(|count| count.round() as u64),
@@ -171,7 +181,7 @@ impl Chooser<'_> {
         // Elections are blamed on a pinned timeout only if it is clearly too short: shorter even
         // than the advised heartbeat interval.
         let is_short = goals.failover.is_none()
-            && self.report.settings.election_timeout < best.result.heartbeat;
+            && self.baseline.settings.election_timeout < best.result.heartbeat;
         let storm = self.election_storm().filter(|_| is_short);
         if best.result.failed > present.result.failed || (storm.is_none() && !saves(present, &best))
         {
@@ -179,14 +189,14 @@ impl Chooser<'_> {
         }
 
         let [heartbeat, interval] =
-            [self.report.settings.heartbeat, best.result.heartbeat].map(shown);
+            [self.baseline.settings.heartbeat, best.result.heartbeat].map(shown);
         let mut words = match storm {
             Some(messages) => format!(
                 "The cluster keeps holding elections, which took {} messages. --election-timeout \
                  pins the timeout to only {}. Remove that flag and --heartbeat-interval from all \
                  members, so that the leader chooses timers that suit these links and disks.",
                 count(messages),
-                shown(self.report.settings.election_timeout),
+                shown(self.baseline.settings.election_timeout),
             ),
             None if is_pinned => format!(
                 "Flags pin the heartbeat interval to {heartbeat}. Without --heartbeat-interval and \
@@ -318,7 +328,7 @@ impl Chooser<'_> {
 
     /// The step to another batch wait, and the latency goal that this wait meets.
     fn try_batch_wait(&self, present: &Trial, waits: &[Arc<Trial>]) -> Option<(Step, Micros)> {
-        let stated = self.report.settings.latency_goal;
+        let stated = self.baseline.settings.latency_goal;
         if present.goals().batch_wait > Micros(0) {
             return self.shorter_wait(present, waits);
         }
@@ -358,10 +368,10 @@ impl Chooser<'_> {
 
     /// Shortens the operator's own batch wait, but only if that wait hurts the clients.
     fn shorter_wait(&self, present: &Trial, waits: &[Arc<Trial>]) -> Option<(Step, Micros)> {
-        let (wait, stated) = (present.goals().batch_wait, self.report.settings.latency_goal);
+        let (wait, stated) = (present.goals().batch_wait, self.baseline.settings.latency_goal);
         // The server raises its latency goal for a long batching delay, but clients keep their own
         // deadlines. So use the default goal if their requests time out.
-        let is_failing = self.report.timeout_share >= FAILING_SHARE;
+        let is_failing = self.baseline.timeout_share >= FAILING_SHARE;
         let is_raised = stated == Goals::min_latency_goal(wait);
         let goal = if is_failing && is_raised { stated.min(Goals::LATENCY) } else { stated };
         if present.write_p99() <= goal {

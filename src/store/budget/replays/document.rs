@@ -5,8 +5,7 @@ use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{number, percent, rough, size};
 
 use super::answer::Replays;
-use super::choice::FAILING_SHARE;
-use super::figures::Figures;
+use super::figures::{FAILING_SHARE, Figures};
 use super::measure::Accuracy;
 use super::what_if::WhatIf;
 

@@ -10,6 +10,9 @@ use serde::Serialize;
 
 use crate::totals::Totals;
 
+/// A cluster fails its clients if this share of their requests times out.
+pub const FAILING_SHARE: f64 = 0.01;
+
 /// The median is considered to lie within this distance of the 50th percentile, because chance
 /// moves about this share of a few hundred requests across it.
 const MEDIAN_SLACK: f64 = 0.04;

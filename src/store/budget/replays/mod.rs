@@ -18,5 +18,6 @@ mod what_if;
 
 pub(crate) use answer::timers_finding;
 pub use answer::{ReplayOptions, Replays};
+pub(crate) use choice::Baseline;
 pub use curves::setting_chart;
 pub use document::{links, price};

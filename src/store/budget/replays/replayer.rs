@@ -11,8 +11,7 @@ use laconic_util::words::percent;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::choice::FAILING_SHARE;
-use super::figures::Figures;
+use super::figures::{FAILING_SHARE, Figures};
 use super::measure::{Accuracy, Calibration};
 use super::observed::{ObservedCluster, with_goals};
 
