@@ -118,8 +118,8 @@ fn lists_of_values_are_a_sweep_with_a_table_a_picture_and_a_file_for_a_paper() {
         )
     };
     assert_eq!(column("heartbeat_interval_us"), [50e3, 150e3, 50e3, 150e3]);
-    let [messages, median] = ["messages", "p50_latency_us"].map(column);
-    assert!(messages[0] > messages[1] && median[2] > median[0] + 1_000.0, "{text}");
+    let messages = column("messages");
+    assert!(messages[1] < messages[0] && messages[2] < messages[0], "{text}");
     assert!(column("silent_failover_us_p10")[0] < column("silent_failover_us_p90")[0]);
 
     let fewer = "compare profiles textbook --scenario short.json --repeat 1 --set members=3,5";

@@ -307,6 +307,7 @@ fn journals_of_campaigns_and_searches_go_on() {
     fs::write(path("tuned/journal.jsonl"), &journal).unwrap();
     let scenario = of("8602ab7", "scenario.json").display().to_string();
     let out = path("tuned");
-    told(&["tune", &scenario, "--runs", "84", "--validate", "1", "--out", &out]);
+    let done = laconic(&["tune", &scenario, "--runs", "84", "--validate", "1", "--out", &out]);
+    assert!(String::from_utf8_lossy(&done.stdout).contains("front.csv"), "{done:?}");
     assert!(fs::read(path("tuned/journal.jsonl")).unwrap().starts_with(&journal));
 }

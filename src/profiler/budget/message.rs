@@ -90,7 +90,7 @@ impl Hop {
 /// Messages for tests.
 #[cfg(test)]
 pub mod example {
-    use super::*;
+    use crate::message::*;
     use laconic_raft::Cause;
 
     /// An append or an answer of term 1 without entries, which names the index `first`.

@@ -8,11 +8,10 @@ pub use laconic_model::limits::LimitRow;
 use laconic_model::limits::Spent;
 pub use laconic_model::run_info::{ChangedKnob, RunVerdict};
 use laconic_records::archive::Program;
-use laconic_util::words::value;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-pub use rerun::{FailedCheck, Measured, Recommendation, Spread, Verification, VerifiedRow};
+pub use rerun::{Change, FailedCheck, Measured, Recommendation, Spread, Verification, VerifiedRow};
 
 /// Version of the schema. It rises when a field changes its meaning or is removed.
 pub const SCHEMA: u32 = 4;
@@ -426,25 +425,6 @@ pub struct Finding {
     /// What reruns have shown of the change, if they have confirmed it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub measured: Option<Measured>,
-}
-
-/// A knob to turn.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Change {
-    /// The knob's name in a profile.
-    pub knob: &'static str,
-    /// Its value in the run.
-    pub from: Value,
-    /// The value to try.
-    pub to: Value,
-}
-
-impl Change {
-    /// All `changes` as text: `fan_out thrifty → chain`.
-    pub fn list(changes: &[Change]) -> String {
-        let one = |it: &Change| format!("{} {} → {}", it.knob, value(&it.from), value(&it.to));
-        Vec::from_iter(changes.iter().map(one)).join(", ")
-    }
 }
 
 /// A number behind a finding.

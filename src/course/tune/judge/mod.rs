@@ -1,7 +1,7 @@
 //! The evaluator of simulated runs, for `budget`, `tune` and `compare`.
 //!
-//! It `runs` settings on the user's scenarios and on `variants` of them. A `tally` follows each run,
-//! which leaves a `sample` among the `reruns`. `figures`, `latency` and `elections` pool the
+//! It `runs` settings on the user's scenarios and on `variants` of them. A `tally` follows each
+//! run, which leaves a `sample` among the `reruns`. `figures`, `latency` and `elections` pool the
 //! samples, and `spread` says what other seeds could give. `prices`, `harm` and `lease` compare two
 //! settings. A run is done only when a figure needs it, so settings that fail early cost little.
 

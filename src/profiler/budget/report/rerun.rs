@@ -1,8 +1,27 @@
-//! What reruns showed about a report's findings: part of the report's schema.
+//! The changes that findings suggest, and what reruns showed of them: part of the report's schema.
 
+use laconic_util::words::value;
 use serde::Serialize;
+use serde_json::Value;
 
-use super::Change;
+/// A knob to turn.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Change {
+    /// The knob's name in a profile.
+    pub knob: &'static str,
+    /// Its value in the run.
+    pub from: Value,
+    /// The value to try.
+    pub to: Value,
+}
+
+impl Change {
+    /// All `changes` as text: `fan_out thrifty → chain`.
+    pub fn list(changes: &[Change]) -> String {
+        let one = |it: &Change| format!("{} {} → {}", it.knob, value(&it.from), value(&it.to));
+        Vec::from_iter(changes.iter().map(one)).join(", ")
+    }
+}
 
 /// What reruns showed about the change of one finding, apart from its saving.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
