@@ -49,7 +49,7 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
             "--since and --until are for a served cluster, and its directories",
         ));
     }
-    if arguments.what_if.has_timers() {
+    if arguments.heartbeat_interval.is_some() || arguments.election_timeout.is_some() {
         return Err(Failure::input("etcd's timers are for a served cluster; for a run, use --set"));
     }
     let known = Vec::from_iter(chart_names().map(|(name, _)| name));

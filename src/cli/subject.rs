@@ -8,7 +8,6 @@ use laconic_model::limits::Limits;
 use laconic_model::run_info::RunInfo;
 use laconic_model::tuning_file::{self, Profile};
 use laconic_sim::directory::{self, Tuned};
-use laconic_sim::outcome::{RunMeasurements, Setup, judge};
 use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_sim::virtual_time::{self, Keep};
 use laconic_tune::Experiment;
@@ -116,7 +115,14 @@ impl Subject {
     }
 
     fn saved_in(directory: &Path) -> Result<Subject, Failure> {
-        let (experiment, facts) = experiment_of(directory, 1)?;
+        let (run, facts) = read_facts(directory, &mut Vec::new())?;
+        if matches!(run, SavedRun::External(_)) {
+            let words = "another simulator has done this run, so it cannot be repeated: its \
+                         scenario is unknown";
+            return Err(Failure::input_at(directory, words));
+        }
+        let experiment =
+            experiment_of(directory, scenario_of(directory, &run, &facts)?, &facts, 1)?;
         if facts.engine != "virtual" {
             let words =
                 "a real run, which cannot be repeated: laconic sim without --real makes one";
@@ -126,7 +132,7 @@ impl Subject {
             experiment,
             limits: facts.profile_limits(),
             is_built_in: !facts.own_scenario,
-            overrides: Overrides::of_run(SavedRun::open(directory)?.json()),
+            overrides: Overrides::of_run(run.json()),
             profile: facts.profile,
         })
     }
@@ -145,24 +151,16 @@ impl Subject {
 
     /// Does the run, and saves it in a temporary directory.
     pub fn save(&self) -> Result<TempDir, Failure> {
-        let Experiment { scenario, tuning, precise, seeds } = &self.experiment;
-        let tuned = Tuned { tuning: Some(tuning), budget: &self.limits };
-        let setup = Setup {
-            engine: "virtual",
-            timing: if *precise { "precise" } else { "course" },
-            foreign: false,
-            profile: file_name(Path::new(&self.profile)),
-        };
+        let Experiment { scenario, tuning, seeds, .. } = &self.experiment;
         let scratch = directory::scratch().map_err(Failure::environment)?;
-        let before = directory::run_json_before(scenario, tuned, &setup, seeds[0]);
-        directory::begin(scratch.path(), &before).map_err(Failure::environment)?;
-
         let records = Keep::Folder(scratch.path().to_owned());
         let options = self.experiment.options(tuning, seeds[0], records);
         let mut run = virtual_time::run(scenario, &options).map_err(Failure::environment)?;
         let faults = std::mem::take(&mut run.applied_faults);
-        let outcome = judge(scenario, setup, RunMeasurements::of_virtual(run).0);
+        let (mut outcome, _) = self.experiment.judge(run);
+        outcome.setup.profile = file_name(Path::new(&self.profile));
 
+        let tuned = Tuned { tuning: Some(tuning), budget: &self.limits };
         let mut json = directory::run_json(scenario, tuned, &outcome);
         json[APPLIED_FAULTS] = json!(faults);
         json[OVERRIDES] = json!(self.overrides);
@@ -173,18 +171,6 @@ impl Subject {
     }
 }
 
-/// The run in `directory` as an experiment with `seeds` seeds, starting with the run's seed.
-pub fn experiment_of(directory: &Path, seeds: u64) -> Result<(Experiment, RunInfo), Failure> {
-    let (run, facts) = read_facts(directory, &mut Vec::new())?;
-    if matches!(run, SavedRun::External(_)) {
-        let words = "another simulator has done this run, so it cannot be repeated: its scenario \
-                     is unknown";
-        return Err(Failure::input_at(directory, words));
-    }
-    let scenario = scenario_of(directory, &run, &facts)?;
-    Ok((experiment_with(directory, scenario, &facts, seeds)?, facts))
-}
-
 /// The scenario of the `run` in `directory`.
 pub fn scenario_of(directory: &Path, run: &SavedRun, facts: &RunInfo) -> Result<Scenario, Failure> {
     let path = directory.join("run.json").display().to_string();
@@ -192,8 +178,8 @@ pub fn scenario_of(directory: &Path, run: &SavedRun, facts: &RunInfo) -> Result<
     Scenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)
 }
 
-/// The run with these `facts` as an experiment with this `scenario`.
-pub fn experiment_with(
+/// The run with these `facts` as an experiment with this `scenario`. The first seed is its own.
+pub fn experiment_of(
     directory: &Path,
     scenario: Scenario,
     facts: &RunInfo,

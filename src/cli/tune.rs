@@ -13,7 +13,7 @@ use laconic_tune::{
     gather, is_finished,
 };
 use laconic_util::interrupt;
-use laconic_util::journal::{self, JournalError, Shard};
+use laconic_util::journal::{self, JournalError};
 use laconic_util::terminal::text;
 use laconic_util::text_file::shell_word;
 use serde::Deserialize;
@@ -85,10 +85,7 @@ pub struct TuneArguments {
     )]
     runs: u64,
     /// The first seed of the runs, which also seeds the search
-    #[arg(
-        long, value_name = "N", default_value_t = 1,
-        value_parser = parse_seed
-    )]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = parse_seed)]
     seed: u64,
     /// The base profile to improve on [default: course, or the settings of a saved run]
     #[arg(long, value_name = "BASE")]
@@ -136,28 +133,25 @@ struct Ending {
 
 #[derive(Subcommand)]
 enum TuneCommand {
-    Merge(MergeArguments),
-}
-
-/// Merge the shards of a search
-#[derive(Args)]
-#[command(after_help = "\
+    /// Merge the shards of a search
+    #[command(after_help = "\
 Example:
   laconic tune merge shared/shard-* --out shared -o mine.toml
 
 All shards must be present and belong to the same search. Their results are
 validated, and one profile is picked.")]
-struct MergeArguments {
-    /// The directories of all shards
-    #[arg(required = true, value_name = "DIR")]
-    directories: Vec<PathBuf>,
-    #[command(flatten)]
-    ending: Ending,
+    Merge {
+        /// The directories of all shards
+        #[arg(required = true, value_name = "DIR")]
+        directories: Vec<PathBuf>,
+        #[command(flatten)]
+        ending: Ending,
+    },
 }
 
 /// Searches, or merges.
 pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
-    if let Some(TuneCommand::Merge(MergeArguments { directories, ending })) = &arguments.command {
+    if let Some(TuneCommand::Merge { directories, ending }) = &arguments.command {
         ending.check(directories.iter().flat_map(|directory| files_of_a_search(directory)))?;
         let (search, finalists) = gather(directories).map_err(|error| match error {
             MergeError::File(error) => Failure::journal(&error),
@@ -178,6 +172,7 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
     let base = load_profile(&profile, &overrides)?;
 
     let variable = |name: &str| std::env::var(name).ok();
+    let shard = shard_of(arguments.shard, variable).map_err(Failure::input)?;
     let mut search = LongSearch {
         scenarios: load_scenarios(scenarios, &overrides)?,
         profile,
@@ -187,14 +182,15 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
         seed: arguments.seed,
         runs: arguments.runs,
         objective: arguments.objective,
-        shard: shard_of(arguments.shard, variable).map_err(Failure::input)?,
+        shards: shard.of,
+        shard: Some(shard.number),
     };
     // A built-in profile can change with the version, but a search goes on as it has begun.
     if !arguments.force && EMBEDDED.iter().any(|(name, _)| *name == search.profile) {
         search.base = base_of_journal(&ending.directory_of(&search)).unwrap_or(search.base);
     }
     let job = Job { search, limits: base.budget, force: arguments.force };
-    if job.search.shard.of == 1 { ending.conclude(&job, None) } else { ending.search_shard(&job) }
+    if shard.of == 1 { ending.conclude(&job, None) } else { ending.search_shard(&job) }
 }
 
 /// The files that a search has in `directory`, or will have.
@@ -228,9 +224,9 @@ impl Ending {
 
     /// The directory with the journal of `search`.
     fn directory_of(&self, search: &LongSearch) -> PathBuf {
-        match search.shard {
-            Shard { of: 1, .. } => self.out.clone(),
-            Shard { number, of } => self.out.join(format!("shard-{number}-of-{of}")),
+        match (search.shard, search.shards) {
+            (Some(number), of @ 2..) => self.out.join(format!("shard-{number}-of-{of}")),
+            _ => self.out.clone(),
         }
     }
 
@@ -238,16 +234,16 @@ impl Ending {
         if self.accept_price { AcceptedPrice::Any } else { AcceptedPrice::Low }
     }
 
-    /// Does `work` with a judge whose runs the journal `head` in `directory` keeps.
+    /// Does `work` with a judge whose runs the journal of the search keeps.
     fn judged<T: Send>(
         &self,
         job: &Job,
-        (directory, head): (&Path, Value),
         work: impl FnOnce(&Judge) -> T + Send,
     ) -> Result<T, Failure> {
         interrupt::watch().map_err(Failure::environment)?;
-        std::fs::create_dir_all(directory).map_err(|error| Failure::io(directory, error))?;
-        let reruns = Reruns::kept_in(&directory.join(JOURNAL), &head, job.force);
+        let directory = self.directory_of(&job.search);
+        std::fs::create_dir_all(&directory).map_err(|error| Failure::io(&directory, error))?;
+        let reruns = Reruns::kept_in(&directory.join(JOURNAL), &job.search.head(), job.force);
         let reruns = reruns.map_err(|error| match error {
             JournalError::OtherWork { path, key } => Failure::input_at(
                 &path,
@@ -258,7 +254,7 @@ impl Ending {
             other => Failure::journal(&other),
         })?;
 
-        let (bar, advance) = growing_bar(2_000 + job.search.runs / job.search.shard.of);
+        let (bar, advance) = growing_bar(2_000 + job.search.runs / job.search.shards);
         let reruns = reruns.reporting(move || {
             advance();
             if interrupt::seen() {
@@ -271,13 +267,13 @@ impl Ending {
         let result = catch_unwind(AssertUnwindSafe(|| pool.install(|| work(&judge))));
         bar.finish_and_clear();
 
-        match (result, judge.reruns().failure()) {
+        match (result, judge.reruns.failure()) {
             (Err(panic), _) if !panic.is::<Interrupted>() => resume_unwind(panic),
             (_, Some(error)) => Err(Failure::journal(error)),
             (Ok(result), None) => Ok(result),
             (Err(_), None) => Err(Failure::interrupted(format!(
                 "interrupted after {} runs: repeat the command to resume",
-                judge.reruns().count()
+                judge.reruns.count()
             ))),
         }
     }
@@ -288,9 +284,7 @@ impl Ending {
         let directory = self.directory_of(search);
         let path = directory.join(FINALISTS);
         if !is_finished(&directory, search) {
-            let journal = (directory.as_path(), search.head_of_shard());
-            let best =
-                self.judged(job, journal, |judge| search.finalist(judge, self.accepted()))?;
+            let best = self.judged(job, |judge| search.finalist(judge, self.accepted()))?;
             write(&path, &finalists_text(search, best))?;
         }
 
@@ -303,23 +297,19 @@ impl Ending {
     /// Searches, or chooses among the `finalists` of shards. Prints and writes the result.
     fn conclude(&self, job: &Job, finalists: Option<Vec<Tuning>>) -> Result<ExitStatus, Failure> {
         let search = &job.search;
-        let head = if finalists.is_some() { search.head() } else { search.head_of_shard() };
-        let found = self.judged(job, (&self.out, head), |judge| {
+        let found = self.judged(job, |judge| {
             search.conclude(judge, self.accepted(), finalists, self.validate as usize)
         })?;
 
         let document = search.document(&found);
         let chart = frontier_chart("frontier", &found.frontier);
         let title = format!("Search on {}", search.scenario_names());
+        let with_tables = [document.clone(), found.frontier.tables()].concat();
         let contents = [
             Some(found.frontier.csv()),
             Some(format!("{:#}\n", json!(found))),
             chart.as_ref().map(|chart| chart.picture()),
-            Some(page(
-                &title,
-                chart.as_slice(),
-                &[document.clone(), found.frontier.tables()].concat(),
-            )),
+            Some(page(&title, chart.as_slice(), &with_tables)),
         ];
         let mut files =
             Vec::from_iter(FRONT.map(|name| self.out.join(name)).into_iter().zip(contents));

@@ -7,7 +7,7 @@ use laconic_model::run_info::ChangedKnob;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
 use laconic_sim::virtual_time::Retuning;
-use laconic_tune::{ForkError, fork};
+use laconic_tune::{Experiment, fork};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use laconic_util::words::value;
@@ -17,8 +17,8 @@ use super::budget::{DifferenceForm, Side, check_beside_runs};
 use super::failure::{ExitStatus, Failure};
 use super::output::print_styled;
 use super::overrides::{Overrides, hint_for, keys, parse_override};
-use super::saved_run::is_scenario;
-use super::subject::{ScenarioFlags, Subject, experiment_of};
+use super::saved_run::{is_scenario, read_facts};
+use super::subject::{ScenarioFlags, Subject};
 use super::trace::parse_moment;
 
 /// Repeat a simulated run with a change, and show the difference
@@ -70,7 +70,8 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     let sides = if let Some(at) = *at {
         let retuning = Retuning { at, tuning: changed.experiment.tuning };
         let scratch = is_scenario(run).then(|| original.save()).transpose()?;
-        forked(arguments, scratch.as_ref().map_or(run.as_path(), |it| it.path()), &retuning)?
+        let directory = scratch.as_ref().map_or(run.as_path(), |it| it.path());
+        forked(arguments, &original.experiment, directory, &retuning)?
     } else {
         let side = |subject: &Subject| Side::read(subject.save()?.path()).map(|(side, _)| side);
         [side(&original)?, side(&changed)?]
@@ -87,13 +88,14 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     Ok(if difference.fails_only_after() { ExitStatus::CheckFailed } else { ExitStatus::Good })
 }
 
-/// Repeats the run in `directory`, without and with the `retuning`.
+/// Repeats the run of `experiment` that is saved in `directory`, without and with the `retuning`.
 fn forked(
     arguments: &WhatifArguments,
+    experiment: &Experiment,
     directory: &Path,
     retuning: &Retuning,
 ) -> Result<[Side; 2], Failure> {
-    let (experiment, facts) = experiment_of(directory, 1)?;
+    let (_, facts) = read_facts(directory, &mut Vec::new())?;
     if retuning.at >= facts.ended_at {
         let [at, end] = [retuning.at, facts.ended_at].map(Micros::as_seconds);
         let run = arguments.run.display();
@@ -101,16 +103,14 @@ fn forked(
     }
 
     let mut kept = RunRecords::open(directory).map_err(Failure::input)?;
-    let forked = fork(&experiment, facts.seed, retuning, kept.by_ref());
-    let forked = forked.map_err(|error| match (error, kept.problems().first()) {
+    let forked = fork(experiment, facts.seed, retuning, kept.by_ref());
+    let [mut without, mut with] = forked.map_err(|error| match kept.problems().first() {
         // Report unreadable records as damage, not as a difference.
-        (ForkError::Differs { .. }, Some(problem)) => {
+        Some(problem) => {
             Failure::input(format!("{problem}: only a run with complete records can be repeated"))
         }
-        (error @ ForkError::Differs { .. }, None) => Failure::input_at(directory, error),
-        (error, _) => Failure::environment(error),
-    });
-    let [mut without, mut with] = forked?;
+        None => Failure::input_at(directory, error),
+    })?;
 
     let changes = describe_changes(arguments);
     with.run.profile = format!("{}, {changes}", facts.profile);

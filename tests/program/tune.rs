@@ -59,6 +59,13 @@ fn slow_profiles_are_compared_on_the_same_seeds() {
     check_comparison_on_the_same_seeds("");
 }
 
+#[test]
+fn two_scenarios_of_one_name_get_a_table_each() {
+    let flags = "--scenario simple-1 --scenario simple-1 --repeat 1 --set requests=9";
+    let done = Workdir::new().run(&format!("compare profiles course fast {flags}"));
+    assert_eq!(done.out.matches("from 1 in virtual time").count(), 2, "{done:?}");
+}
+
 fn check_forms_of_a_comparison(scenarios: &[&str], flags: &str) {
     let workdir = Workdir::new();
     let named = String::from_iter(scenarios.iter().map(|name| format!(" --scenario {name}")));

@@ -106,13 +106,6 @@ pub struct BudgetArguments {
     /// Keep what was observed in this directory, for `laconic budget diff`
     #[arg(long, value_name = "DIR", conflicts_with_all = ["runs", "since", "until"])]
     pub out: Option<PathBuf>,
-    #[command(flatten)]
-    pub what_if: WhatIfFlags,
-}
-
-/// What the user says about a cluster, beyond what is observed.
-#[derive(Args)]
-pub struct WhatIfFlags {
     /// Report on a changed cluster: members=5, load=2, or a time for sync, round-trip, batch-wait,
     /// election-timeout or heartbeat-interval. A served one also takes failover-goal, leader=m2 and
     /// m3.sync=25ms, and a simulated one all keys of `laconic sim --set`
@@ -124,22 +117,6 @@ pub struct WhatIfFlags {
     /// etcd's present election timeout, if its command line does not show it
     #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(5..=50_000))]
     pub election_timeout: Option<u64>,
-}
-
-impl WhatIfFlags {
-    pub const fn has_timers(&self) -> bool {
-        self.heartbeat_interval.is_some() || self.election_timeout.is_some()
-    }
-
-    /// The keys and values of `--set`. No key may come twice.
-    pub fn parsed(&self) -> Result<Vec<(String, Value)>, Failure> {
-        let parse = |text: &String| {
-            parse_override(text).map_err(|cause| Failure::input(format!("--set {text}: {cause}")))
-        };
-        let all = self.changes.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
-        check_distinct(&all)?;
-        Ok(all)
-    }
 }
 
 #[derive(Subcommand)]
@@ -219,6 +196,22 @@ impl BudgetArguments {
     /// The format that was asked for, by the flag or by the file's name.
     pub fn format(&self) -> Format {
         self.format.or(self.output.as_deref().and_then(Format::of_file)).unwrap_or(Format::Text)
+    }
+
+    /// The keys and values of `--set`. No key may come twice.
+    pub fn parsed_changes(&self) -> Result<Vec<(String, Value)>, Failure> {
+        let parse = |text: &String| {
+            parse_override(text).map_err(|cause| Failure::input(format!("--set {text}: {cause}")))
+        };
+        let all = self.changes.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        check_distinct(&all)?;
+        Ok(all)
+    }
+
+    /// A given flag that is of no use without reruns or replays.
+    pub fn demanding_flag(&self) -> Option<&'static str> {
+        let saving = self.save_profile.as_ref().map(|_| "--save-profile");
+        saving.or(self.verify.then_some("--verify"))
     }
 }
 

@@ -9,9 +9,8 @@ use serde_json::Value;
 
 use super::arguments::{DiffArguments, DiffFormat, DifferenceForm};
 use super::runs::RunBudget;
-use super::show::{emit, status};
+use super::show::{Budget, emit, worst};
 use crate::cli::failure::{ExitStatus, Failure};
-use crate::cli::saved_run::SavedRun;
 
 /// The keys of a scenario that describe the load or the cluster, beyond what a report has.
 const CONDITIONS: [&str; 13] = [
@@ -61,12 +60,12 @@ impl Side {
                 return Err(Failure::input_at(path, words));
             }
             let side = Side { observation: budget.report.observation(), report: None };
-            return Ok((side, status(&[budget])));
+            return Ok((side, budget.status()));
         }
 
         let budget = RunBudget::plain(path)?;
-        let own_status = status(std::slice::from_ref(&budget));
-        let mut side = Side::of_run(budget.report, &SavedRun::open(path)?.json()["scenario"]);
+        let own_status = budget.status();
+        let mut side = Side::of_run(budget.report, &budget.run.json()["scenario"]);
         side.observation.answers_per_second = budget.throughput.map(|it| it.answers_per_second);
         Ok((side, own_status))
     }
@@ -121,7 +120,5 @@ pub fn run(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
         }
     }
     form.emit(sides, &difference)?;
-
-    let worst_first = [ExitStatus::BadInput, ExitStatus::CheckFailed, ExitStatus::BudgetExceeded];
-    Ok(worst_first.into_iter().find(|it| statuses.contains(it)).unwrap_or(ExitStatus::Good))
+    Ok(worst(&statuses))
 }

@@ -3,15 +3,15 @@
 use std::path::Path;
 
 use laconic_advice::Frontier;
-use laconic_budget::first_screen::FirstScreen;
 use laconic_budget::html::Additions;
-use laconic_budget::{BudgetReport, Chart};
+use laconic_budget::{BudgetReport, overview};
 use laconic_model::limits::Limits;
 use laconic_tune::{
     AcceptedPrice, Advice, Detail, Experiment, Judge, Reruns, advise, first_screen, frontier,
     measure_findings, propose_findings, setting_charts, verification,
 };
 use laconic_util::blocks::{Block, heading};
+use serde::Serialize;
 use serde_json::json;
 
 use super::throughput::Throughput;
@@ -22,52 +22,42 @@ const USUAL_RERUNS: u64 = 2_000;
 /// The file in a run's directory that keeps its reruns for the next report.
 const RERUNS: &str = "reruns.jsonl";
 
-/// Which experiments a report needs. None of these choices but `accepted` changes the advice.
+/// Which experiments a report needs. Of these choices, only `accepted` changes the advice.
 #[derive(Clone, Copy)]
 pub struct Plan {
-    /// Whether better settings are searched.
-    pub searches: bool,
     pub accepted: AcceptedPrice,
-    pub verified: Verified,
+    /// On how many seeds each finding's estimate is compared with its measured saving, if at all.
+    pub verified_seeds: Option<u64>,
     pub extent: Extent,
 }
 
 /// How much a report shows. Each has all of the previous one.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub enum Extent {
+    /// No search for better settings.
+    Findings,
     Advice,
     Frontier,
     /// A first screen, and a curve for each setting.
     Page,
 }
 
-/// On which seeds each finding's estimate is compared with its measured saving.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Verified {
-    Not,
-    OnUsualSeeds,
-    OnAllSeeds,
-}
-
-/// What the experiments have shown.
-#[derive(Default)]
+/// What the experiments have shown. Its fields are keys of a run's JSON.
+#[derive(Default, Serialize)]
 pub struct Results {
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<Advice>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub frontier: Option<Frontier>,
-    first_screen: Option<FirstScreen>,
-    curves: Vec<Chart>,
-    /// The settings that make no difference.
-    flat: Vec<&'static str>,
+    /// The first screen and the curves, if a page was asked for.
+    #[serde(skip)]
+    page: Additions,
 }
 
 impl Plan {
     /// The plan for the page of `laconic sim --report`.
-    pub const PAGE: Plan = Plan {
-        searches: true,
-        accepted: AcceptedPrice::Low,
-        verified: Verified::Not,
-        extent: Extent::Page,
-    };
+    pub const PAGE: Plan =
+        Plan { accepted: AcceptedPrice::Low, verified_seeds: None, extent: Extent::Page };
 
     /// Repeats `subject`, and puts the measured savings into its `report`. `limits` are those of
     /// the run's profile. The run's `directory` keeps the reruns.
@@ -81,42 +71,38 @@ impl Plan {
         let subject = subject.with_equal_work();
         let reruns = directory.and_then(|it| kept_reruns(it, &subject)).unwrap_or_default();
         let (bar, advance) = growing_bar(USUAL_RERUNS);
-        let judge = Judge::of_all(vec![subject], limits, reruns.reporting(advance));
+        let judge = &Judge::of_all(vec![subject], limits, reruns.reporting(advance));
 
-        let results = self.run_with(report, &judge);
-        bar.finish_and_clear();
-        results
-    }
-
-    fn run_with(self, report: &mut BudgetReport, judge: &Judge) -> Results {
         propose_findings(report, judge.base());
-        let advice = if self.searches {
+        let advice = if self.extent >= Extent::Advice {
             advise(&report.findings, judge, self.accepted)
         } else {
             Advice::without_search(&judge.quick())
         };
 
-        let for_findings = match self.verified {
-            Verified::Not => judge.quick(),
-            Verified::OnUsualSeeds => judge.usual(),
-            Verified::OnAllSeeds => judge.clone(),
-        };
-        if self.verified != Verified::Not {
-            let verified = verification(&report.findings, advice.settings(), &for_findings);
-            report.verification = Some(verified);
+        if let Some(seeds) = self.verified_seeds {
+            let judge = judge.at_most(seeds as usize);
+            report.verification = Some(verification(&report.findings, advice.settings(), &judge));
+            measure_findings(report, &judge);
+        } else {
+            measure_findings(report, &judge.quick());
         }
-        measure_findings(report, &for_findings);
 
         let mut results = Results::default();
-        if self.searches && self.extent >= Extent::Frontier {
+        if self.extent >= Extent::Frontier {
             let round_trip_us = 2 * report.trade_off.one_way_us;
             let frontier = results.frontier.insert(frontier(judge, &advice, round_trip_us));
             if self.extent == Extent::Page {
                 let recommended = advice.settings().unwrap_or(judge.base());
-                results.first_screen = Some(first_screen(report, judge, &advice, frontier));
-                (results.curves, results.flat) = setting_charts(judge, recommended, round_trip_us);
+                results.page.first = Some(first_screen(report, judge, &advice, frontier));
+                let (curves, flat) = setting_charts(judge, recommended, round_trip_us);
+                if !curves.is_empty() {
+                    results.page.above_curves = above_curves(&flat);
+                }
+                results.page.curves = curves;
             }
         }
+        bar.finish_and_clear();
         Results { advice: Some(advice), ..results }
     }
 }
@@ -147,28 +133,20 @@ impl Results {
         throughput: Option<Throughput>,
         last: Vec<Block>,
     ) -> Additions {
-        let own = || laconic_budget::overview::of_run(report);
-        let mut first = self.first_screen.clone().unwrap_or_else(own);
+        let mut first = self.page.first.clone().unwrap_or_else(|| overview::of_run(report));
         if let Some(throughput) = throughput {
             // Such clients leave the cluster no idle time that is worth a big figure.
             first.figures.pop();
             first.figures.push(throughput.big_figure());
         }
 
-        Additions {
-            first: Some(first),
-            above_curves: if self.curves.is_empty() {
-                Vec::new()
-            } else {
-                above_curves(&self.flat)
-            },
-            curves: self.curves.clone(),
-            advice: self.advice.iter().flat_map(Advice::section).collect(),
-            last,
-        }
+        let advice = self.advice.iter().flat_map(|advice| advice.document(Detail::Page)).collect();
+        let (above_curves, curves) = (self.page.above_curves.clone(), self.page.curves.clone());
+        Additions { first: Some(first), above_curves, curves, advice, last }
     }
 }
 
+/// The text above the curves. The `flat` settings make no difference.
 fn above_curves(flat: &[&str]) -> Vec<Block> {
     let mut words = "Each curve changes one setting, and keeps the others at their recommended \
                      values. Timers that depend on the changed one move with it."

@@ -7,7 +7,7 @@ use laconic_budget::brief::brief;
 use laconic_budget::external::{has_gaps, is_external, mark_unknown};
 use laconic_budget::html::html_with;
 use laconic_budget::outages;
-use laconic_budget::report::{LimitRow, Model};
+use laconic_budget::report::Model;
 use laconic_budget::{Analysis, BudgetReport, Chart, chart, document};
 use laconic_import::Program;
 use laconic_model::faults::AppliedFault;
@@ -19,7 +19,7 @@ use laconic_records::Sink;
 use laconic_records::archive::RunRecords;
 use laconic_sim::course::Over;
 use laconic_tune::{
-    AcceptedPrice, Advice, Choice, Detail, Experiment, advised_profile, model, rebuilt_scenario,
+    AcceptedPrice, Choice, Detail, Experiment, advised_profile, model, rebuilt_scenario,
     thorough_seeds,
 };
 use laconic_util::blocks::Block;
@@ -29,26 +29,39 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::arguments::{BudgetArguments, Format};
-use super::experiments::{Extent, Plan, Results, Verified};
-use super::show::{Budget, FRONTIER};
+use super::experiments::{Extent, Plan, Results};
+use super::show::{Budget, FRONTIER, status};
 use super::throughput::Throughput;
-use crate::cli::failure::Failure;
+use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::complain;
 use crate::cli::overrides::Overrides;
 use crate::cli::saved_run::{SavedRun, is_scenario, read_facts};
-use crate::cli::subject::{Subject, experiment_with, scenario_of};
+use crate::cli::subject::{Subject, experiment_of, scenario_of};
 use crate::cli::trace::open_spans;
 
+/// Unless `--verify` has `--seeds`, the findings are verified on this many seeds.
+const VERIFIED_SEEDS: u64 = 10;
+
 /// The budget of a run. It adds the reruns and the spans to the analysis of the records.
+#[derive(Serialize)]
 pub struct RunBudget {
+    #[serde(flatten)]
     pub report: BudgetReport,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     message_times: Vec<MessageTime>,
-    pub throughput: Option<Throughput>,
+    #[serde(flatten)]
     results: Results,
-    directory: PathBuf,
-    run: SavedRun,
+    #[serde(flatten)]
+    pub throughput: Option<Throughput>,
+    /// The run's directory or the scenario, as the user has named it.
+    #[serde(skip)]
+    path: PathBuf,
+    #[serde(skip)]
+    pub run: SavedRun,
+    #[serde(skip)]
     info: RunInfo,
     /// The directory, if the run was done only for this report.
+    #[serde(skip)]
     scratch: Option<TempDir>,
 }
 
@@ -57,15 +70,32 @@ impl RunBudget {
     pub fn plain(directory: &Path) -> Result<RunBudget, Failure> {
         let mut problems = Vec::new();
         let (run, info) = read_facts(directory, &mut problems)?;
-        let report = report_of(directory, &run, info.clone(), problems)?;
+        // The replicas of a killed run outlive the simulator briefly. Ignore those records.
+        let end = if problems.is_empty() { Micros::NEVER } else { info.ended_at };
+        let mut records = RunRecords::open(directory).map_err(Failure::input)?;
+        let requests = run.requests();
+        problems.extend(requests.as_ref().err().map(ToString::to_string));
+
         let clients = run.json()["scenario"]["clients"].as_u64();
-        let requests = clients.and_then(|_| run.requests().ok());
+        let faults = AppliedFault::all_of(run.json());
+        let mut analysis = Analysis::new(info.clone()).with_faults(&faults).with_clients(clients);
+        if let Ok(program) = Program::deserialize(&run.json()["program"]) {
+            analysis = analysis.of_program(program);
+        }
+        let counted = run.complete(&mut records).filter(|record| record.at <= end);
+        counted.for_each(|record| analysis.record(&record));
+
+        problems.extend_from_slice(run.problems());
+        problems.extend_from_slice(records.problems());
+        problems.iter().for_each(complain);
+        let mut report = analysis.finish(requests.as_deref().unwrap_or_default(), problems);
+        report.run.command = Overrides::of_run(run.json()).add_to(&report.run.command);
         Ok(RunBudget {
-            throughput: requests.and_then(|requests| Throughput::of(clients, &requests)),
+            throughput: requests.ok().and_then(|requests| Throughput::of(clients, &requests)),
             report,
             message_times: Vec::new(),
             results: Results::default(),
-            directory: directory.to_owned(),
+            path: directory.to_owned(),
             run,
             info,
             scratch: None,
@@ -75,11 +105,11 @@ impl RunBudget {
     /// The budget of the scenario or the run in `path`, with the changes and the reruns that
     /// `arguments` ask for.
     pub fn of(path: &Path, arguments: &BudgetArguments) -> Result<RunBudget, Failure> {
-        let changes = Overrides::new(&arguments.what_if.parsed()?);
+        let changes = Overrides::new(&arguments.parsed_changes()?);
         let mut budget = if is_scenario(path) || !changes.is_empty() {
             let scratch = Subject::of(path, &arguments.scenario)?.with(&changes)?.save()?;
             let plain = RunBudget::plain(scratch.path())?;
-            RunBudget { scratch: Some(scratch), ..plain }
+            RunBudget { path: path.to_owned(), scratch: Some(scratch), ..plain }
         } else {
             arguments.scenario.refuse()?;
             RunBudget::plain(path)?
@@ -87,18 +117,16 @@ impl RunBudget {
 
         budget.measure(arguments)?;
         if arguments.model {
-            budget.report.model = Some(model_of(path, &budget.report)?);
+            budget.report.model = Some(budget.model()?);
         }
-        budget.message_times = message_times_of(&budget.directory, &budget.report)?;
+        let directory = budget.scratch.as_ref().map_or(path, TempDir::path);
+        budget.message_times = message_times_of(directory, &budget.report)?;
         Ok(budget)
     }
 
     /// Measures the advice. A plain report of a run that cannot be repeated keeps its estimates.
     fn measure(&mut self, arguments: &BudgetArguments) -> Result<(), Failure> {
-        // These flags are of no use without reruns.
-        let flags =
-            [(arguments.save_profile.is_some(), "--save-profile"), (arguments.verify, "--verify")];
-        let demanded = flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag));
+        let demanded = arguments.demanding_flag();
         let subject = match (demanded, self.experiment(demanded.unwrap_or_default(), arguments)) {
             (None, Err(_)) => return Ok(()),
             (None, _) if arguments.chart.as_ref().is_some_and(|name| name != FRONTIER) => {
@@ -110,22 +138,19 @@ impl RunBudget {
             self.warn_if_run_differs(&subject);
         }
 
-        let verified = match (demanded, arguments.seeds) {
-            (None, _) => Verified::Not,
-            (_, Some(_)) if arguments.verify => Verified::OnAllSeeds,
-            _ => Verified::OnUsualSeeds,
-        };
+        let verified_seeds = arguments.seeds.filter(|_| arguments.verify).unwrap_or(VERIFIED_SEEDS);
+        let searches = arguments.runs.len() == 1 || demanded.is_some() || arguments.accept_price;
         let plan = Plan {
-            searches: arguments.runs.len() == 1 || demanded.is_some() || arguments.accept_price,
             accepted: if arguments.accept_price { AcceptedPrice::Any } else { AcceptedPrice::Low },
-            verified,
+            verified_seeds: demanded.map(|_| verified_seeds),
             extent: match arguments.format() {
+                _ if !searches => Extent::Findings,
                 Format::Html => Extent::Page,
                 Format::Text if !arguments.full => Extent::Advice,
                 _ => Extent::Frontier,
             },
         };
-        let kept = self.scratch.is_none().then_some(self.directory.as_path());
+        let kept = self.scratch.is_none().then_some(self.path.as_path());
         self.results = plan.run(&mut self.report, subject, self.info.profile_limits(), kept);
 
         let Some(advice) = &mut self.results.advice else { return Ok(()) };
@@ -140,7 +165,7 @@ impl RunBudget {
 
     /// The run as an experiment. An error names the `user` that needs it.
     fn experiment(&self, user: &str, arguments: &BudgetArguments) -> Result<Experiment, Failure> {
-        let refused = |words| Err(Failure::input_at(&self.directory, format!("{user} {words}")));
+        let refused = |words| Err(Failure::input_at(&self.path, format!("{user} {words}")));
         if arguments.seeds == Some(0) {
             return refused("needs reruns, which --seeds 0 skips");
         }
@@ -155,10 +180,10 @@ impl RunBudget {
             SavedRun::External(run) => {
                 rebuilt_scenario(&self.report, &run.requests).map_err(Failure::input)?
             }
-            described => scenario_of(&self.directory, described, &self.info)?,
+            described => scenario_of(&self.path, described, &self.info)?,
         };
         let seeds = arguments.seeds.unwrap_or_else(|| thorough_seeds(&scenario));
-        experiment_with(&self.directory, scenario, &self.info, seeds)
+        experiment_of(&self.path, scenario, &self.info, seeds)
     }
 
     fn warn_if_run_differs(&self, subject: &Experiment) {
@@ -167,17 +192,25 @@ impl RunBudget {
         if run.engine == "virtual" && again().messages != run.messages {
             let words = "this version of the program does not repeat the run exactly; verifying \
                          its settings with the current replicas";
-            complain(format!("{}: {words}", self.directory.display()));
+            complain(format!("{}: {words}", self.path.display()));
         }
+    }
+
+    /// Replays the requests on the model of etcd.
+    fn model(&self) -> Result<Model, Failure> {
+        if self.report.run.engine != "imported" {
+            let words = "--model is for imported runs: use --verify for Laconic's own runs";
+            return Err(Failure::input_at(&self.path, words));
+        }
+        if laconic_budget::foreign::is_unknown(&self.report, laconic_import::Unknown::Puts) {
+            return Err(Failure::input_at(&self.path, "--model needs the puts, which TLS hides"));
+        }
+        let requests = self.run.requests().map_err(Failure::input)?;
+        model(&self.report, &self.info.tuning, &requests).map_err(Failure::environment)
     }
 
     fn recommended(&self) -> Option<&Choice> {
         self.results.advice.as_ref()?.recommended.as_ref()
-    }
-
-    /// Whether these are our own replicas, and enough is known of them.
-    fn is_ours(&self) -> bool {
-        self.report.program.is_none() && !has_gaps(&self.report.run)
     }
 
     /// A sentence that says that the savings are estimates, if they are.
@@ -193,9 +226,8 @@ impl RunBudget {
         if let Some(caveat) = self.caveat() {
             blocks.extend([Block::Heading("Estimates".to_owned()), caveat]);
         }
-        if self.is_ours()
-            && let Ok(requests) = self.run.requests()
-        {
+        let is_ours = self.report.program.is_none() && !has_gaps(&self.report.run);
+        if is_ours && let Ok(requests) = self.run.requests() {
             blocks.extend(outages::document(&self.report, &requests));
         }
         blocks.extend(message_times::document(&self.message_times));
@@ -205,31 +237,10 @@ impl RunBudget {
 
 impl Budget for RunBudget {
     fn json(&self) -> serde_json::Result<String> {
-        #[derive(Serialize)]
-        struct Whole<'a> {
-            #[serde(flatten)]
-            report: &'a BudgetReport,
-            #[serde(skip_serializing_if = "<[MessageTime]>::is_empty")]
-            message_times: &'a [MessageTime],
-            #[serde(skip_serializing_if = "Option::is_none")]
-            advice: Option<&'a Advice>,
-            #[serde(skip_serializing_if = "Option::is_none")]
-            frontier: Option<&'a Frontier>,
-            #[serde(flatten)]
-            throughput: Option<Throughput>,
-        }
-
-        let whole = Whole {
-            report: &self.report,
-            message_times: &self.message_times,
-            advice: self.results.advice.as_ref(),
-            frontier: self.results.frontier.as_ref(),
-            throughput: self.throughput,
-        };
         if !is_external(&self.report.run) && self.report.program.is_none() {
-            return serde_json::to_string(&whole);
+            return serde_json::to_string(self);
         }
-        let mut json = serde_json::to_value(whole)?;
+        let mut json = serde_json::to_value(self)?;
         match self.report.program {
             Some(_) => laconic_budget::foreign::mark_unknown(&self.report, &mut json),
             None => mark_unknown(&self.report.run, &mut json),
@@ -271,12 +282,9 @@ impl Budget for RunBudget {
         html_with(&reports, &Vec::from_iter(additions)).map_err(Failure::environment)
     }
 
-    fn flaws(&self) -> (bool, bool) {
-        (!self.report.run.problems.is_empty(), !self.report.books.faults.is_empty())
-    }
-
-    fn limits(&self) -> &[LimitRow] {
-        &self.report.limits
+    fn status(&self) -> ExitStatus {
+        let BudgetReport { run, books, limits, .. } = &self.report;
+        status(&run.problems, !books.faults.is_empty(), limits)
     }
 
     fn advises_settings(&self) -> bool {
@@ -288,7 +296,7 @@ impl Budget for RunBudget {
     }
 
     fn use_of_profile(&self, name: &str) -> String {
-        let directory = self.directory.to_string_lossy();
+        let directory = self.path.to_string_lossy();
         let directory = directory.trim_end_matches('/');
         let [before, after] = [directory, &format!("{directory}-2")].map(shell_word);
         let again = if is_external(&self.report.run) {
@@ -308,53 +316,9 @@ impl Budget for RunBudget {
     }
 }
 
-/// Replays the requests of the run in `directory` on the model of etcd.
-fn model_of(directory: &Path, report: &BudgetReport) -> Result<Model, Failure> {
-    if report.run.engine != "imported" {
-        let words = "--model is for imported runs: use --verify for Laconic's own runs";
-        return Err(Failure::input_at(directory, words));
-    }
-    if laconic_budget::foreign::is_unknown(report, laconic_import::Unknown::Puts) {
-        return Err(Failure::input_at(directory, "--model needs the puts, which TLS hides"));
-    }
-    let (run, facts) = read_facts(directory, &mut Vec::new())?;
-    let requests = run.requests().map_err(Failure::input)?;
-    model(report, &facts.tuning, &requests).map_err(Failure::environment)
-}
-
 /// The analysis of the run in `directory`.
 pub fn analyse(directory: &Path) -> Result<BudgetReport, Failure> {
     RunBudget::plain(directory).map(|budget| budget.report)
-}
-
-/// Analyses the `run` in `directory`. `problems` are those of reading its `facts`.
-fn report_of(
-    directory: &Path,
-    run: &SavedRun,
-    facts: RunInfo,
-    mut problems: Vec<String>,
-) -> Result<BudgetReport, Failure> {
-    // The replicas of a killed run outlive the simulator briefly. Ignore those records.
-    let end = if problems.is_empty() { Micros::NEVER } else { facts.ended_at };
-    let mut records = RunRecords::open(directory).map_err(Failure::input)?;
-    let requests = run.requests().unwrap_or_else(|error| {
-        problems.push(error.to_string());
-        Vec::new()
-    });
-    let mut analysis = Analysis::new(facts)
-        .with_faults(&AppliedFault::all_of(run.json()))
-        .with_clients(run.json()["scenario"]["clients"].as_u64());
-    if let Ok(program) = Program::deserialize(&run.json()["program"]) {
-        analysis = analysis.of_program(program);
-    }
-    let counted = run.complete(&mut records).filter(|record| record.at <= end);
-    counted.for_each(|record| analysis.record(&record));
-    problems.extend_from_slice(run.problems());
-    problems.extend_from_slice(records.problems());
-    problems.iter().for_each(complain);
-    let mut report = analysis.finish(&requests, problems);
-    report.run.command = Overrides::of_run(run.json()).add_to(&report.run.command);
-    Ok(report)
 }
 
 /// The time of each type of message in `report`, if the run in `directory` has span files.

@@ -2,7 +2,6 @@
 
 use laconic_advice::Frontier;
 use laconic_budget::Chart;
-use laconic_budget::report::LimitRow;
 use laconic_doctor::timer_advice;
 use laconic_history::TimerFlags;
 use laconic_history::counts::Observation;
@@ -13,7 +12,7 @@ use laconic_util::blocks::Block;
 use serde::Serialize;
 
 use super::arguments::BudgetArguments;
-use super::show::{Budget, chart_of, show};
+use super::show::{Budget, chart_of, show, status};
 use crate::cli::failure::{ExitStatus, Failure};
 pub use crate::cli::live::is_stored;
 use crate::cli::live::{self, Source, is_metrics_page, observed, remembered, stored};
@@ -56,21 +55,17 @@ impl Budget for live::Budget {
         Ok(report_page(all.iter().map(|one| (&one.report, &one.evidence))))
     }
 
-    fn flaws(&self) -> (bool, bool) {
-        (!self.report.problems.is_empty(), false)
-    }
-
-    fn limits(&self) -> &[LimitRow] {
-        &self.report.limits
+    fn status(&self) -> ExitStatus {
+        status(&self.report.problems, false, &self.report.limits)
     }
 
     fn advises_settings(&self) -> bool {
         self.report.findings.iter().any(|finding| finding.goals.is_some())
     }
 
-    fn use_of_saving(&self) -> Option<&'static str> {
+    fn is_worth_saving(&self) -> bool {
         let is_what_if = self.report.replays.as_ref().is_some_and(|it| it.what_if.is_some());
-        (self.advises_settings() && !is_what_if).then_some("write this advice as a profile")
+        self.advises_settings() && !is_what_if
     }
 
     fn profile(&self) -> Result<String, Failure> {
@@ -99,28 +94,23 @@ struct Request<'a> {
 
 impl<'a> Request<'a> {
     fn of(arguments: &'a BudgetArguments) -> Result<Request<'a>, Failure> {
-        let what_if = &arguments.what_if;
         let change = |text: &String| {
             text.parse().map_err(|cause| Failure::input(format!("--set {text}: {cause}")))
         };
-        let changes = what_if.changes.iter().map(change).collect::<Result<_, _>>()?;
-        if !what_if.parsed()?.is_empty() && arguments.save_profile.is_some() {
+        let changes = arguments.changes.iter().map(change).collect::<Result<_, _>>()?;
+        if !arguments.parsed_changes()?.is_empty() && arguments.save_profile.is_some() {
             return Err(Failure::input("--save-profile: a what-if of --set gives no advice"));
         }
         arguments.scenario.refuse()?;
 
-        let users_of_replays = [
-            (arguments.save_profile.is_some(), "--save-profile"),
-            (arguments.verify, "--verify"),
-            (!what_if.changes.is_empty(), "--set"),
-        ];
+        let changing = (!arguments.changes.is_empty()).then_some("--set");
         if arguments.seeds == Some(0)
-            && let Some((_, flag)) = users_of_replays.iter().find(|(is_given, _)| *is_given)
+            && let Some(flag) = arguments.demanding_flag().or(changing)
         {
             return Err(Failure::input(format!("{flag} needs replays, which --seeds 0 skips")));
         }
 
-        let timers = [what_if.heartbeat_interval, what_if.election_timeout];
+        let timers = [arguments.heartbeat_interval, arguments.election_timeout];
         if let [Some(heartbeat), Some(timeout)] = timers
             && 5 * heartbeat > timeout
         {

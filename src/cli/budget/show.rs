@@ -5,7 +5,7 @@ use std::path::Path;
 use laconic_advice::Frontier;
 use laconic_budget::report::LimitRow;
 use laconic_budget::{Chart, frontier_chart, markdown};
-use laconic_util::blocks::Block;
+use laconic_util::blocks::{Block, list};
 use laconic_util::terminal::text;
 use laconic_util::text_file::{self, shell_word};
 
@@ -25,14 +25,12 @@ pub trait Budget: Sized {
     fn frontier(&self) -> Option<Frontier>;
     fn chart(&self, name: &str) -> Option<Chart>;
     fn page(all: &[Self]) -> Result<String, Failure>;
-    /// Whether it is incomplete, and whether its counts do not add up.
-    fn flaws(&self) -> (bool, bool);
-    fn limits(&self) -> &[LimitRow];
+    fn status(&self) -> ExitStatus;
     /// Whether it advises other settings.
     fn advises_settings(&self) -> bool;
-    /// What `--save-profile` would do, as the end of a sentence; `None` if it would be of no use.
-    fn use_of_saving(&self) -> Option<&'static str> {
-        self.advises_settings().then_some("write this advice as a profile")
+    /// Whether to suggest `--save-profile`.
+    fn is_worth_saving(&self) -> bool {
+        self.advises_settings()
     }
     /// Its advice as a profile.
     fn profile(&self) -> Result<String, Failure>;
@@ -102,7 +100,7 @@ pub fn show<B: Budget>(
     let is_styled = arguments.format() == Format::Text;
     emit(&rendered, is_styled, arguments.output.as_deref(), arguments.open)?;
     saved.iter().for_each(complain);
-    Ok(status(reports))
+    Ok(worst(&Vec::from_iter(reports.iter().map(B::status))))
 }
 
 /// Writes the advice of `report` into the file `path`. Returns what to tell the user.
@@ -131,19 +129,14 @@ fn save_profile(path: &Path, report: &impl Budget) -> Result<String, Failure> {
 /// The report as text: short or whole. `saved` says where its advice was written.
 fn in_text(arguments: &BudgetArguments, report: &impl Budget, saved: Option<String>) -> Vec<Block> {
     let mut steps = Vec::from_iter(saved);
-    if arguments.save_profile.is_none()
-        && let Some(purpose) = report.use_of_saving()
-    {
-        steps.push(format!("Add `--save-profile mine.toml` to {purpose}."));
+    if arguments.save_profile.is_none() && report.is_worth_saving() {
+        steps.push("Add `--save-profile mine.toml` to write this advice as a profile.".to_owned());
     }
     if !arguments.full {
         let words = "For all tables add `--full`, and for charts `--format html -o report.html`.";
         steps.push(words.to_owned());
     }
-    let mut ending = Vec::new();
-    if !steps.is_empty() {
-        ending = vec![Block::Heading("Next".to_owned()), Block::List(steps)];
-    }
+    let ending = list("Next", steps);
     if arguments.full { [report.document(), ending].concat() } else { report.brief(&ending) }
 }
 
@@ -168,15 +161,21 @@ pub fn emit(
     }
 }
 
-/// The exit status for the reports: the first of 2, 1 and 3 that applies.
-pub fn status(reports: &[impl Budget]) -> ExitStatus {
-    if reports.iter().any(|report| report.flaws().0) {
+/// The exit status of a report. `problems` say why it is incomplete.
+pub fn status(problems: &[String], has_wrong_counts: bool, limits: &[LimitRow]) -> ExitStatus {
+    if !problems.is_empty() {
         ExitStatus::BadInput
-    } else if reports.iter().any(|report| report.flaws().1) {
+    } else if has_wrong_counts {
         ExitStatus::CheckFailed
-    } else if reports.iter().flat_map(Budget::limits).any(LimitRow::is_missed) {
+    } else if limits.iter().any(LimitRow::is_missed) {
         ExitStatus::BudgetExceeded
     } else {
         ExitStatus::Good
     }
+}
+
+/// The first of the statuses 2, 1 and 3 that is among `statuses`.
+pub fn worst(statuses: &[ExitStatus]) -> ExitStatus {
+    let worst_first = [ExitStatus::BadInput, ExitStatus::CheckFailed, ExitStatus::BudgetExceeded];
+    worst_first.into_iter().find(|it| statuses.contains(it)).unwrap_or(ExitStatus::Good)
 }

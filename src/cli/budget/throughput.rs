@@ -19,10 +19,8 @@ impl Throughput {
     /// The throughput of these `requests`; `None` unless the scenario has `clients`.
     pub fn of(clients: Option<u64>, requests: &[ClientRequest]) -> Option<Throughput> {
         let clients = clients?;
-        Some(Throughput {
-            clients,
-            answers_per_second: answers_per_second(requests).unwrap_or(0.0),
-        })
+        let answers_per_second = answers_per_second(requests).unwrap_or(0.0);
+        Some(Throughput { clients, answers_per_second })
     }
 
     fn rate(self) -> String {

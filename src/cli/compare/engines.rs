@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use clap::Args;
 use laconic_model::tuning_file;
-use laconic_raft::Tuning;
 use laconic_sim::course::score::Conclusion;
 use laconic_sim::delays::Delays;
 use laconic_sim::fold::RunFold;
@@ -80,14 +79,26 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
     let head = ["scenario", "messages", "virtual", "diff", "median us", "virtual", "diff", "share"];
     let machines = format!("on {}, delays of {}", machine(), delays.measured_on);
     print(&format!("Virtual against real, {machines}\n{}", row(head.map(str::to_owned))))?;
+
+    let (precise, through_codec, records) = (false, false, Keep::Nothing);
+    let virtual_options =
+        VirtualOptions { seed: 0, tuning, precise, through_codec, delays, records };
     let mut status = ExitStatus::Good;
     for name in SCENARIOS {
         let scenario = Scenario::load(name).map_err(Failure::input)?;
-        let seeds = (0..arguments.repeat).map(|place| arguments.seed.wrapping_add(place));
-        let real = seeds.clone().map(|seed| real_run(&scenario, seed, arguments));
-        let real = figures(real.collect::<Result<_, Failure>>()?);
-        let virtual_time = seeds.map(|seed| virtual_run(&scenario, seed, &tuning, &delays));
-        let virtual_time = figures(virtual_time.collect::<Result<_, Failure>>()?);
+        let (mut real, mut virtual_time) = (Vec::new(), Vec::new());
+        for seed in (0..arguments.repeat).map(|place| arguments.seed.wrapping_add(place)) {
+            let profile = Some(arguments.profile.clone());
+            let options = RealOptions { seed, profile, progress: true, ..RealOptions::default() };
+            let run = whole_real_run(&scenario, &options)?;
+            real.push((run.conclusion, run.fold));
+
+            let options = VirtualOptions { seed, ..virtual_options.clone() };
+            let run = virtual_time::run(&scenario, &options).map_err(Failure::environment)?;
+            virtual_time.push((run.conclusion, run.fold));
+        }
+
+        let [real, virtual_time] = [real, virtual_time].map(figures);
         let messages = percent(virtual_time.messages, real.messages);
         let median = percent(virtual_time.median_us, real.median_us);
         let (cause, share) = largest_difference(&real.shares, &virtual_time.shares);
@@ -119,39 +130,8 @@ pub fn run(arguments: &EnginesArguments) -> Result<ExitStatus, Failure> {
     Ok(status)
 }
 
-/// The result of a run, and its counts.
-type Run = (Conclusion, RunFold);
-
-fn real_run(scenario: &Scenario, seed: u64, arguments: &EnginesArguments) -> Result<Run, Failure> {
-    let options = RealOptions {
-        seed,
-        profile: Some(arguments.profile.clone()),
-        progress: true,
-        ..RealOptions::default()
-    };
-    let run = whole_real_run(scenario, &options)?;
-    Ok((run.conclusion, run.fold))
-}
-
-fn virtual_run(
-    scenario: &Scenario,
-    seed: u64,
-    tuning: &Tuning,
-    delays: &Delays,
-) -> Result<Run, Failure> {
-    let options = VirtualOptions {
-        seed,
-        tuning: tuning.clone(),
-        precise: false,
-        through_codec: false,
-        delays: delays.clone(),
-        records: Keep::Nothing,
-    };
-    let run = virtual_time::run(scenario, &options).map_err(Failure::environment)?;
-    Ok((run.conclusion, run.fold))
-}
-
-fn figures(runs: Vec<Run>) -> Figures {
+/// The figures of `runs`, each with its result and its counts.
+fn figures(runs: Vec<(Conclusion, RunFold)>) -> Figures {
     let messages = runs.iter().map(|(result, _)| result.counts.messages).sum::<u64>() as f64;
     let mut medians =
         Vec::from_iter(runs.iter().map(|run| run.0.median_latency.unwrap_or_default()));

@@ -1,16 +1,15 @@
 //! `laconic compare profiles`: profiles side by side on the same seeds.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
-use laconic_advice::{SCHEMA, Scorecard, scorecard_table};
+use laconic_advice::SCHEMA;
 use laconic_budget::{Chart, frontier_chart, page};
-use laconic_model::limits::Limits;
-use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
-use laconic_tune::{ComparedProfile, Comparison, Experiment, Judge, compare};
+use laconic_tune::{ComparedProfile, Comparison, Experiment};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
+use laconic_util::words::counted;
 use serde::Serialize;
 use serde_json::json;
 
@@ -18,6 +17,7 @@ use super::sweep::{Sweep, Values, parse_values};
 use crate::cli::budget::{Format, check_beside_runs};
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{file_name, print, print_styled, write};
+use crate::cli::overrides::Overrides;
 use crate::cli::sim::parse_seed;
 use crate::cli::subject::{load_profile, load_scenarios};
 
@@ -60,10 +60,7 @@ pub struct ProfilesArguments {
     )]
     repeat: u64,
     /// The first seed
-    #[arg(
-        long, value_name = "N", default_value_t = 1,
-        value_parser = parse_seed
-    )]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = parse_seed)]
     seed: u64,
     /// Use exact times for requests and faults instead of rounding to 100 ms
     #[arg(long)]
@@ -76,72 +73,22 @@ pub struct ProfilesArguments {
     output: Option<PathBuf>,
 }
 
-/// The judge's table takes at most this many of the seeds, because it needs runs of its own.
-const MAX_JUDGED_SEEDS: usize = 5;
-
-/// The judge's figures for one profile in one scenario.
-#[derive(Serialize)]
-struct Judged {
-    scenario: String,
-    profile: String,
-    seeds: usize,
-    figures: Scorecard,
-    /// What the reruns could not measure.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    notes: Vec<String>,
-}
-
-/// A comparison with the judge's figures, by scenario and then by profile.
-#[derive(Serialize)]
-struct Compared {
-    schema: u32,
-    #[serde(flatten)]
-    comparison: Comparison,
-    variants: Vec<Judged>,
-}
-
-impl Compared {
-    fn of(experiments: Vec<Experiment>, profiles: &[ComparedProfile]) -> Compared {
-        let comparison = compare(&experiments, profiles);
-        let mut variants = Vec::new();
-        for mut subject in experiments {
-            subject.seeds.truncate(MAX_JUDGED_SEEDS);
-            let scenario = subject.scenario.name.clone();
-            let judge = Judge::new(subject, Limits::default());
-            variants.extend(profiles.iter().map(|profile| Judged {
-                scenario: scenario.clone(),
-                profile: profile.name.clone(),
-                seeds: judge.seeds().len(),
-                figures: judge.all_figures(&profile.tuning),
-                notes: judge.gaps(&profile.tuning),
-            }));
-        }
-        Compared { schema: SCHEMA, comparison, variants }
-    }
-
-    fn document(&self) -> Vec<Block> {
-        let mut blocks = self.comparison.document();
-        for of_scenario in self.variants.chunks(self.comparison.profiles.len()) {
-            let first = &of_scenario[0];
-            for Judged { scenario, profile, seeds, figures, .. } in &of_scenario[1..] {
-                let title =
-                    format!("From {} to {profile}: {scenario}, {seeds} seeds", first.profile);
-                blocks.push(Block::Heading(title));
-                blocks.push(scorecard_table(&[("before", &first.figures), ("after", figures)]));
-            }
-            for Judged { profile, notes, .. } in of_scenario {
-                blocks.extend(notes.iter().map(|it| Block::Paragraph(format!("{profile}: {it}"))));
-            }
-        }
-        blocks
-    }
-}
-
 impl ProfilesArguments {
-    /// The experiment for `scenario` with the settings `tuning`.
-    fn experiment(&self, scenario: Scenario, tuning: &Tuning) -> Experiment {
-        let seeds = (0..self.repeat).map(|place| self.seed.wrapping_add(place)).collect();
-        Experiment { scenario, tuning: tuning.clone(), precise: self.precise, seeds }
+    /// Each scenario with each profile, both changed by `overrides`.
+    fn scenarios(&self, overrides: &Overrides) -> Result<Vec<Vec<ComparedProfile>>, Failure> {
+        let mut profiles = Vec::new();
+        for name in &self.profiles {
+            profiles.push((file_name(name.as_ref()), load_profile(name, overrides)?.tuning));
+        }
+
+        let seeds = Vec::from_iter((0..self.repeat).map(|place| self.seed.wrapping_add(place)));
+        let with_each = |scenario: &Scenario| {
+            Vec::from_iter(profiles.iter().cloned().map(|(name, tuning)| {
+                let (scenario, seeds) = (scenario.clone(), seeds.clone());
+                (name, Experiment { scenario, tuning, precise: self.precise, seeds })
+            }))
+        };
+        Ok(load_scenarios(&self.scenario, overrides)?.iter().map(with_each).collect())
     }
 
     /// Prints a result, and writes the file that was asked for.
@@ -159,8 +106,8 @@ impl ProfilesArguments {
         }
         let Some(path) = &self.output else { return Ok(ExitStatus::Good) };
 
-        let title =
-            format!("Profiles: {}", Vec::from_iter(self.profiles.iter().map(name_of)).join(", "));
+        let names = Vec::from_iter(self.profiles.iter().map(|name| file_name(name.as_ref())));
+        let title = format!("Profiles: {}", names.join(", "));
         let content = match Format::of_file(path) {
             Some(Format::Csv) => csv()?,
             Some(Format::Svg) => chart.ok_or(Failure::input("there is nothing to draw"))?.picture(),
@@ -174,25 +121,18 @@ impl ProfilesArguments {
     }
 }
 
-/// What tables call the profile in `path`.
-fn name_of(path: impl AsRef<Path>) -> String {
-    file_name(path.as_ref())
-}
-
 /// Compares.
 pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let inputs = arguments.profiles.iter().chain(&arguments.scenario).map(PathBuf::from);
     check_beside_runs(arguments.output.as_deref().as_slice(), &Vec::from_iter(inputs))?;
     let sweep = Sweep::new(&arguments.set)?;
-    let swept = || {
-        sweep.run(&arguments.profiles, &arguments.scenario, |it, tuning| {
-            arguments.experiment(it, tuning)
-        })
-    };
+    let swept = || sweep.run(|overrides| arguments.scenarios(overrides));
     let Some(overrides) = sweep.only_overrides() else {
-        let (frontier, document) = swept()?;
+        let frontier = swept()?;
         let ProfilesArguments { seed, repeat, .. } = arguments;
         let json = json!({"schema": SCHEMA, "seed": seed, "repeat": repeat, "frontier": frontier});
+        let title = format!("A sweep in virtual time, on {}", counted(*repeat, "seed", "seeds"));
+        let document = [vec![Block::Heading(title)], frontier.tables()].concat();
         let chart = frontier_chart("frontier", &frontier);
         return arguments.show(&json, &document, chart, || Ok(frontier.csv()));
     };
@@ -200,13 +140,6 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
         return Err(Failure::input("give two profiles, or several values: --set linger_us=0,2ms"));
     }
 
-    let profile = |name: &String| {
-        Ok(ComparedProfile { name: name_of(name), tuning: load_profile(name, &overrides)?.tuning })
-    };
-    let profiles = arguments.profiles.iter().map(profile).collect::<Result<Vec<_>, Failure>>()?;
-    let scenarios = load_scenarios(&arguments.scenario, &overrides)?.into_iter();
-    let experiments = scenarios.map(|scenario| arguments.experiment(scenario, &profiles[0].tuning));
-    let compared = Compared::of(experiments.collect(), &profiles);
-    let csv = || Ok(swept()?.0.csv());
-    arguments.show(&compared, &compared.document(), compared.comparison.chart(), csv)
+    let comparison = Comparison::of(&arguments.scenarios(&overrides)?);
+    arguments.show(&comparison, &comparison.document(), comparison.chart(), || Ok(swept()?.csv()))
 }

@@ -1,17 +1,12 @@
 //! A sweep: each combination of the values of `--set`, for each profile and scenario.
 
 use laconic_advice::{Curve, Evaluator, Frontier, Measure, Point};
-use laconic_raft::Tuning;
-use laconic_sim::scenario::Scenario;
-use laconic_tune::{Experiment, Judge, shown_figures};
-use laconic_util::blocks::{Block, heading};
-use laconic_util::words::{counted, knob_value};
+use laconic_tune::{ComparedProfile, Judge, shown_figures};
+use laconic_util::words::knob_value;
 use serde_json::{Map, Value, json};
 
 use crate::cli::failure::Failure;
-use crate::cli::output::file_name;
 use crate::cli::overrides::{Overrides, parse_override};
-use crate::cli::subject::{load_profile, load_scenarios};
 
 /// A sweep has at most this many combinations.
 const MAX_COMBINATIONS: usize = 1_000;
@@ -22,7 +17,7 @@ pub type Values = (String, Vec<Value>);
 /// Reads `KEY=VALUE,...`. The commas of JSON separate nothing, nor does that of a number as 2,000.
 pub fn parse_values(text: &str) -> Result<Values, String> {
     let (key, list) = text.split_once('=').unwrap_or((text, ""));
-    let is_group = |part: &str| part.len() > 1 && part.starts_with('0') && !part.contains('.');
+    let is_group = |part: &str| matches!(part.as_bytes(), [b'0', b'0'..=b'9', ..]);
     if list.is_empty() || list.starts_with(['[', '{', '"']) || list.split(',').skip(1).any(is_group)
     {
         return parse_override(text).map(|(key, value)| (key, vec![value]));
@@ -69,32 +64,25 @@ impl Sweep {
         })
     }
 
-    /// Runs all combinations. Each curve follows the first key that has several values.
+    /// Runs all combinations, for which `scenarios` gives each scenario with each profile. Each
+    /// curve follows the first key that has several values.
     pub fn run(
         &self,
-        profiles: &[String],
-        scenarios: &[String],
-        experiment: impl Fn(Scenario, &Tuning) -> Experiment,
-    ) -> Result<(Frontier, Vec<Block>), Failure> {
+        scenarios: impl Fn(&Overrides) -> Result<Vec<Vec<ComparedProfile>>, Failure>,
+    ) -> Result<Frontier, Failure> {
         // All input is checked before the first run.
         let mut cases = Vec::new();
-        for profile in profiles {
-            for combination in self.combinations() {
-                let overrides = Overrides::new(&combination);
-                let tuning = load_profile(profile, &overrides)?.tuning;
-                for (place, scenario) in
-                    load_scenarios(scenarios, &overrides)?.into_iter().enumerate()
-                {
-                    let mut named =
-                        Map::from_iter(combination.iter().map(|it| named(it, &json!(tuning))));
-                    named.insert("profile".to_owned(), file_name(profile.as_ref()).into());
-                    named.insert("scenario".to_owned(), scenario.name.clone().into());
-                    cases.push((place, named, experiment(scenario, &tuning)));
-                }
+        for combination in self.combinations() {
+            let all = scenarios(&Overrides::new(&combination))?.into_iter().flatten();
+            for (place, (profile, experiment)) in all.enumerate() {
+                let tuning = json!(experiment.tuning);
+                let mut settings = Map::from_iter(combination.iter().map(|it| named(it, &tuning)));
+                settings.insert("profile".to_owned(), profile.into());
+                settings.insert("scenario".to_owned(), experiment.scenario.name.clone().into());
+                cases.push((place, settings, experiment));
             }
         }
         cases.sort_by_key(|(place, ..)| *place);
-        let seeds = counted(cases[0].2.seeds.len() as u64, "seed", "seeds");
 
         let mut figures: Option<Vec<Measure>> = None;
         let points = Vec::from_iter(cases.into_iter().map(|(_, settings, experiment)| {
@@ -121,7 +109,7 @@ impl Sweep {
                 points: own.to_vec(),
             }
         };
-        let frontier = Frontier {
+        Ok(Frontier {
             cost: figures.map_or(Measure::Messages, |figures| figures[0]),
             present: None,
             recommended: None,
@@ -129,10 +117,7 @@ impl Sweep {
             minimum: None,
             curves: points.chunks(length).map(curve).collect(),
             prices,
-        };
-        let document =
-            [vec![heading(&format!("A sweep in virtual time, on {seeds}"))], frontier.tables()];
-        Ok((frontier, document.concat()))
+        })
     }
 }
 
@@ -147,4 +132,5 @@ fn only_a_list_of_plain_values_is_split() {
     let texts =
         ["linger_us=0,2ms", "drops=0,0.02", "linger_us=2ms,0", "linger_us=2,000", "x=[1,2]"];
     assert_eq!(texts.map(count), [2, 2, 2, 1, 1]);
+    assert_eq!(count("batch-wait=2ms,0ms"), 2);
 }

@@ -1,23 +1,21 @@
 //! Profiles side by side: each scenario with each profile on the same seeds.
 
-use laconic_advice::Quantiles;
+use laconic_advice::{Quantiles, SCHEMA, Scorecard, scorecard_table};
 use laconic_budget::{Chart, SpreadRow, spreads};
-use laconic_raft::Tuning;
-use laconic_util::blocks::{Block, Table};
+use laconic_model::limits::Limits;
+use laconic_util::blocks::{Block, table};
 use rayon::prelude::*;
 use serde::Serialize;
 
 use super::experiment::Experiment;
+use super::judge::Judge;
 use super::objective::{Objective, RunFigures};
 
-/// A profile that is compared.
-#[derive(Clone, Debug)]
-pub struct ComparedProfile {
-    /// Its name.
-    pub name: String,
-    /// Its knobs.
-    pub tuning: Tuning,
-}
+/// The judge's table takes at most this many of the seeds, because it needs runs of its own.
+const MAX_JUDGED_SEEDS: usize = 5;
+
+/// The name of a profile, and one scenario with that profile's settings.
+pub type ComparedProfile = (String, Experiment);
 
 /// One number of one profile in one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -40,34 +38,32 @@ pub struct ComparedRow {
     pub more_on: u64,
 }
 
-/// Profiles side by side.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Comparison {
-    /// The first seed.
-    pub seed: u64,
-    /// How many seeds, from the first one on.
-    pub repeat: u64,
-    /// The profiles' names; the others are compared with the first one.
-    pub profiles: Vec<String>,
-    /// The numbers, by scenario, then by objective, then by profile.
-    pub rows: Vec<ComparedRow>,
+/// The judge's figures for one profile in one scenario.
+#[derive(Serialize)]
+struct Judged {
+    scenario: String,
+    profile: String,
+    seeds: usize,
+    figures: Scorecard,
+    /// What the reruns could not measure.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
 }
 
-/// Runs each of `experiments`, whose seeds are the same, with each of `profiles`.
-pub fn compare(experiments: &[Experiment], profiles: &[ComparedProfile]) -> Comparison {
-    let seeds = experiments.first().map_or(&[][..], |first| &first.seeds);
-    let mut rows = Vec::new();
-    for experiment in experiments {
-        let mut runs = Vec::new();
-        for ComparedProfile { name, tuning } in profiles {
-            let measure = |seed: &u64| experiment.measure(tuning, None, *seed);
-            runs.push((name.clone(), experiment.seeds.par_iter().map(measure).collect()));
-        }
-        rows.extend(side_by_side(&experiment.scenario.name, &runs));
-    }
-    let profiles = profiles.iter().map(|profile| profile.name.clone()).collect();
-    let (seed, repeat) = (seeds.first().copied().unwrap_or_default(), seeds.len() as u64);
-    Comparison { seed, repeat, profiles, rows }
+/// Profiles side by side.
+#[derive(Serialize)]
+pub struct Comparison {
+    schema: u32,
+    /// The first seed.
+    seed: u64,
+    /// How many seeds, from the first one on.
+    repeat: usize,
+    /// The profiles' names; the others are compared with the first one.
+    profiles: Vec<String>,
+    /// The numbers, by scenario, then by objective, then by profile.
+    rows: Vec<ComparedRow>,
+    /// The judge's figures, by scenario and then by profile.
+    variants: Vec<Judged>,
 }
 
 /// The numbers of `profiles` in a scenario: each has a name and its runs, on the same seeds.
@@ -98,19 +94,43 @@ pub fn side_by_side(scenario: &str, profiles: &[(String, Vec<RunFigures>)]) -> V
 }
 
 impl Comparison {
-    /// The scenarios, in order.
-    fn scenarios(&self) -> Vec<&str> {
-        let mut names: Vec<&str> = self.rows.iter().map(|row| row.scenario.as_str()).collect();
-        names.dedup();
-        names
+    /// Runs the profiles of each of `scenarios`. All have the same seeds.
+    pub fn of(scenarios: &[Vec<ComparedProfile>]) -> Comparison {
+        let (mut rows, mut variants) = (Vec::new(), Vec::new());
+        for profiles in scenarios {
+            let scenario = &profiles[0].1.scenario.name;
+            let mut runs = Vec::new();
+            for (profile, experiment) in profiles {
+                let measure = |seed: &u64| experiment.measure(&experiment.tuning, None, *seed);
+                runs.push((profile.clone(), experiment.seeds.par_iter().map(measure).collect()));
+
+                let judge = Judge::new(experiment.clone(), Limits::default());
+                let judge = judge.at_most(MAX_JUDGED_SEEDS);
+                variants.push(Judged {
+                    scenario: scenario.clone(),
+                    profile: profile.clone(),
+                    seeds: judge.seeds().len(),
+                    figures: judge.all_figures(judge.base()),
+                    notes: judge.gaps(judge.base()),
+                });
+            }
+            rows.extend(side_by_side(scenario, &runs));
+        }
+
+        let profiles = scenarios[0].iter().map(|(name, _)| name.clone()).collect();
+        let seeds = &scenarios[0][0].1.seeds;
+        Comparison { schema: SCHEMA, seed: seeds[0], repeat: seeds.len(), profiles, rows, variants }
     }
 
-    /// A scenario's rows by objective, without objectives that are 0 for every profile.
-    fn nonzero_rows(&self, scenario: &str) -> Vec<&[ComparedRow]> {
-        let groups = self.rows.chunks(self.profiles.len().max(1));
-        let of_scenario = groups.filter(|rows| rows[0].scenario == scenario);
-        let mut nonzero =
-            Vec::from_iter(of_scenario.filter(|rows| rows.iter().any(|row| row.values.p90 > 0.0)));
+    /// The rows of each scenario. Two scenarios may have the same name.
+    fn scenarios(&self) -> impl Iterator<Item = &[ComparedRow]> {
+        self.rows.chunks(Objective::ALL.len() * self.profiles.len())
+    }
+
+    /// A scenario's `rows` by objective, without objectives that are 0 for every profile.
+    fn nonzero_rows<'a>(&self, rows: &'a [ComparedRow]) -> Vec<&'a [ComparedRow]> {
+        let mut nonzero = Vec::from_iter(rows.chunks(self.profiles.len()));
+        nonzero.retain(|rows| rows.iter().any(|row| row.values.p90 > 0.0));
 
         // A scenario without a latency has no requests, and so it has no commits either.
         if nonzero.iter().all(|rows| rows[0].objective != Objective::P50LatencyUs) {
@@ -121,43 +141,45 @@ impl Comparison {
 
     /// As headings, sentences and tables.
     pub fn document(&self) -> Vec<Block> {
+        let Comparison { seed, repeat, .. } = self;
+        let head = ["", "profile", "p10", "median", "p90", "change", "less", "more"];
         let mut blocks = Vec::new();
-        for scenario in self.scenarios() {
-            blocks.push(Block::Heading(format!(
-                "{scenario}, {} seeds from {} in virtual time",
-                self.repeat, self.seed
-            )));
-            let rows = self
-                .nonzero_rows(scenario)
-                .into_iter()
-                .flat_map(|rows| rows.iter().enumerate().map(|(place, row)| row.cells(place == 0)));
-            blocks.push(Block::Table(Table {
-                head: vec!["", "profile", "p10", "median", "p90", "change", "less", "more"],
-                rows: rows.collect(),
-                left: 2,
-                bars: None,
-            }));
+        for rows in self.scenarios() {
+            let title = format!("{}, {repeat} seeds from {seed} in virtual time", rows[0].scenario);
+            let rows = self.nonzero_rows(rows).into_iter().flat_map(|rows| rows.iter().enumerate());
+            let cells = rows.map(|(place, row)| row.cells(place == 0)).collect();
+            blocks.extend([Block::Heading(title), table(&head, 2, cells)]);
         }
-        let first = self.profiles.first().map_or("", String::as_str);
+        let first = &self.profiles[0];
         blocks.push(Block::Paragraph(format!(
             "Change compares the median with {first}. Less and more count the seeds on which a \
              profile was below or above {first}. Figures that are 0 for every profile are left \
              out."
         )));
+
+        for of_scenario in self.variants.chunks(self.profiles.len()) {
+            let before = &of_scenario[0].figures;
+            for Judged { scenario, profile, seeds, figures, .. } in &of_scenario[1..] {
+                let title = format!("From {first} to {profile}: {scenario}, {seeds} seeds");
+                blocks.push(Block::Heading(title));
+                blocks.push(scorecard_table(&[("before", before), ("after", figures)]));
+            }
+            for Judged { profile, notes, .. } in of_scenario {
+                blocks.extend(notes.iter().map(|it| Block::Paragraph(format!("{profile}: {it}"))));
+            }
+        }
         blocks
     }
 
     /// A panel for each number of each scenario; `None` if there is nothing to draw.
     pub fn chart(&self) -> Option<Chart> {
         let title = format!("Profiles on {} seeds from {}", self.repeat, self.seed);
-        let panels = self.scenarios().into_iter().flat_map(|scenario| {
-            let draw = move |rows: &[ComparedRow]| {
-                let title = format!("{scenario}: {}", rows[0].objective.title());
-                (title, rows.iter().map(ComparedRow::drawn).collect())
-            };
-            self.nonzero_rows(scenario).into_iter().map(draw).collect::<Vec<_>>()
-        });
-        spreads(&title, &panels.collect::<Vec<_>>())
+        let panel = |rows: &[ComparedRow]| {
+            let title = format!("{}: {}", rows[0].scenario, rows[0].objective.title());
+            (title, rows.iter().map(ComparedRow::drawn).collect())
+        };
+        let panels = self.scenarios().flat_map(|rows| self.nonzero_rows(rows)).map(panel);
+        spreads(&title, &Vec::from_iter(panels))
     }
 }
 

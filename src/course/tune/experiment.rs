@@ -55,8 +55,7 @@ impl Experiment {
     /// # Errors
     /// If its data cannot be analysed.
     pub fn analyse(&self, tuning: &Tuning, run: VirtualRun) -> Result<Rerun, String> {
-        let (evidence, records) = RunMeasurements::of_virtual(run);
-        let outcome = self.judge(evidence);
+        let (outcome, records) = self.judge(run);
         let tuned = Tuned { tuning: Some(tuning), budget: &Default::default() };
         let facts = RunInfo::from_json(&run_json(&self.scenario, tuned, &outcome))?;
         let mut analysis = Analysis::new(facts).with_clients(self.scenario.clients);
@@ -69,12 +68,11 @@ impl Experiment {
     /// Does one run with `tuning`, and keeps of it only a few numbers. A `retuning` gives it other
     /// knobs from a moment on.
     pub fn measure(&self, tuning: &Tuning, retuning: Option<&Retuning>, seed: u64) -> RunFigures {
-        let mut leaders = Leaders(Phases::new(self.scenario.replicas));
+        let mut phases = Phases::new(self.scenario.replicas);
         let options = self.options(tuning, seed, Keep::Nothing);
-        let run = self.simulate(&options, retuning, &mut leaders);
-        let (evidence, _) = RunMeasurements::of_virtual(run);
-        let outcome = self.judge(evidence);
-        let (_, leaderless) = leaders.0.finish(outcome.conclusion.ended_at);
+        let run = self.simulate(&options, retuning, &mut OnRecord(|it: &Record| phases.record(it)));
+        let (outcome, _) = self.judge(run);
+        let (_, leaderless) = phases.finish(outcome.conclusion.ended_at);
         figures(&outcome, leaderless)
     }
 
@@ -105,14 +103,16 @@ impl Experiment {
         }
     }
 
-    pub(super) fn judge(&self, evidence: RunMeasurements) -> RunOutcome {
+    /// The outcome of a `run` of this scenario, whose profile has no name, and the run's records.
+    pub fn judge(&self, run: VirtualRun) -> (RunOutcome, Vec<Record>) {
+        let (evidence, records) = RunMeasurements::of_virtual(run);
         let setup = Setup {
             engine: "virtual",
             timing: if self.precise { "precise" } else { "course" },
             profile: String::new(),
             foreign: false,
         };
-        judge(&self.scenario, setup, evidence)
+        (judge(&self.scenario, setup, evidence), records)
     }
 }
 
@@ -143,16 +143,16 @@ pub fn failed_checks(outcome: &RunOutcome) -> Vec<&'static str> {
     failed.map(|check| check.name).collect()
 }
 
-/// Measures the time without a leader.
-struct Leaders(Phases);
+/// An observer that calls a function for each record.
+pub(super) struct OnRecord<F>(pub F);
 
-impl Sink for Leaders {
+impl<F: FnMut(&Record)> Sink for OnRecord<F> {
     fn record(&mut self, record: &Record) {
-        self.0.record(record);
+        self.0(record);
     }
 }
 
-impl Observer for Leaders {}
+impl<F: FnMut(&Record)> Observer for OnRecord<F> {}
 
 /// One rerun.
 #[derive(Debug)]

@@ -9,32 +9,23 @@ use laconic_sim::virtual_time::{Keep, Retuning};
 
 use super::experiment::Experiment;
 
-/// Why a run cannot be forked.
+/// The first difference between a saved run and its rerun.
 #[derive(Debug, thiserror::Error)]
-pub enum ForkError {
-    /// A run could not be analysed.
-    #[error("{0}")]
-    Analysis(String),
-    /// The rerun differs from the saved run.
-    #[error(
-        "this version of the program does not repeat the run: at {at} s it was {kept:?}, and is \
-         {repeated:?}"
-    )]
-    Differs {
-        /// When they differ first.
-        at: Micros,
-        /// What was kept.
-        kept: String,
-        /// What comes instead.
-        repeated: String,
-    },
+#[error(
+    "this version of the program does not repeat the run: at {at} s it was {kept:?}, and is \
+     {repeated:?}"
+)]
+pub struct ForkError {
+    at: Micros,
+    kept: String,
+    repeated: String,
 }
 
 /// Repeats the saved run of `experiment` and `seed`, unchanged and retuned. Up to the retuning,
 /// each source's records must equal those in `kept`.
 ///
 /// # Errors
-/// If it is another run, or cannot be analysed.
+/// If it is another run.
 pub fn fork(
     experiment: &Experiment,
     seed: u64,
@@ -50,8 +41,8 @@ pub fn fork(
     let is_same = retuning.tuning == *tuning && tuning.control == Control::Static;
     let retuning = (!is_same).then_some(retuning);
     let with = experiment.simulate(&options, retuning, &mut ());
-    let analyse = |run| experiment.analyse(tuning, run).map_err(ForkError::Analysis);
-    Ok([analyse(without)?.report, analyse(with)?.report])
+    let analyse = |run| experiment.analyse(tuning, run).expect("the scenario is valid").report;
+    Ok([without, with].map(analyse))
 }
 
 /// Checks that each source's records before `until` are the same.
@@ -73,7 +64,7 @@ fn check_same(
     let first = [kept.get(same), repeated.get(same)];
     let at = first.iter().flatten().map(|record| record.at).min().unwrap_or(until);
     let [kept, repeated] = first.map(|record| record.map_or("nothing".into(), Record::to_string));
-    Err(ForkError::Differs { at, kept, repeated })
+    Err(ForkError { at, kept, repeated })
 }
 
 #[cfg(test)]
@@ -134,7 +125,7 @@ mod tests {
         let mut other = kept.clone();
         let gone = other.remove(place);
         let refused = forked(&other).unwrap_err();
-        assert!(matches!(refused, ForkError::Differs { at, .. } if at == gone.at), "{refused}");
+        assert_eq!(refused.at, gone.at, "{refused}");
         assert!(refused.to_string().contains("does not repeat the run"), "{refused}");
         // Later records may differ.
         let after = kept.iter().position(|record| record.at > at).unwrap();

@@ -25,7 +25,7 @@ pub use advice::{
     frontier, measure_findings, propose_findings, rebuilt_scenario, setting_charts, shown_figures,
     verification,
 };
-pub use compare::{ComparedProfile, ComparedRow, Comparison, compare, side_by_side};
+pub use compare::{ComparedProfile, ComparedRow, Comparison, side_by_side};
 pub use experiment::{Experiment, Rerun, failed_checks};
 pub use fork::{ForkError, fork};
 pub use judge::{Harm, Judge, Reruns, thorough_seeds};

@@ -10,9 +10,8 @@ use laconic_model::limits::Limits;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
 use laconic_util::blocks::{Block, heading};
-use laconic_util::journal::Shard;
 use laconic_util::text_file::shell_word;
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::{Value, json};
 
 use crate::advice::{
@@ -29,16 +28,18 @@ const VALIDATION_SEEDS: u64 = 1_000_000;
 /// Several scenarios share the seeds of one, but each gets at least this many.
 const MIN_SEEDS: u64 = 3;
 
-/// The parameters of a search.
-#[derive(Clone, Debug)]
+/// The parameters of a search, as its files have them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LongSearch {
     /// One or more scenarios.
+    #[serde(serialize_with = "write_scenarios", deserialize_with = "read_scenarios")]
     pub scenarios: Vec<Scenario>,
     /// The base profile's name.
     pub profile: String,
     /// The base profile's settings.
     pub base: Tuning,
     /// The flags `--set` that the base and the scenarios already have.
+    #[serde(rename = "set", default, skip_serializing_if = "String::is_empty")]
     pub set_flags: String,
     /// Whether events fire exactly when they are due.
     pub precise: bool,
@@ -47,9 +48,29 @@ pub struct LongSearch {
     /// The runs to spend on random neighbours, in all shards together.
     pub runs: u64,
     /// What to minimise in place of the messages, at any price.
+    #[serde(rename = "weights", deserialize_with = "read_objective")]
     pub objective: Option<Weights>,
-    /// Which part of the search is done.
-    pub shard: Shard,
+    /// The number of parts into which the search is divided.
+    pub shards: u64,
+    /// Which of those parts is done, from 1; `None` if the results of all are merged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u64>,
+}
+
+fn write_scenarios<S: Serializer>(all: &[Scenario], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(all.iter().map(|it| json!({"name": it.name, "scenario": it.to_json()})))
+}
+
+fn read_scenarios<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Vec<Scenario>, D::Error> {
+    let parse = |named: &Value| {
+        let name = named["name"].as_str().ok_or_else(|| de::Error::missing_field("name"))?;
+        Scenario::parse(name, name, &named["scenario"].to_string()).map_err(de::Error::custom)
+    };
+    Vec::<Value>::deserialize(deserializer)?.iter().map(parse).collect()
+}
+
+fn read_objective<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Option<Weights>, D::Error> {
+    Ok(Some(Weights::deserialize(deserializer)?).filter(|weights| *weights != Weights::UNSTATED))
 }
 
 /// What a search has found. It is the content of `front.json`.
@@ -69,32 +90,12 @@ pub struct Found {
 }
 
 impl LongSearch {
-    /// All parameters that affect the result, except the shard's number.
+    /// The first line of its journal, which has all that affects the result.
     pub fn head(&self) -> Value {
-        let scenario =
-            |scenario: &Scenario| json!({"name": scenario.name, "scenario": scenario.to_json()});
-        let mut head = json!({
-            "schema": JOURNAL_SCHEMA,
-            "laconic_version": env!("CARGO_PKG_VERSION"),
-            "scenarios": self.scenarios.iter().map(scenario).collect::<Vec<_>>(),
-            "profile": self.profile,
-            "base": self.base,
-            "precise": self.precise,
-            "seed": self.seed,
-            "runs": self.runs,
-            "weights": self.objective.unwrap_or(Weights::UNSTATED),
-            "shards": self.shard.of,
-        });
-        if !self.set_flags.is_empty() {
-            head["set"] = json!(self.set_flags);
-        }
-        head
-    }
-
-    /// As [`LongSearch::head`], with the shard.
-    pub fn head_of_shard(&self) -> Value {
-        let mut head = self.head();
-        head["shard"] = json!(self.shard.number);
+        let mut head = json!(self);
+        head["schema"] = json!(JOURNAL_SCHEMA);
+        head["laconic_version"] = json!(env!("CARGO_PKG_VERSION"));
+        head["weights"] = json!(self.objective.unwrap_or(Weights::UNSTATED));
         head
     }
 
@@ -119,9 +120,8 @@ impl LongSearch {
     /// The search of a report, and the round trip that the report has seen.
     fn of_report(&self, judge: &Judge, accepted: AcceptedPrice) -> (Searched, u64) {
         let (mut findings, mut round_trip_us): (Vec<Finding>, u64) = Default::default();
-        for subject in judge.subjects() {
-            let run = subject.run(&self.base, self.seed).expect("a run in memory cannot fail");
-            let mut report = run.report;
+        for subject in judge.subjects.iter() {
+            let mut report = subject.run(&self.base, self.seed).expect("it needs no files").report;
             propose_findings(&mut report, &self.base);
             findings.extend(report.findings);
             round_trip_us = round_trip_us.max(2 * report.trade_off.one_way_us);
@@ -130,8 +130,8 @@ impl LongSearch {
     }
 
     fn explore(&self, searched: &mut Searched) {
-        let mut random = RandomStream::new(self.seed, "neighbours", self.shard.number);
-        searched.descent.explore(&mut random, self.runs / self.shard.of);
+        let mut random = RandomStream::new(self.seed, "neighbours", self.shard.unwrap_or(1));
+        searched.descent.explore(&mut random, self.runs / self.shards);
     }
 
     /// The best settings of this shard.
@@ -175,7 +175,7 @@ impl LongSearch {
         }
         Found {
             schema: SCHEMA,
-            search: self.head(),
+            search: LongSearch { shard: None, ..self.clone() }.head(),
             validation_seeds: fresh.seeds(),
             validated_saving: advice.settings().map(|tuning| fresh.saving(tuning)),
             frontier: frontier(judge, &advice, round_trip_us),

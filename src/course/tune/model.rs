@@ -4,36 +4,16 @@
 use laconic_budget::report::{BudgetReport, Model, ModelRow};
 use laconic_model::tuning_file;
 use laconic_raft::{Cause, Micros, Tuning};
-use laconic_records::{ClientRequest, Fact, Record, Sink};
+use laconic_records::{ClientRequest, Fact, Record};
 use laconic_sim::scenario::Scenario;
-use laconic_sim::virtual_time::{Keep, Observer, run_given};
+use laconic_sim::virtual_time::{Keep, run_given};
 
-use super::experiment::Experiment;
+use super::experiment::{Experiment, OnRecord};
 
 /// The profile that does what etcd does.
 const PROFILE: &str = "eager";
 /// Before the first request the replicas elect a leader.
 const START: Micros = Micros::from_seconds(10);
-
-/// Counts messages by cause between two times.
-struct Counted {
-    replicas: usize,
-    until: Micros,
-    by_cause: [u64; Cause::ALL.len()],
-}
-
-impl Sink for Counted {
-    fn record(&mut self, record: &Record) {
-        if let Fact::Sent { to, why, .. } = record.fact
-            && (START..self.until).contains(&record.at)
-        {
-            let receivers = to.receivers(record.source, self.replicas).len() as u64;
-            self.by_cause[why.cause() as usize] += receivers;
-        }
-    }
-}
-
-impl Observer for Counted {}
 
 /// The knobs that imitate etcd, with the observed timers of `seen`.
 fn knobs(seen: &Tuning) -> Result<Tuning, String> {
@@ -85,17 +65,22 @@ pub fn model(
     let experiment =
         Experiment { scenario, tuning: knobs(tuning)?, precise: true, seeds: Vec::new() };
     let options = experiment.options(&experiment.tuning, 1, Keep::Nothing);
-    let mut counted = Counted {
-        replicas: report.run.replicas,
-        until: START + duration,
-        by_cause: [0; Cause::ALL.len()],
+
+    let mut predicted = [0; Cause::ALL.len()];
+    let count = |record: &Record| {
+        if let Fact::Sent { to, why, .. } = record.fact
+            && (START..START + duration).contains(&record.at)
+        {
+            let receivers = to.receivers(record.source, report.run.replicas);
+            predicted[why.cause() as usize] += receivers.len() as u64;
+        }
     };
-    run_given(&experiment.scenario, &options, requests, &mut counted)
+    run_given(&experiment.scenario, &options, requests, &mut OnRecord(count))
         .map_err(|error| error.to_string())?;
     let rows = Cause::ALL.into_iter().map(|cause| {
         let of_cause = report.table.iter().filter(|row| row.cause == cause.name());
         let seen = of_cause.map(|row| row.count).sum();
-        ModelRow { cause: cause.name(), seen, predicted: counted.by_cause[cause as usize] }
+        ModelRow { cause: cause.name(), seen, predicted: predicted[cause as usize] }
     });
     let rows = rows.filter(|row| row.seen + row.predicted > 0).collect();
     Ok(Model { one_way_us, rows })

@@ -7,19 +7,7 @@ use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
 /// A figure to minimise.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Serialize,
-    Deserialize,
-    VariantArray,
-    IntoStaticStr,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, VariantArray, IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Objective {
@@ -40,8 +28,6 @@ pub enum Objective {
     SecondAnswers,
 }
 
-/// How many objectives there are.
-const OBJECTIVES: usize = Objective::ALL.len();
 /// Unless the user says otherwise, a failed check outweighs everything.
 const FAILURE_WEIGHT: f64 = 10.0;
 
@@ -133,7 +119,7 @@ fn mean(scenarios: &[Vec<RunFigures>], objective: Objective) -> f64 {
 
 /// How much each objective counts, in the order of [`Objective::ALL`]. With weight 0 it does not.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Weights(pub [f64; OBJECTIVES]);
+pub struct Weights(pub [f64; Objective::ALL.len()]);
 
 impl Weights {
     /// What a search's files have if the user has stated no objective.
@@ -145,7 +131,7 @@ impl Weights {
     /// # Errors
     /// If a name is unknown, a weight is out of range, or only counts have a positive weight.
     pub fn parse(text: &str) -> Result<Weights, String> {
-        let mut weights = Weights([0.0; OBJECTIVES]);
+        let mut weights = Weights([0.0; Objective::ALL.len()]);
         weights.0[Objective::FailedChecks as usize] = FAILURE_WEIGHT;
         for part in text.split(',') {
             let (name, weight) = part
@@ -182,10 +168,11 @@ impl Weights {
 
     /// Formats the weights for [`Weights::parse`].
     pub fn told(&self) -> String {
-        let each = self
-            .objectives()
-            .map(|objective| format!("{}={}", objective.name(), self.0[objective as usize]));
-        each.collect::<Vec<_>>().join(",")
+        // Failed checks have a default weight, so even their weight 0 must be named.
+        let is_named =
+            |it: &&Objective| self.0[**it as usize] > 0.0 || **it == Objective::FailedChecks;
+        let told = |it: &Objective| format!("{}={}", it.name(), self.0[*it as usize]);
+        Vec::from_iter(Objective::ALL.iter().filter(is_named).map(told)).join(",")
     }
 }
 
@@ -235,6 +222,8 @@ mod tests {
         let weights = Weights::parse("messages_per_commit=1,p99_latency_us=0.25").unwrap();
         assert_eq!(weights.told(), "messages_per_commit=1,p99_latency_us=0.25,failed_checks=10");
         assert_eq!(Weights::parse(&weights.told()), Ok(weights));
+        let reckless = Weights::parse("p50_latency_us=1,failed_checks=0").unwrap();
+        assert_eq!(Weights::parse(&reckless.told()), Ok(reckless));
         for (text, rule) in [
             (
                 "p50_latency=1",

@@ -60,6 +60,12 @@ fn a_value_that_would_be_lost_or_misread_is_refused() {
 }
 
 #[test]
+fn an_error_names_the_scenario_and_not_the_temporary_directory_of_its_run() {
+    let done = Case::new(SMALL).workdir.run("budget simple-1 --set requests=9 --seeds 0 --verify");
+    done.assert_refused(2, &["simple-1: --verify needs reruns"]);
+}
+
+#[test]
 #[cfg(feature = "serve")]
 fn a_served_cluster_takes_the_keys_of_a_simulated_one_but_none_twice() {
     let case = Case::new(SMALL);

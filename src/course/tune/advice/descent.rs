@@ -155,13 +155,13 @@ impl Descent {
         let judge = self.rules.judge.clone();
         let mut spent = 0;
         while spent < runs {
-            let before = judge.reruns().count();
+            let before = judge.reruns.count();
             let mut neighbours =
                 Vec::from_iter((0..NEIGHBOURS).filter_map(|_| nudged(self.best(), random)));
             neighbours.retain(|tuning| !is_fragile(judge.base(), tuning));
             self.offer(neighbours);
             // Neighbours that are known need no run, but must not keep the search going.
-            spent += (judge.reruns().count() - before).max(NEIGHBOURS);
+            spent += (judge.reruns.count() - before).max(NEIGHBOURS);
         }
     }
 

@@ -25,34 +25,31 @@ const TOGETHER: &str = "together";
 
 /// Adds changes that may help. [`measure_findings`] decides whether they do.
 pub fn propose_findings(report: &mut BudgetReport, base: &Tuning) {
-    let ample = Tuning::course();
-    report.findings.extend(short_timeout(base, 2 * report.trade_off.one_way_us));
+    let mut propose = |name, title, summary, tuning: Tuning| {
+        let changes = changes(base, &tuning);
+        report.findings.push(Finding { name, title, changes, ..Finding::noted(summary) });
+    };
 
-    if base.batch_most_bytes < ample.batch_most_bytes {
-        let larger = Tuning { batch_most_bytes: ample.batch_most_bytes, ..base.clone() };
-        let summary = format!("An append carries at most {}.", bytes(base.batch_most_bytes));
-        let finding = found("small_appends", "The limit on bytes splits batches", summary);
-        report.findings.push(Finding { changes: changes(base, &larger), ..finding });
-    }
-}
-
-fn short_timeout(base: &Tuning, round_trip_us: u64) -> Option<Finding> {
+    let round_trip_us = 2 * report.trade_off.one_way_us;
     let factor = (MIN_ROUND_TRIPS * round_trip_us).div_ceil(base.election_timeout_min_us);
-    if factor <= 1 {
-        return None;
+    if factor > 1
+        && let Some(longer) = changed(base, |tuning| scale_timers(tuning, factor as f64))
+    {
+        let title = "The election timeout is too short for the round trip";
+        let summary = format!(
+            "A round trip takes {}, and the election timeout can end after {}.",
+            time(round_trip_us as f64),
+            time(base.election_timeout_min_us as f64)
+        );
+        propose("short_timeout", title, summary, longer);
     }
-    let longer = changed(base, |tuning| scale_timers(tuning, factor as f64))?;
-    let summary = format!(
-        "A round trip takes {}, and the election timeout can end after {}.",
-        time(round_trip_us as f64),
-        time(base.election_timeout_min_us as f64)
-    );
-    let title = "The election timeout is too short for the round trip";
-    Some(Finding { changes: changes(base, &longer), ..found("short_timeout", title, summary) })
-}
 
-fn found(name: &'static str, title: &'static str, summary: String) -> Finding {
-    Finding { name, title, ..Finding::noted(summary) }
+    let ample = Tuning::course().batch_most_bytes;
+    if base.batch_most_bytes < ample {
+        let larger = Tuning { batch_most_bytes: ample, ..base.clone() };
+        let summary = format!("An append carries at most {}.", bytes(base.batch_most_bytes));
+        propose("small_appends", "The limit on bytes splits batches", summary, larger);
+    }
 }
 
 /// `base` with the changes of `finding`, if it has any.

@@ -54,7 +54,7 @@ pub fn first_screen(
     screen.pictures.splice(..0, frontier_chart("frontier", frontier));
 
     screen.price_title = price_title(advice);
-    screen.prices = figures(choice).filter_map(|it| tile(it, &advice.before, choice)).collect();
+    screen.prices = tiles(&advice.before, choice);
     screen.notes = notes(advice);
     screen
 }
@@ -143,21 +143,18 @@ fn price_title(advice: &Advice) -> String {
 }
 
 /// The usual figures, and all that are a price.
-fn figures(choice: Option<&Choice>) -> impl Iterator<Item = Measure> {
-    let prices = choice.map_or(&[][..], |choice| &choice.prices);
-    let others = prices.iter().map(|price| price.figure).filter(|it| !TILES.contains(it));
-    TILES.into_iter().chain(others)
-}
+fn tiles(before: &Scorecard, choice: Option<&Choice>) -> Vec<PriceTile> {
+    let prices = Vec::from_iter(choice.iter().flat_map(|it| &it.prices).map(|price| price.figure));
+    let tile = |figure: &Measure| {
+        let before = *before.get(figure)?;
+        let after = choice.map(|choice| choice.after[figure]);
+        before.or(after.flatten())?;
 
-fn tile(figure: Measure, before: &Scorecard, choice: Option<&Choice>) -> Option<PriceTile> {
-    let before = *before.get(&figure)?;
-    let after = choice.map(|choice| choice.after[&figure]);
-    before.or(after.flatten())?;
-
-    // Unlucky seeds can make a figure a price, although its value on all seeds is none.
-    let is_price = choice.is_some_and(|it| it.prices.iter().any(|price| price.figure == figure));
-    let tile = PriceTile::of(figure, before, after);
-    Some(if is_price { PriceTile { tone: Tone::Bad, ..tile } } else { tile })
+        // Unlucky seeds can make a figure a price, although its value on all seeds is none.
+        let tile = PriceTile::of(*figure, before, after);
+        Some(if prices.contains(figure) { PriceTile { tone: Tone::Bad, ..tile } } else { tile })
+    };
+    TILES.iter().chain(prices.iter().filter(|it| !TILES.contains(it))).filter_map(tile).collect()
 }
 
 fn notes(advice: &Advice) -> Vec<String> {

@@ -24,12 +24,7 @@ pub fn to_advice(report: &BudgetReport, judge: &Judge, choice: &Choice) -> Water
     let mut groups = Vec::new();
     let mut from = judge.base();
     for part in choice.parts.iter().filter(|part| !part.changes.is_empty()) {
-        let steps = measured(
-            judge,
-            [from, &part.tuning, &choice.tuning],
-            -part.saving * messages,
-            messages,
-        );
+        let steps = measured(judge, [from, &part.tuning, &choice.tuning], messages, part.saving);
         let sign = if part.saving < 0.0 { '+' } else { '−' };
         let heading = format!("{}: {sign}{}", part.name.title(), percent(part.saving.abs()));
         groups.push(StepGroup { heading: Some(heading), steps });
@@ -59,12 +54,8 @@ pub fn from_textbook(report: &BudgetReport, judge: &Judge) -> Option<Waterfall> 
 
     let end = total("This run", report);
     let messages = end.messages() * factor;
-    let steps = measured(
-        judge,
-        [&textbook, judge.base(), judge.base()],
-        end.messages() - messages,
-        messages,
-    );
+    let saving = 1.0 - 1.0 / factor;
+    let steps = measured(judge, [&textbook, judge.base(), judge.base()], messages, saving);
     Some(Waterfall {
         title: "Where the messages go, and what this run saves already".to_owned(),
         start: scaled("Textbook Raft", judge, &textbook, messages),
@@ -88,9 +79,9 @@ fn scaled(name: &str, judge: &Judge, tuning: &Tuning, messages: f64) -> Total {
 /// The steps `from` one tuning `to` another, below a first bar of `start` messages. Later
 /// steps lead on to the `last` tuning.
 ///
-/// Each step is measured on one seed. The largest step takes up the difference from `change`, which
-/// is their sum on all seeds, so that the picture agrees with the text.
-fn measured(judge: &Judge, [from, to, last]: [&Tuning; 3], change: f64, start: f64) -> Vec<Step> {
+/// Each step is measured on one seed. The largest step takes up the difference from `saving`, the
+/// share that they save on all seeds, so that the picture agrees with the text.
+fn measured(judge: &Judge, [from, to, last]: [&Tuning; 3], start: f64, saving: f64) -> Vec<Step> {
     let once = judge.screening();
     let way = way(from, to);
     once.prepare(&Vec::from_iter(way.iter().map(|step| step.tuning.clone())));
@@ -105,7 +96,7 @@ fn measured(judge: &Judge, [from, to, last]: [&Tuning; 3], change: f64, start: f
     // A run that `max_packets` has stopped has fewer messages than its reruns.
     let scale = start / once.messages(from).max(once.messages(judge.base())).max(1.0);
     steps.iter_mut().for_each(|step| step.change *= scale);
-    let error = change - steps.iter().map(|step| step.change).sum::<f64>();
+    let error = -saving * start - steps.iter().map(|step| step.change).sum::<f64>();
     if let Some(largest) = steps.iter_mut().max_by_key(|step| step.change.abs() as u64) {
         largest.change += error;
     }

@@ -25,15 +25,17 @@ const MAIN_FIGURES: [Measure; 7] = [
 pub(super) const STALE_READS: &str =
     "Reads can be stale, because the clocks differ by more than the lease's margin";
 
-/// How much a text says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How much a text says, in rising order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
 pub enum Detail {
     /// Only the recommendation and its parts.
     Summary,
     /// Also the main figures, and the second choice.
     Brief,
-    /// All figures, and each change with its reason.
+    /// All figures, and each change.
     Full,
+    /// Also the reason for each change, in a table that is too wide for a terminal.
+    Page,
 }
 
 /// A change with the units of its values: `heartbeat_interval_us 150 ms → 225 ms`.
@@ -118,11 +120,6 @@ impl Choice {
         sentences
     }
 
-    fn summary(&self) -> String {
-        let settings = counted(self.changes.len() as u64, "setting", "settings");
-        format!("change {settings}. {}", self.effect())
-    }
-
     /// Each change of each part, with its reason.
     fn table_of_changes(&self) -> Block {
         let mut rows = Vec::new();
@@ -153,8 +150,13 @@ impl Choice {
 impl Advice {
     /// The advice as a part of a text.
     pub fn document(&self, detail: Detail) -> Vec<Block> {
-        let mut blocks = vec![self.heading(), Block::List(self.sentences(detail))];
-        if detail != Detail::Summary {
+        let seeds = counted(self.seeds.len() as u64, "seed", "seeds");
+        let title = heading(&format!("What to change, measured on {seeds}"));
+        let mut blocks = vec![title, Block::List(self.sentences(detail))];
+        if detail == Detail::Page {
+            blocks.extend(self.recommended.iter().map(Choice::table_of_changes));
+        }
+        if detail >= Detail::Brief {
             blocks.push(self.figures(detail));
         }
         if detail == Detail::Full {
@@ -163,24 +165,12 @@ impl Advice {
         blocks
     }
 
-    /// The advice as a section of a page.
-    pub fn section(&self) -> Vec<Block> {
-        let mut blocks = vec![self.heading(), Block::List(self.sentences(Detail::Full))];
-        blocks.extend(self.recommended.iter().map(Choice::table_of_changes));
-        blocks.push(self.figures(Detail::Full));
-        blocks
-    }
-
-    fn heading(&self) -> Block {
-        let seeds = counted(self.seeds.len() as u64, "seed", "seeds");
-        heading(&format!("What to change, measured on {seeds}"))
-    }
-
     fn sentences(&self, detail: Detail) -> Vec<String> {
         let mut items = Vec::from_iter(self.unsafe_lease.then(|| format!("{STALE_READS}.")));
         items.extend(self.unsolved.clone());
         if let Some(choice) = &self.recommended {
-            items.push(format!("Recommended: {}", choice.summary()));
+            let settings = counted(choice.changes.len() as u64, "setting", "settings");
+            items.push(format!("Recommended: change {settings}. {}", choice.effect()));
             items.extend(choice.parts.iter().map(Part::summary));
         } else if self.searched {
             let price = if self.second_choice.is_some() { " at a low price" } else { "" };
@@ -213,7 +203,7 @@ impl Advice {
 
         // The first column decides which rows the table has.
         let mut before: Scorecard = self.before.clone();
-        before.retain(|figure, _| detail == Detail::Full || MAIN_FIGURES.contains(figure));
+        before.retain(|figure, _| detail >= Detail::Full || MAIN_FIGURES.contains(figure));
         columns[0].1 = &before;
         scorecard_table(&columns)
     }

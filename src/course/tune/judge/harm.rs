@@ -1,6 +1,5 @@
 //! What rules settings out, whatever they save.
 
-use std::fmt::{self, Display, Formatter};
 use std::sync::Arc;
 
 use laconic_advice::{Measure, Price};
@@ -18,39 +17,32 @@ const MAX_SLOW_SHARE: f64 = 0.001;
 const AMPLE_ANSWERS: f64 = 500.0;
 
 /// A harm that rules settings out, whatever they save.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Harm {
     /// More runs fail this check.
+    #[error("a run fails ({})", failed_check(.0))]
     Check(String),
     /// More runs exceed this stated limit.
+    #[error("a run exceeds the limit on {}", limit(.0))]
     Limit(String),
     /// Another seed could exceed this stated limit.
+    #[error("a run may exceed the limit on {}", limit(.0))]
     NearLimit(String),
     /// Another seed could have fewer messages than the course demands.
+    #[error("a run may miss the course's minimum")]
     TooQuiet,
     /// Clients get fewer answers.
+    #[error("fewer requests are answered")]
     FewerAnswers,
     /// The margin of the read lease does not cover the scenario's clocks.
+    #[error("the clocks can drift beyond the lease's margin")]
     UnsafeLease,
     /// More of the scenario's faults find no leader, so the runs are easier than they should be.
+    #[error("a fault of the scenario finds no leader")]
     LostFault,
     /// A leader that has crashed or frozen is not replaced.
+    #[error("a failed leader is not replaced")]
     NoFailover,
-}
-
-impl Display for Harm {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Harm::Check(name) => write!(f, "a run fails ({})", failed_check(name)),
-            Harm::Limit(name) => write!(f, "a run exceeds the limit on {}", limit(name)),
-            Harm::NearLimit(name) => write!(f, "a run may exceed the limit on {}", limit(name)),
-            Harm::TooQuiet => write!(f, "a run may miss the course's minimum"),
-            Harm::FewerAnswers => write!(f, "fewer requests are answered"),
-            Harm::UnsafeLease => write!(f, "the clocks can drift beyond the lease's margin"),
-            Harm::LostFault => write!(f, "a fault of the scenario finds no leader"),
-            Harm::NoFailover => write!(f, "a failed leader is not replaced"),
-        }
-    }
 }
 
 /// The harm that the runs `after` a change show, beside the runs of the same seeds `before` it.

@@ -48,19 +48,17 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// The fingerprint of some settings, a figure, and seeds.
 type GroupsKey = (u64, Measure, Vec<u64>);
 
-/// What the clones of a judge share.
-struct Shared {
-    subjects: Vec<Experiment>,
-    limits: Limits,
-    reruns: Reruns,
-    /// Comparing settings is much quicker than hashing them.
-    fingerprints: Mutex<Vec<(Tuning, u64)>>,
-}
-
-/// Judges settings on some scenarios. A figure covers the runs of all of them.
+/// Judges settings on some scenarios. A figure covers the runs of all of them. The clones of a judge
+/// share its runs.
 #[derive(Clone)]
 pub struct Judge {
-    shared: Arc<Shared>,
+    /// They differ only in their scenarios.
+    pub(crate) subjects: Arc<[Experiment]>,
+    limits: Limits,
+    /// The runs so far.
+    pub reruns: Arc<Reruns>,
+    /// Comparing settings is much quicker than hashing them.
+    fingerprints: Arc<Mutex<Vec<(Tuning, u64)>>>,
     /// The figures in random groups of runs that are known.
     pub(super) groups: Arc<Mutex<BTreeMap<GroupsKey, Arc<Spread>>>>,
     pub(super) seeds: Vec<u64>,
@@ -79,10 +77,16 @@ impl Judge {
 
     /// A judge for one or more `subjects`, which differ only in their scenarios.
     pub fn of_all(subjects: Vec<Experiment>, limits: Limits, reruns: Reruns) -> Judge {
-        let seeds = subjects[0].seeds.clone();
-        let (fingerprints, groups) = Default::default();
-        let shared = Arc::new(Shared { subjects, limits, reruns, fingerprints });
-        let judge = Judge { shared, groups, seeds, objective: None, checks_exact_times: false };
+        let judge = Judge {
+            seeds: subjects[0].seeds.clone(),
+            subjects: subjects.into(),
+            limits,
+            reruns: Arc::new(reruns),
+            fingerprints: Arc::default(),
+            groups: Arc::default(),
+            objective: None,
+            checks_exact_times: false,
+        };
         // Only the course sends its requests in clumps, so other advice must not rely on them.
         if judge.scenarios().any(Scenario::has_tests) { judge } else { judge.with_exact_times() }
     }
@@ -90,7 +94,7 @@ impl Judge {
     /// The same judge for settings that must not rely on the course's clumps.
     pub fn with_exact_times(&self) -> Judge {
         let has_clumps = |it: &Experiment| !it.precise && it.scenario.requests > 0;
-        Judge { checks_exact_times: self.shared.subjects.iter().any(has_clumps), ..self.clone() }
+        Judge { checks_exact_times: self.subjects.iter().any(has_clumps), ..self.clone() }
     }
 
     /// The same judge with the user's `objective`.
@@ -132,27 +136,18 @@ impl Judge {
         stages
     }
 
-    pub(crate) fn subjects(&self) -> &[Experiment] {
-        &self.shared.subjects
-    }
-
     pub(super) fn scenarios(&self) -> impl ExactSizeIterator<Item = &Scenario> {
-        self.subjects().iter().map(|subject| &subject.scenario)
+        self.subjects.iter().map(|subject| &subject.scenario)
     }
 
     /// The user's present settings.
     pub fn base(&self) -> &Tuning {
-        &self.subjects()[0].tuning
+        &self.subjects[0].tuning
     }
 
     /// The seeds on which the scenarios are run.
     pub fn seeds(&self) -> Vec<u64> {
         self.seeds.clone()
-    }
-
-    /// The runs so far.
-    pub fn reruns(&self) -> &Reruns {
-        &self.shared.reruns
     }
 
     pub(crate) const fn has_objective(&self) -> bool {
@@ -166,11 +161,11 @@ impl Judge {
 
     /// A stable hash of all that decides a sample, apart from its scenario, variant and seed.
     pub(super) fn fingerprint(&self, tuning: &Tuning) -> u64 {
-        let mut known = locked(&self.shared.fingerprints);
+        let mut known = locked(&self.fingerprints);
         if let Some((_, hash)) = known.iter().rfind(|(other, _)| other == tuning) {
             return *hash;
         }
-        let hash = xxh3_64(json!([tuning, self.shared.limits]).to_string().as_bytes());
+        let hash = xxh3_64(json!([tuning, self.limits]).to_string().as_bytes());
         known.push((tuning.clone(), hash));
         hash
     }
@@ -192,10 +187,15 @@ impl Judge {
             }
         }
 
-        let Shared { subjects, limits, reruns, .. } = &*self.shared;
-        reruns.get(&keys, |place| {
+        self.reruns.get(&keys, |place| {
             let (Key { scenario, seed, .. }, each) = (keys[place], scenarios.len() * count);
-            Sample::of(&subjects[scenario], limits, variant, &tunings[place / each], seed)
+            Sample::of(
+                &self.subjects[scenario],
+                &self.limits,
+                variant,
+                &tunings[place / each],
+                seed,
+            )
         })
     }
 
@@ -205,7 +205,7 @@ impl Judge {
         variant: Variant,
         count: usize,
     ) -> Vec<Arc<Sample>> {
-        self.run(&[tuning], 0..self.subjects().len(), variant, count)
+        self.run(&[tuning], 0..self.subjects.len(), variant, count)
     }
 
     pub(super) fn samples(&self, tuning: &Tuning, variant: Variant) -> Vec<Arc<Sample>> {
@@ -268,7 +268,7 @@ impl Judge {
     /// Runs all `candidates` on the user's scenarios in parallel, for the questions that follow.
     pub(crate) fn prepare(&self, candidates: &[Tuning]) {
         let candidates = Vec::from_iter(candidates);
-        self.run(&candidates, 0..self.subjects().len(), Variant::Own, self.seeds.len());
+        self.run(&candidates, 0..self.subjects.len(), Variant::Own, self.seeds.len());
     }
 
     /// The mean number of messages in a run of the user's scenarios.

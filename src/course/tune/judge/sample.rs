@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use laconic_budget::answers_per_second;
 use laconic_budget::report::{LimitRow, spent};
-use laconic_budget::{BudgetReport, answers_per_second};
 use laconic_model::limits::{Limits, StatedBy};
 use laconic_raft::{Cause, Micros, Tuning};
 use laconic_sim::directory::client_requests;
 use laconic_sim::history::ClientOperation;
-use laconic_sim::outcome::RunMeasurements;
 use laconic_sim::virtual_time::Keep;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -85,36 +84,25 @@ impl Sample {
         tuning: &Tuning,
         seed: u64,
     ) -> Sample {
-        let attempt = |election| Sample::attempt(whole, limits, variant, tuning, seed, election);
-        election_times(whole, tuning).find_map(attempt).unwrap_or_default()
-    }
-
-    /// `None` if the variant needs a leader, and had none after the time `election`.
-    fn attempt(
-        whole: &Experiment,
-        limits: &Limits,
-        variant: Variant,
-        tuning: &Tuning,
-        seed: u64,
-        election: Micros,
-    ) -> Option<Sample> {
-        let experiment = variant.of(whole, tuning, seed, election);
-        let scenario = &experiment.scenario;
         let is_shortened = variant.is_checked() && variant != Variant::Whole;
         let factor = if is_shortened { shortening(&whole.scenario) } else { 1.0 };
 
         // The full analysis takes longer than the run.
-        let has_limits = !limits.is_empty() || !scenario.budget.is_empty();
+        let has_limits = !limits.is_empty() || !whole.scenario.budget.is_empty();
         let is_analysed = variant == Variant::Analysed || (has_limits && variant.is_checked());
         let keep = if is_analysed { Keep::Memory } else { Keep::Nothing };
 
-        let mut tally = Tally::new(scenario, variant, factor);
-        let options = experiment.options(tuning, seed, keep);
-        let run = experiment.simulate(&options, None, &mut tally);
-        if !tally.counts(&run.applied_faults) {
-            return None;
-        }
+        // A variant that needs a leader is repeated until its first election has had enough time.
+        let counted = election_times(whole, tuning).find_map(|election| {
+            let experiment = variant.of(whole, tuning, seed, election);
+            let mut tally = Tally::new(&experiment.scenario, variant, factor);
+            let options = experiment.options(tuning, seed, keep.clone());
+            let run = experiment.simulate(&options, None, &mut tally);
+            tally.counts(&run.applied_faults).then_some((experiment, tally, run))
+        });
+        let Some((experiment, tally, run)) = counted else { return Sample::default() };
 
+        let scenario = &experiment.scenario;
         let ended_at = run.conclusion.ended_at;
         let (_, leaderless) = tally.phases.finish(ended_at);
         let mut by_cause = [0; Cause::ALL.len()];
@@ -145,21 +133,23 @@ impl Sample {
         };
 
         if !variant.is_checked() {
-            return Some(sample);
+            return sample;
         }
         let (sample, outcome) = if is_analysed {
             let examined = experiment.analyse(tuning, run).expect("the scenario is valid");
             (sample.with_analysis(limits, &examined), examined.outcome)
         } else {
-            (sample, experiment.judge(RunMeasurements::of_virtual(run).0))
+            (sample, experiment.judge(run).0)
         };
         let failed = failed_checks(&outcome).into_iter().map(str::to_owned).collect();
-        Some(Sample { failed, figures: Some(figures(&outcome, leaderless)), ..sample })
+        Sample { failed, figures: Some(figures(&outcome, leaderless)), ..sample }
     }
 
+    /// Adds what the run has spent of its scenario's limits, and of the profile's `limits`.
     fn with_analysis(self, limits: &Limits, examined: &Rerun) -> Sample {
         let report = &examined.report;
-        let rows = limit_rows(report, limits);
+        let spent = spent(&report.figures, &report.latency, report.run.leaderless_us);
+        let rows = [limits.rows(StatedBy::Profile, &spent), report.limits.clone()].concat();
         let messages = report.run.messages.max(1) as f64;
         Sample {
             minimum_share: report.minimum().map(|minimum| minimum / messages),
@@ -169,12 +159,6 @@ impl Sample {
             ..self
         }
     }
-}
-
-/// What a run has spent of its scenario's limits, and of those `of_profile`.
-fn limit_rows(report: &BudgetReport, of_profile: &Limits) -> Vec<LimitRow> {
-    let spent = spent(&report.figures, &report.latency, report.run.leaderless_us);
-    [of_profile.rows(StatedBy::Profile, &spent), report.limits.clone()].concat()
 }
 
 /// The names of the limits of which more than `share` was spent.

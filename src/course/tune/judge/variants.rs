@@ -70,24 +70,20 @@ impl Variant {
         let mut varied = whole.clone();
         let scenario = &mut varied.scenario;
         scenario.max_packets = MAX_PACKETS;
+        varied.precise |= self == Variant::Exact;
 
         match self {
             Variant::Whole => {}
-            Variant::Own | Variant::Analysed => shorten(scenario),
-            Variant::Exact => {
-                shorten(scenario);
-                varied.precise = true;
-            }
+            Variant::Own | Variant::Analysed | Variant::Exact => shorten(scenario),
             Variant::Loss => {
                 shorten(scenario);
                 remove_faults(scenario);
                 scenario.drops = added_loss(scenario);
             }
-            Variant::Idle | Variant::IdleLoss(_) => {
-                scenario.requests = 0;
-                scenario.lifetime = OBSERVED;
-                scenario.end_wait = Micros(0);
-                remove_faults(scenario);
+            Variant::Idle => make_idle(scenario, OBSERVED),
+            Variant::IdleLoss(doublings) => {
+                make_idle(scenario, Micros(LOSSY_TIMEOUTS * tuning.election_timeout_min_us));
+                scenario.drops = added_loss(scenario) * f64::from(1 << doublings);
             }
             Variant::Crash => {
                 let at = failure_at(seed);
@@ -108,11 +104,6 @@ impl Variant {
             }
         }
 
-        if let Variant::IdleLoss(doublings) = self {
-            scenario.drops = added_loss(scenario) * f64::from(1 << doublings);
-            scenario.lifetime = Micros(LOSSY_TIMEOUTS * tuning.election_timeout_min_us);
-            scenario.clients = None;
-        }
         if self.needs_leader() {
             scenario.start_wait = Micros(tuning.startup_silence_us) + election;
             scenario.clients = None;
@@ -183,6 +174,15 @@ fn shorten(scenario: &mut Scenario) {
 fn remove_faults(scenario: &mut Scenario) {
     scenario.events.clear();
     scenario.network.faults.clear();
+}
+
+/// Makes it a scenario without requests and faults, which ends after `lifetime`.
+fn make_idle(scenario: &mut Scenario, lifetime: Micros) {
+    remove_faults(scenario);
+    scenario.requests = 0;
+    scenario.clients = None;
+    scenario.lifetime = lifetime;
+    scenario.end_wait = Micros(0);
 }
 
 /// Ever longer times to allow for the first election. The first is enough for short timers, and the
