@@ -48,8 +48,8 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// The fingerprint of some settings, a figure, and seeds.
 type GroupsKey = (u64, Measure, Vec<u64>);
 
-/// Judges settings on some scenarios. A figure covers the runs of all of them. The clones of a judge
-/// share its runs.
+/// Judges settings on some scenarios. A figure covers the runs of all of them. The clones of a
+/// judge share its runs.
 #[derive(Clone)]
 pub struct Judge {
     /// They differ only in their scenarios.

@@ -111,7 +111,7 @@ impl Variant {
         varied
     }
 
-    /// `tuning` without what makes no difference to this variant, so that more settings share a run.
+    /// `tuning` without what makes no difference to this variant, so more settings share a run.
     pub fn what_matters_of(self, tuning: &Tuning) -> Tuning {
         if !matches!(self, Variant::Idle | Variant::IdleLoss(_)) {
             return tuning.clone();
@@ -142,8 +142,8 @@ pub fn added_loss(scenario: &Scenario) -> f64 {
     (scenario.drops + ADDED_LOSS).min(1.0)
 }
 
-/// How many usual clusters the replicas of `scenario` would fill. A run's work grows with the square
-/// of that, because an election does.
+/// How many usual clusters the replicas of `scenario` would fill. A run's work grows with the
+/// square of that, because an election does.
 pub const fn size(scenario: &Scenario) -> u64 {
     scenario.replicas.div_ceil(USUAL_REPLICAS) as u64
 }
