@@ -1,4 +1,4 @@
-//! What the course's simulator, the replay of a served cluster and the model of etcd have in common.
+//! What the course's simulator, the replay of a served cluster and the model of etcd share.
 
 use serde_json::{Map, Value};
 
