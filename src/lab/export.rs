@@ -55,7 +55,7 @@ pub(super) fn report(settings: &Settings) -> Result<String, String> {
     let run = settings.run(&mut ())?;
     let mut report = experiment.analyse(&experiment.tuning, run)?.report;
     (report.run.profile, report.run.command) = (settings.profile(), settings.command());
-    html::html(&[report]).map_err(|error| error.to_string())
+    Ok(html::html(&[report]))
 }
 
 fn trace(settings: &Settings) -> Result<Vec<u8>, String> {

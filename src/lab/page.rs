@@ -35,7 +35,7 @@ const SCRIPTS: [&str; 16] = [
 pub(super) fn page(is_kept: bool) -> Result<String, String> {
     let mut catalogue = catalogue().map_err(|error| error.to_string())?;
     catalogue["kept"] = json!(is_kept);
-    let catalogue = html::embedded(&catalogue).map_err(|error| error.to_string())?;
+    let catalogue = html::embedded(&catalogue);
     let scripts = html::scripts(&[&html::SCRIPTS[..], &SCRIPTS].concat());
     let page = PAGE.replace("{{style}}", &(html::style() + STYLE));
     Ok(page.replace("{{catalogue}}", &catalogue).replace("{{scripts}}", &scripts))

@@ -43,7 +43,7 @@ struct Lab {
 pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> io::Result<()> {
     let page = page(kept.is_some()).map_err(io::Error::other)?;
     let kept = kept.map(|kept| -> serde_json::Result<_> {
-        let report = html(std::slice::from_ref(&kept.report))?;
+        let report = html(std::slice::from_ref(&kept.report));
         Ok([serde_json::to_vec(&of_kept(kept))?.into(), report.into()])
     });
     let lab = Lab {

@@ -61,7 +61,7 @@ async function diagnosesTheSelectedPeriod() {
   await after(() => page.keyboard.press("Shift+ArrowRight"));
   assert.deepEqual(selection(), [from + first * step, from + (first + 2) * step]);
   assert.doesNotMatch(await text(".troubles"), /quota/);
-  assert.match(await text(".budget"), /minimum/);
+  assert.match(await text('[data-part="budget"]'), /minimum/);
   assert.ok(await page.locator(".selection").isVisible());
   assert.equal(await page.evaluate(() => document.activeElement.className), "plot");
 

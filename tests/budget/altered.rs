@@ -142,10 +142,12 @@ fn runs_that_differ_in_one_sort_of_numbers_differ() {
     assert_eq!(words(&one), "No difference.");
     let mut slower = one.clone();
     slower.latency[0].total.p50_us += 1_000;
-    assert!(words(&slower).contains("no cause changed"), "{}", words(&slower));
+    assert_eq!(words(&slower), "");
     let mut longer = one.clone();
     longer.run.messages += 10;
-    assert!(words(&longer).contains("all +10"), "{}", words(&longer));
+    assert_eq!(words(&longer), "");
+    let all = diff(&one.observation(), &longer.observation()).causes.pop().unwrap();
+    assert_eq!(all.after.unwrap() - all.before.unwrap(), 10.0);
     // A figure that one run lacks has no difference.
     let mut unknown = one.clone();
     unknown.figures[0].value = None;
@@ -209,7 +211,7 @@ fn a_run_without_puts_says_nothing_of_a_put() {
     assert_eq!((report.run.puts, report.figures[0].value), (0, None));
     assert!(report.references.iter().all(|reference| reference.per_put.is_none()));
     let of_nothing = report.references.iter().filter(|reference| reference.messages == 0.0);
-    assert!(of_nothing.clone().count() > 1, "{:?}", report.references);
+    assert!(of_nothing.clone().count() > 0, "{:?}", report.references);
     assert!(of_nothing.clone().all(|reference| reference.ratio.is_none()));
     assert!(report.table.iter().all(|row| row.per_put.is_none()));
     let pictures: String = ["references", "figures", "causes"]

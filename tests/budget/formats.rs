@@ -71,7 +71,7 @@ fn wanted(json: &serde_json::Value) -> Vec<Vec<String>> {
     }
     for row in list("links").iter().filter(|row| row["sent"] != 0) {
         let ends = [&row["from"], &row["to"]].map(|rank| rank.as_u64().unwrap());
-        let keys = ["sent", "bytes", "counted", "unread", "lost", "received"];
+        let keys = ["sent", "bytes", "received"];
         let name = format!("{:04X} to {:04X}", ends[0], ends[1]);
         wanted.push([vec![name], keys.map(|key| text(&row[key])).to_vec()].concat());
     }
@@ -132,7 +132,7 @@ fn all_four_formats_carry_the_same_numbers() {
                 assert!(words.contains(finding.title), "{format} lacks {}", finding.title);
             }
         }
-        let page = html(std::slice::from_ref(&report)).unwrap();
+        let page = html(std::slice::from_ref(&report));
         // The page draws from the report's JSON, which is embedded in a script.
         let embedded = serde_json::to_string(&report).unwrap().replace('<', "\\u003c");
         assert!(page.contains(&embedded));
@@ -164,8 +164,6 @@ fn a_run_does_not_differ_from_itself_and_one_knob_is_named_first() {
     let turned = [(chain, "replicate"), (frequent, "heartbeat"), (confirm, "confirm")];
     for (tuning, cause) in turned {
         let other = analysed(&scenario, &tuning, false, 1).report;
-        let words = &diff(&plain, &other.observation()).words[0];
-        let (all, by_cause) = words.split_once("; ").unwrap();
-        assert!(all.starts_with("Messages: all ") && by_cause.starts_with(cause), "{words}");
+        assert_eq!(diff(&plain, &other.observation()).causes[0].name, cause);
     }
 }

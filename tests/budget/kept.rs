@@ -16,9 +16,7 @@ use std::process::Command;
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use laconic_advice::Quantiles;
 use laconic_budget::html::html;
-use laconic_budget::report::{
-    FailedCheck, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
-};
+use laconic_budget::report::{FailedCheck, FindingVerdict, Spread, Verification, VerifiedRow};
 use laconic_budget::{
     Analysis, BudgetReport, Chart, SpreadRow, chart, chart_names, diff, document, markdown, page,
     spreads, summary,
@@ -247,7 +245,7 @@ fn assert_report_is_kept(name: &str) {
     assert!(charts.len() > 5, "{name}: {} charts", charts.len());
     let pictures = charts.iter().map(Chart::picture).collect::<String>();
     let drawn = (page(name, &charts, &blocks) + &pictures).replace("><", ">\n<");
-    let whole = without_program(&html(std::slice::from_ref(&report)).unwrap());
+    let whole = without_program(&html(std::slice::from_ref(&report)));
     let whole = whole.replace("><", ">\n<");
     let words = [summary(&report), blocks].map(|blocks| markdown(&blocks)).concat();
     assert_kept(&place(&format!("{name}.page.gz")), &(drawn + &whole + &words));
@@ -388,7 +386,7 @@ fn records_of_other_runs_change_nothing() {
 
 /// What reruns have shown, in words.
 #[test]
-fn a_verification_is_told_with_what_it_recommends_and_what_fails() {
+fn a_verification_is_told_with_what_fails() {
     if does_runs() {
         return;
     }
@@ -408,21 +406,18 @@ fn a_verification_is_told_with_what_it_recommends_and_what_fails() {
     let failed = FailedCheck { name: "a put was acknowledged".to_owned(), runs: 1 };
     let rows =
         vec![row("wide_fan_out", [40.0, 70.0], vec![]), row("other", [1.0, 2.0], vec![failed])];
-    let best = Recommendation { findings: vec!["wide_fan_out"], row: rows[0].clone() };
-    for (recommended, file) in [(Some(best), "recommended.txt"), (None, "nothing.txt")] {
-        report.verification = Some(Verification {
-            seeds: vec![7, 8],
-            messages: Spread::of(&[800.0, 1_000.0]),
-            p50_latency_us: Spread::of(&[900.0, 1_100.0]),
-            passed: 2,
-            rows: rows.clone(),
-            recommended,
-        });
-        let told = text(&document(&report));
-        let start = told.find("Verified by rerun").unwrap();
-        let end = told[start..].find("\n\n").map_or(told.len(), |end| start + end);
-        assert_kept(&place(file), &told[start..end]);
-    }
+    report.verification = Some(Verification {
+        seeds: vec![7, 8],
+        messages: Spread::of(&[800.0, 1_000.0]),
+        p50_latency_us: Spread::of(&[900.0, 1_100.0]),
+        passed: 2,
+        rows,
+        recommended: None,
+    });
+    let told = text(&document(&report));
+    let start = told.find("Verified by rerun").unwrap();
+    let end = told[start..].find("\n\n").map_or(told.len(), |end| start + end);
+    assert_kept(&place("verification.txt"), &told[start..end]);
     assert_eq!(Spread::of(&[]), Spread::default());
     assert_eq!(Spread::of(&[3.0, 1.0, 8.0]), Spread { least: 1.0, mean: 4.0, most: 8.0 });
 }

@@ -90,7 +90,7 @@ impl DifferenceForm {
             (DiffFormat::Markdown, _) => Ok(markdown(&blocks)),
             (DiffFormat::Json, _) => serde_json::to_string(difference).map(|json| json + "\n"),
             (DiffFormat::Html, [Some(before), Some(after)]) => {
-                html_of_difference(&[before, after], difference)
+                Ok(html_of_difference(&[before, after], difference))
             }
             (DiffFormat::Html, _) => {
                 Ok(page_below("Before and after", difference.first_screen().html(), &blocks))

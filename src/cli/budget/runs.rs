@@ -279,7 +279,7 @@ impl Budget for RunBudget {
         let additions = all
             .iter()
             .map(|one| one.results.additions(&one.report, one.throughput, one.appendix()));
-        html_with(&reports, &Vec::from_iter(additions)).map_err(Failure::environment)
+        Ok(html_with(&reports, &Vec::from_iter(additions)))
     }
 
     fn status(&self) -> ExitStatus {

@@ -269,8 +269,7 @@ impl Engine {
 
         let throughput = Throughput::of(job.scenario.clients, &requests);
         let additions = results.additions(report, throughput, last);
-        let page = html_with(std::slice::from_ref(report), &[additions]);
-        Ok((page.map_err(Failure::environment)?, results))
+        Ok((html_with(std::slice::from_ref(report), &[additions]), results))
     }
 
     /// The command line that repeats a run of another program.

@@ -30,11 +30,7 @@ pub fn print_whole(done: &Done, results: &Results) -> Result<(), Failure> {
     print(&RunReport(&done.outcome).to_string())?;
     let Some(report) = &done.budget else { return Ok(()) };
 
-    let mut blocks = if report.program.is_some() {
-        budget::summary(report)
-    } else {
-        budget::summary(&BudgetReport { findings: Vec::new(), ..report.clone() })
-    };
+    let mut blocks = budget::summary(report);
     blocks.extend(done.throughput.map(Throughput::paragraph));
     blocks.extend(results.searched(Detail::Brief).unwrap_or_else(|| possible_savings(report)));
     print_styled(&terminal::text(&blocks))

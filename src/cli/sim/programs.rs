@@ -61,8 +61,7 @@ pub fn run(arguments: &SimArguments, jobs: &[Job]) -> Result<ExitStatus, Failure
             let report = done.as_ref().ok().and_then(|done| done.budget.as_ref());
             let page = arguments.out.as_ref().zip(report).map(|(out, report)| {
                 let name = format!("{file}.html");
-                let page = html(std::slice::from_ref(report));
-                write(&out.join(&name), &page.map_err(Failure::environment)?)?;
+                write(&out.join(&name), &html(std::slice::from_ref(report)))?;
                 Ok(name)
             });
             // The other programs still have their rows and pages.

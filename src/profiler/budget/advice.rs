@@ -6,8 +6,7 @@ use laconic_util::words::{counted, failed_check, number, percent, time};
 use super::findings::price;
 use super::foreign;
 use super::report::{
-    BudgetReport, Change, Finding, FindingVerdict, Recommendation, Spread, Verification,
-    VerifiedRow,
+    BudgetReport, Change, Finding, FindingVerdict, Spread, Verification, VerifiedRow,
 };
 
 /// Headings for the findings without a saving.
@@ -102,7 +101,8 @@ pub(super) fn verification(report: &BudgetReport) -> Vec<Block> {
         heading("Verified by rerun"),
         Block::Paragraph(format!(
             "{} runs in virtual time, starting at seed {first}. Unchanged: {} messages, median \
-             latency {}, {passed} passed. Messages saved per run:",
+             latency {}, {passed} passed. Messages saved per run, by each finding alone or by the \
+             advised changes together:",
             seeds.len(),
             spread(messages, |messages| number(messages, 0)),
             spread(p50_latency_us, time)
@@ -121,36 +121,10 @@ pub(super) fn verification(report: &BudgetReport) -> Vec<Block> {
     });
     let head = ["finding", "expected", "seen", "min..max", "ratio", "p50, µs", "passed"];
     blocks.push(table(&head, 1, cells.collect()));
-    blocks.push(Block::Paragraph(recommendation(verification)));
     let failing = rows.iter().filter(|row| !row.failed_checks.is_empty());
     let fails = |row: &VerifiedRow| format!("{} fails: {}.", row.name, failures(row));
     blocks.extend(failing.map(fails).map(Block::Paragraph));
-    let turned = rows.iter().map(|row| format!("{}: {}", row.name, Change::list(&row.changes)));
-    blocks.push(Block::List(turned.collect()));
-    let nothing = report.findings.iter().filter(|finding| finding.changes.is_empty()).count();
-    blocks.push(Block::Paragraph(format!("The other {nothing} findings expect to save 0.")));
     blocks
-}
-
-/// Which knobs to turn, in words. Only changes with which the runs pass are named.
-fn recommendation(verification: &Verification) -> String {
-    let Some(Recommendation { row, .. }) = &verification.recommended else {
-        return "Recommended: nothing. No change saves messages and passes as many runs."
-            .to_owned();
-    };
-    let (before, saved) = (verification.messages.mean, row.seen.mean);
-    format!(
-        "Recommended: {}. That saves {} of {} messages ({:.1} %), with a median latency of {} \
-         instead of {}; {} of {} pass.",
-        Change::list(&row.changes),
-        number(saved, 0),
-        number(before, 0),
-        saved * 100.0 / before.max(1.0),
-        time(row.p50_latency_us.mean),
-        time(verification.p50_latency_us.mean),
-        row.passed,
-        counted(verification.seeds.len() as u64, "rerun", "reruns"),
-    )
 }
 
 /// The checks that the reruns with a change have failed.

@@ -273,7 +273,7 @@ impl Sink for Analysis {
         }
 
         self.decisions.record(record);
-        self.disks.record(record, self.leaderships.led_by(record.source).is_some());
+        self.disks.record(record);
         if record.fact.begins_step() {
             self.requests.begin_step(record.source);
         }

@@ -125,7 +125,8 @@ fn counts(report: &BudgetReport, more_figures: &[Block], room: Room) -> Vec<Bloc
 }
 
 fn messages(report: &BudgetReport, room: Room) -> Vec<Block> {
-    let mut blocks = message_table(message_counts(report), report.run.puts, Some(room)).to_vec();
+    let mut blocks =
+        message_table(message_counts(report), report.run.puts, Some(room.rows)).to_vec();
     if room.has_legend {
         let mut legend = meanings(report.table.iter().map(|row| row.cause));
         if report.table.iter().any(|row| row.form == "relay") {

@@ -16,19 +16,16 @@ pub struct Disks {
     pub bytes: u64,
     /// Length of the keys and values of all puts that were answered `ok`, in bytes.
     pub put_bytes: u64,
-    /// How often a replica that did not lead synced entries.
-    pub by_followers: u64,
     /// By replica: the time of each sync, from the start of its write until the batch would survive
     /// a crash. The replica did nothing else meanwhile.
     by_replica: BTreeMap<Member, Vec<Range<Micros>>>,
 }
 
 impl Disks {
-    /// Processes a replica's record. `leads` says whether the replica is a leader.
-    pub fn record(&mut self, record: &Record, leads: bool) {
-        if let Fact::Stored { entries, bytes, took } = record.fact {
+    /// Processes a replica's record.
+    pub fn record(&mut self, record: &Record) {
+        if let Fact::Stored { bytes, took, .. } = record.fact {
             self.syncs += 1;
-            self.by_followers += u64::from(entries > 0 && !leads);
             self.bytes += u64::from(bytes);
             let syncs = self.by_replica.entry(record.source).or_default();
             syncs.push(record.at.since(took)..record.at);
@@ -71,17 +68,24 @@ impl Disks {
     }
 }
 
+/// Disks for tests. Each of the `syncs` stores 100 bytes, and has its rank, its start and its end.
+#[cfg(test)]
+pub fn example(syncs: &[(u8, u64, u64)]) -> Disks {
+    let mut disks = Disks::default();
+    for (member, from, to) in syncs {
+        let fact = Fact::Stored { entries: 1, bytes: 100, took: Micros(to - from) };
+        disks.record(&Record { at: Micros(*to), source: Member(*member), fact });
+    }
+    disks
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn syncs_are_told_by_replica_and_time() {
-        let mut disks = Disks::default();
-        for (at, took) in [(20, 10), (40, 5), (70, 30)] {
-            let fact = Fact::Stored { entries: 1, bytes: 1, took: Micros(took) };
-            disks.record(&Record { at: Micros(at), source: Member(1), fact }, false);
-        }
+        let disks = example(&[(1, 10, 20), (1, 35, 40), (1, 40, 70)]);
         assert_eq!(disks.typical(), [(Member(1), 3, Micros(10))]);
         let syncing = |member, from, to| disks.syncing(Member(member), Micros(from), Micros(to)).0;
         assert_eq!([syncing(1, 0, 100), syncing(1, 15, 38), syncing(1, 20, 35)], [45, 8, 0]);

@@ -7,8 +7,7 @@ use laconic_util::words::{
     bytes, capital, count, counted, failed_check, limited, number, percent, spaced, time, value,
 };
 
-use super::advice::item;
-use super::advice::{findings, overlap, verification};
+use super::advice::{findings, findings_with, item, verification};
 use super::external::{self, is_external};
 use super::foreign;
 use super::report::{
@@ -22,10 +21,6 @@ use super::tables::{
 /// A part of the report: its ID in the page, the charts that the page draws for it, and its blocks,
 /// of which the first is its heading.
 pub(super) type Part = (&'static str, &'static [&'static str], Vec<Block>);
-
-/// The minimum is proven for a run's own latency and election timeout. Other settings can get
-/// below it, so a ratio to the minimum always names this condition.
-pub(super) const CONDITION: &str = "at these timers";
 
 /// The whole report.
 pub fn document(report: &BudgetReport) -> Vec<Block> {
@@ -149,32 +144,21 @@ fn judged(run: &RunSummary) -> Vec<String> {
         return vec![format!("Recorded by replicas of laconic {}.", run.ran_by)];
     }
 
-    let outcome = match &run.verdict {
-        Some(verdict) => grades(verdict),
-        None => "The run was killed.".to_owned(),
-    };
-    vec![outcome, format!("Run by laconic {}: {}", run.ran_by, run.command)]
+    let outcome = run.verdict.as_ref().map_or(Some("The run was killed.".to_owned()), grades);
+    let command = format!("Run by laconic {}: {}", run.ran_by, run.command);
+    outcome.into_iter().chain([command]).collect()
 }
 
-/// A sentence with the tiers or the failed checks of `verdict`, and its unanswered requests.
-fn grades(verdict: &RunVerdict) -> String {
-    let how = if verdict.interrupted {
-        "Interrupted".to_owned()
-    } else if !verdict.passed {
-        let failed = Vec::from_iter(verdict.failed_checks.iter().map(|name| failed_check(name)));
-        format!("Failed: {}", failed.join("; "))
-    } else if verdict.tiers.is_empty() {
-        "Passed, without grades".to_owned()
-    } else {
-        let tiers = verdict.tiers.iter().map(|(name, tier)| format!("{} {tier}", graded(name)));
-        let tiers = Vec::from_iter(tiers).join(", ");
-        format!("The course's tiers, from 0 (bonus) to 3 (no credit): {tiers}")
-    };
-
-    format!("{how}; {} unanswered.", counted(verdict.unanswered, "request", "requests"))
+/// A sentence with the tiers of `verdict`. They count only if the run has passed.
+fn grades(verdict: &RunVerdict) -> Option<String> {
+    let tiers = verdict.tiers.iter().map(|(name, tier)| format!("{} {tier}", graded(name)));
+    let tiers = Vec::from_iter(tiers).join(", ");
+    let is_graded = verdict.passed && !verdict.interrupted && !tiers.is_empty();
+    is_graded.then(|| format!("The course's tiers, from 0 (bonus) to 3 (no credit): {tiers}."))
 }
 
-/// What a run prints at its end: the figures beside their floors, limits, and what could be saved.
+/// What a run prints at its end: the figures beside their floors, the limits, and the mistakes of
+/// another program.
 pub fn summary(report: &BudgetReport) -> Vec<Block> {
     let mut blocks = incomplete(report);
     blocks.push(heading("Message budget"));
@@ -183,13 +167,10 @@ pub fn summary(report: &BudgetReport) -> Vec<Block> {
     blocks.push(references(report));
     blocks.extend(limits(report));
 
-    let of_program = report.program.is_some();
-    let found = report.findings.iter().filter(|finding| {
-        finding.expected_saving > 0.0 || (of_program && finding.verdict == FindingVerdict::Found)
-    });
-    let title = if of_program { "What to fix" } else { "What to change" };
-    blocks.extend(list(title, found.map(|finding| item(report, finding)).collect()));
-    blocks.extend(overlap(report));
+    if report.program.is_some() {
+        let found = findings_with(report, FindingVerdict::Found).map(|it| item(report, it));
+        blocks.extend(list("What to fix", found.collect()));
+    }
     blocks
 }
 
@@ -206,6 +187,7 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
     }
 
     let mut blocks = opening(report, next_step(report));
+    blocks.extend(problems(run).into_iter().map(Block::Paragraph));
     blocks.extend([
         Block::Paragraph(format!("{}.", totals(report).join(", "))),
         figures(report),
@@ -348,7 +330,7 @@ pub(super) fn figures(report: &BudgetReport) -> Block {
 }
 
 /// What a figure's floor assumes, and what the run spent beyond it.
-pub(super) fn floor_means(figure: &Figure) -> String {
+fn floor_means(figure: &Figure) -> String {
     if figure.value.is_none() {
         return "Too little data to say.".to_owned();
     }

@@ -88,12 +88,7 @@ pub(super) fn unknown(report: &BudgetReport) -> Vec<Block> {
     }
     let words = "Only the simulator knows the scenario, the verdict, the latency at the clients, \
                  and whether a loss or a partition kept a message from arriving.";
-    let mut blocks = vec![heading("Unknown"), Block::Paragraph(words.to_owned())];
-    if has_gaps(&report.run) {
-        let words = "The directory has gaps, so the counts cover only the records that it has.";
-        blocks.push(Block::Paragraph(words.to_owned()));
-    }
-    blocks
+    vec![heading("Unknown"), Block::Paragraph(words.to_owned())]
 }
 
 /// Sets each unknown figure to `null` in `json`, which is the report of this external `run`.

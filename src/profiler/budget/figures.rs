@@ -144,7 +144,6 @@ fn stored(disks: &Disks, puts: u64, minimum: &Minimum, copies: u64) -> Vec<Figur
 /// What the same arrivals would have cost, from the provable least upwards.
 pub fn references(run: &RunData) -> Vec<Reference> {
     let info = &run.info;
-    let others_needed = info.others_needed();
     let all = run.messages() as f64;
     let mut references = Vec::new();
     let mut add = |name, title: &str, messages: f64, premise: &str| {
@@ -154,35 +153,15 @@ pub fn references(run: &RunData) -> Vec<Reference> {
         references.push(Reference { name, title, messages, per_put, ratio, premise });
     };
 
-    // The lower bounds, each with its assumptions (design §6).
-    let Minimum { batches, ref batch_limit, noticed, messages: floor, .. } = run.minimum;
+    // The lower bound, with its assumptions (design §6).
+    let Minimum { ref batch_limit, noticed, messages: floor, .. } = run.minimum;
     let premise = format!("It assumes that {batch_limit}, and that {noticed}.");
     add("floor_wait", "minimum for this run", floor as f64, &premise);
 
-    let delays = run.led.batches.iter().map(|batch| batch.delays.unwrap_or(others_needed + 1));
-    let as_sent: u64 = delays.map(|it| bounds::messages_per_batch(others_needed, it)).sum();
-    let premise = "The run's own batches, each committed within the same number of one-way delays; \
-                   resends and heartbeats are left out.";
-    add("floor_delay", "minimum for the batches as sent", as_sent as f64, premise);
-
-    if info.drops > 0.0 {
-        let title = format!("minimum, with {:.0} % of messages lost", info.drops * 100.0);
-        let premise =
-            "On average, if each message is lost independently and no sender can foresee it.";
-        add("floor_loss", &title, bounds::with_loss(floor as f64, info.drops), premise);
-    }
-
-    // The simulator's required minimum, and the costs of other protocols.
+    // The simulator's required minimum, and the cost of textbook Raft.
     let premise = "This is a rule and not a bound: the course's simulator fails a run that sends \
                    fewer messages.";
     add("floor_simulator", "the least that the course accepts", info.simulator_floor(), premise);
-
-    let star = batches * bounds::messages_per_batch(others_needed, 2);
-    let premise = format!(
-        "The fewest batches, each sent to {others_needed} of the followers, each of which answers; \
-         no heartbeats."
-    );
-    add("thrifty_star", "batches sent directly to a quorum", star as f64, &premise);
 
     let led = Micros(run.led.spans.iter().map(|span| (span.to - span.from).0).sum());
     let textbook = bounds::textbook(run.led.arrivals.len() as u64, led, info.replicas as u64);
@@ -200,11 +179,8 @@ pub fn drop_impossible_floors(report: &mut BudgetReport) {
         }
     }
     let spent = report.run.messages as f64;
-    report.references.retain(|reference| {
-        // The simulator's floor is a requirement, not a bound, so a run can be below it.
-        let is_floor = reference.name.starts_with("floor") && reference.name != "floor_simulator";
-        !is_floor || reference.messages <= spent
-    });
+    // The simulator's floor is a requirement, not a bound, so a run can be below it.
+    report.references.retain(|it| it.name != "floor_wait" || it.messages <= spent);
 }
 
 /// Messages by kind and cause.
@@ -289,13 +265,9 @@ pub fn linger(tuning: &Tuning, led: &PastLeaderships, each: f64) -> Vec<LingerPo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laconic_raft::Member;
-    use laconic_records::{Fact, Record};
 
     #[test]
     fn disk_costs_are_shown_beside_their_minimum() {
-        let mut disks = Disks::default();
-        disks.put_bytes = 40;
         let batch_limit = String::new();
         let minimum = Minimum {
             batches: 2,
@@ -304,11 +276,9 @@ mod tests {
             watched_messages: 4,
             messages: 4,
         };
-        assert!(stored(&disks, 4, &minimum, 2).is_empty(), "nothing was stored");
-        for _ in 0..6 {
-            let fact = Fact::Stored { entries: 1, bytes: 100, took: Micros(9) };
-            disks.record(&Record { at: Micros(9), source: Member(0), fact }, false);
-        }
+        assert!(stored(&Disks::default(), 4, &minimum, 2).is_empty(), "nothing was stored");
+        let mut disks = crate::disks::example(&[(0, 0, 9); 6]);
+        disks.put_bytes = 40;
         let figures = stored(&disks, 4, &minimum, 2);
         let told = figures.iter().map(|one| (one.name, one.value, one.floor, one.ratio));
         let expected = [

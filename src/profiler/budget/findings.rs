@@ -10,7 +10,7 @@ mod rounds;
 
 use laconic_util::words::{capital, limit as limit_in_words, limited};
 
-use super::report::{Finding, FindingVerdict, LimitRow, Number};
+use super::report::{Finding, LimitRow, Number};
 use super::run_data::RunData;
 use batching::{ADDED_DELAY, ADDED_WAIT, with_batches};
 pub use check::MIN_MESSAGES;
@@ -186,14 +186,9 @@ pub fn findings(run: &RunData) -> Vec<Finding> {
         findings.extend(DISK_CHECKS.iter().map(|check| make(run, check)));
     }
 
-    let rank = |finding: &Finding| match finding.verdict {
-        FindingVerdict::Found => 0,
-        FindingVerdict::Nothing => 1,
-        FindingVerdict::TooLittle => 2,
-    };
     findings.sort_by(|one, other| {
         let saves = other.expected_saving.total_cmp(&one.expected_saving);
-        rank(one).cmp(&rank(other)).then(saves)
+        one.verdict.cmp(&other.verdict).then(saves)
     });
     findings
 }

@@ -53,8 +53,6 @@ pub struct BigFigure {
     pub value: String,
     /// What to compare it with.
     pub beside: String,
-    /// What that comparison assumes.
-    pub tooltip: String,
 }
 
 /// One figure that clients feel.
@@ -91,18 +89,15 @@ impl FirstScreen {
 }
 
 impl BigFigure {
-    /// A figure without a tooltip.
+    /// A figure with this `title`.
     pub fn new(title: &str, value: String, beside: String) -> BigFigure {
-        BigFigure { title: title.to_owned(), value, beside, tooltip: String::new() }
+        BigFigure { title: title.to_owned(), value, beside }
     }
 
     fn html(&self) -> Html {
-        let beside = match self.tooltip.as_str() {
-            "" => tag("span").class("beside"),
-            tooltip => tag("span").class("beside word").with_tooltip(&self.title, tooltip),
-        };
+        let beside = tag("span").class("beside").with(&self.beside);
         let value = tag("span").class("value").with(&self.value);
-        let parts = [tag("h3").with(&self.title), value, beside.with(&self.beside)];
+        let parts = [tag("h3").with(&self.title), value, beside];
         tag("div").class("card").with_all(parts)
     }
 }

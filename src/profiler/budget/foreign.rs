@@ -200,28 +200,15 @@ pub(super) fn part(report: &BudgetReport) -> Vec<Block> {
     let Some(program) = &report.program else {
         return Vec::new();
     };
-    let [stated, sure, likely] = program.sureness();
-    let all = (stated + sure + likely).max(1) as f64;
+    let all = program.grounds.values().sum::<u64>().max(1) as f64;
     let share = |count: u64| percent(count as f64 / all);
-    let mut blocks = vec![
-        heading("Confidence in the causes"),
-        Block::Paragraph(format!(
-            "The cause of a message is inferred from its content and timing: {} of the causes are \
-             stated, {} are certain, {} are likely.",
-            share(stated),
-            share(sure),
-            share(likely)
-        )),
-    ];
+    let words = "The cause of a message is inferred from its content and timing.";
+    let mut blocks = vec![heading("Confidence in the causes"), Block::Paragraph(words.to_owned())];
     let rows = program.grounds.iter().map(|(ground, messages)| {
         let sureness = if ground.is_sure() { "certain" } else { "likely" };
         vec![ground.words().to_owned(), sureness.to_owned(), count(*messages), share(*messages)]
     });
     blocks.push(table(&["evidence", "cause", "messages", "share"], 2, rows.collect()));
-    if program.others() > 0 {
-        let others = counted(program.others(), "message is", "messages are");
-        blocks.push(Block::Paragraph(format!("{others} not part of Raft.")));
-    }
     if !program.doubts.is_empty() {
         blocks.push(Block::List(program.doubts.clone()));
     }

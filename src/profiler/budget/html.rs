@@ -12,7 +12,7 @@ use super::first_screen::{FirstScreen, Tone};
 use super::markup::{Html, tag};
 use super::overview;
 use super::page::{elements, fill, side_by_side};
-use super::report::{BudgetReport, Figure, Finding, FindingVerdict, RunSummary, SCHEMA};
+use super::report::{BudgetReport, Figure, Finding, FindingVerdict, SCHEMA};
 
 pub use super::document::problems;
 pub use super::markup::embedded;
@@ -35,10 +35,7 @@ pub const SCRIPTS: [&str; 4] = [
 const MAIN: &str = include_str!("assets/main.js");
 
 /// One HTML file that shows `reports`, at least one; the first is shown first.
-///
-/// # Errors
-/// If a report cannot be written as JSON.
-pub fn html(reports: &[BudgetReport]) -> serde_json::Result<String> {
+pub fn html(reports: &[BudgetReport]) -> String {
     page(reports, None, &[])
 }
 
@@ -58,35 +55,22 @@ pub struct Additions {
 }
 
 /// Like [`html`], with additions to each report.
-///
-/// # Errors
-/// If a report cannot be written as JSON.
-pub fn html_with(reports: &[BudgetReport], more: &[Additions]) -> serde_json::Result<String> {
+pub fn html_with(reports: &[BudgetReport], more: &[Additions]) -> String {
     page(reports, None, more)
 }
 
 /// One HTML file that shows what changed between two `reports`, and then either of them.
-///
-/// # Errors
-/// If they cannot be written as JSON.
-pub fn html_of_difference(
-    reports: &[BudgetReport; 2],
-    difference: &Difference,
-) -> serde_json::Result<String> {
+pub fn html_of_difference(reports: &[BudgetReport; 2], difference: &Difference) -> String {
     page(reports, Some(difference), &[])
 }
 
-fn page(
-    reports: &[BudgetReport],
-    difference: Option<&Difference>,
-    more: &[Additions],
-) -> serde_json::Result<String> {
+fn page(reports: &[BudgetReport], difference: Option<&Difference>, more: &[Additions]) -> String {
     let names = names(reports, difference.is_some());
     let mut above = Vec::new();
-    let mut title = "Message budget".to_owned();
-    if let (Some(difference), [before, after]) = (difference, reports) {
+    let mut page_title = "Message budget".to_owned();
+    if let (Some(difference), [_, after]) = (difference, reports) {
         above = vec![difference.first_screen().html(), changes(difference)];
-        title = title_of_difference(&before.run, &after.run);
+        page_title = format!("Before and after: {}", title(&after.run));
     }
     if reports.len() > 1 {
         above.push(section("runs").with(elements(&table_of_runs(reports, &names))));
@@ -96,29 +80,19 @@ fn page(
     let runs = reports.iter().zip(&names).enumerate().map(|(place, (report, name))| {
         shown(report, name, more.get(place).unwrap_or(&nothing), difference.is_none())
     });
-    Ok(fill(
+    fill(
         PAGE,
         &[
-            ("title", &Html::from(title)),
+            ("title", &Html::from(page_title)),
             ("style", &style()),
             ("above", &Html::from_iter(above)),
             ("version", &format!("Laconic {}, schema {SCHEMA}.", env!("CARGO_PKG_VERSION"))),
             ("shown", &Html::from_iter(runs)),
-            ("difference", &embedded(&difference)?),
-            ("reports", &embedded(&reports)?),
+            ("difference", &embedded(&difference)),
+            ("reports", &embedded(&reports)),
             ("scripts", &scripts(&[&SCRIPTS[..], &[MAIN]].concat())),
         ],
-    ))
-}
-
-fn title_of_difference(old: &RunSummary, new: &RunSummary) -> String {
-    if (title(old), &old.profile) == (title(new), &new.profile) {
-        format!("Before and after: {}", title(new))
-    } else if title(old) == title(new) {
-        format!("From {} to {}: {}", old.profile, new.profile, title(new))
-    } else {
-        format!("From {} to {}", title(old), title(new))
-    }
+    )
 }
 
 /// These scripts as elements.
@@ -195,7 +169,6 @@ fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: 
     for (id, charts, blocks) in parts(report, true) {
         let content = match id {
             "partial" => continue,
-            "headline" => what_went_wrong(run).with(elements(&blocks)),
             "findings" => findings(report),
             _ => with_charts(report, charts, &blocks),
         };
@@ -203,12 +176,6 @@ fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: 
     }
     all.extend(optional("more", &more.last));
     tag("template").class("run").with_all(all)
-}
-
-/// A paragraph with the problems of `run`, if it has any.
-fn what_went_wrong(run: &RunSummary) -> Html {
-    let words = problems(run).join(" ");
-    Html::from_iter((!words.is_empty()).then(|| tag("p").set("id", "problems").with(words)))
 }
 
 fn section(id: &str) -> Html {

@@ -56,12 +56,8 @@ pub struct Proof {
 /// What a batch has cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// When it was sent.
-    pub sent_at: Micros,
     /// Messages sent for it: its appends, relays, resends, and their answers.
     pub messages: u64,
-    /// Number of hops of its first acknowledgement's way, there and back; `None` without one.
-    pub delays: Option<u64>,
     /// What committed it; `None` if it was not committed, or part of that was not recorded.
     pub proof: Option<Proof>,
 }
@@ -176,10 +172,6 @@ impl Leaderships {
         for track in newest_first.take_while(|track| !track.is_committed) {
             track.acknowledge(hop, self.replicas / 2);
         }
-        let newest_first = leadership.batches.range_mut(..covered).rev();
-        for track in newest_first.take_while(|track| track.batch.delays.is_none()) {
-            track.batch.delays = Some(hop.back().count() as u64);
-        }
     }
 
     fn on_state(&mut self, at: Micros, source: Member, event: Event) {
@@ -239,8 +231,7 @@ impl Leaderships {
             self.arrivals[entry.arrival].sent_at = Some(at);
         }
         leadership.batched_through = last;
-        let batch = Batch { sent_at: at, ..Batch::default() };
-        leadership.batches.push_back(BatchTrack { last, batch, ..BatchTrack::default() });
+        leadership.batches.push_back(BatchTrack { last, ..BatchTrack::default() });
         if leadership.batches.len() > REMEMBERED {
             self.batches.extend(leadership.batches.pop_front().map(|track| track.batch));
         }
@@ -286,7 +277,6 @@ impl Leaderships {
         for leadership in self.leaderships.values_mut() {
             self.batches.extend(leadership.batches.drain(..).map(|track| track.batch));
         }
-        self.batches.sort_by_key(|batch| batch.sent_at);
         PastLeaderships { spans: self.spans(end), arrivals: self.arrivals, batches: self.batches }
     }
 
@@ -332,7 +322,7 @@ pub struct PastLeaderships {
     pub spans: Vec<LedSpan>,
     /// All puts that came into a leader's log, in order.
     pub arrivals: Vec<PutArrival>,
-    /// All batches, by time.
+    /// All batches.
     pub batches: Vec<Batch>,
 }
 

@@ -23,12 +23,8 @@ impl Html {
     }
 
     /// Data for a page's script.
-    ///
-    /// # Errors
-    /// If `value` cannot be written as JSON.
-    pub fn data(value: &impl serde::Serialize) -> serde_json::Result<Html> {
-        let json = Html::trusted(embedded(value)?);
-        Ok(tag("script").set("type", "application/json").with(json))
+    pub fn data(value: &impl serde::Serialize) -> Html {
+        tag("script").set("type", "application/json").with(Html::trusted(embedded(value)))
     }
 
     /// A sentence of a report. Text between backticks is shown as code.
@@ -53,7 +49,7 @@ impl Html {
         self.set("class", names)
     }
 
-    /// Adds a tooltip, which the keyboard reaches too. `key` identifies the element after an update.
+    /// Adds a tooltip, which the keyboard reaches too. `key` finds the element after an update.
     pub fn with_tooltip(self, key: impl Display, words: &str) -> Html {
         self.set("tabindex", 0).set("data-key", key).set("data-tip", words)
     }
@@ -100,6 +96,7 @@ pub fn escaped(text: &str) -> String {
 
 /// JSON that is safe inside an element. A "<" occurs only within strings, where it is written as an
 /// escape, so no text can end the element.
-pub fn embedded(value: &impl serde::Serialize) -> serde_json::Result<String> {
-    Ok(serde_json::to_string(value)?.replace('<', "\\u003c"))
+pub fn embedded(value: &impl serde::Serialize) -> String {
+    let json = serde_json::to_string(value).expect("the maps of a page have names as keys");
+    json.replace('<', "\\u003c")
 }

@@ -6,7 +6,7 @@ use laconic_records::{AnswerKind, ClientRequest, Fact, Record};
 use laconic_util::blocks::{Block, heading};
 use laconic_util::words::{counted, moment, time};
 
-use super::report::{BudgetReport, EventRow, FindingVerdict, Number};
+use super::report::{BudgetReport, EventRow, FindingVerdict};
 
 /// The kinds of the events of faults: a pause, and any other fault.
 const PAUSED: &str = "paused";
@@ -118,12 +118,7 @@ pub(super) fn note_pauses(report: &mut BudgetReport, requests: &[ClientRequest])
             counted(caused, "election", "elections"),
             time(value)
         );
-        finding.numbers.push(Number {
-            name: "without service",
-            value,
-            unit: "µs",
-            text: time(value),
-        });
+        *finding = std::mem::take(finding).number("without service", value, "µs");
         if finding.changes.is_empty() {
             let advice = "Shorten the pauses, or make the election timeout longer than they are.";
             finding.advice = Some(advice.to_owned());

@@ -4,7 +4,7 @@
 use laconic_util::words::{capital, failed_check, number, spaced};
 
 use super::charts::waterfall::{Step, StepGroup, Total, Waterfall};
-use super::document::{CONDITION, floor_means, lost_credit, next_step, verdict};
+use super::document::{lost_credit, next_step, verdict};
 use super::first_screen::{BigFigure, FirstScreen, PriceTile, Tone};
 use super::report::{BudgetReport, Figure, LimitRow};
 
@@ -44,20 +44,17 @@ pub fn trouble(report: &BudgetReport) -> Option<(String, Tone)> {
     Some((format!("The run passes, but {}", lost_credit(&report.run)?), Tone::Fair))
 }
 
-/// A figure beside its minimum.
+/// A figure beside its minimum. Other timers can get below the minimum, so the ratio names that
+/// condition.
 fn big_figure(figure: &Figure) -> BigFigure {
     let beside = match (figure.floor.map(|floor| number(floor, 2)), figure.ratio) {
-        (Some(_), Some(ratio)) => format!("{} × the minimum {CONDITION}", number(ratio, 2)),
+        (Some(_), Some(ratio)) => format!("{} × the minimum at these timers", number(ratio, 2)),
         (Some(floor), None) => format!("the minimum is {floor}"),
         (None, _) if figure.value.is_some() => "the minimum is unknown".to_owned(),
         (None, _) => "no data".to_owned(),
     };
-    BigFigure {
-        title: figure.title.to_owned(),
-        value: figure.value.map_or("unknown".to_owned(), |value| number(value, 2)),
-        beside,
-        tooltip: floor_means(figure),
-    }
+    let value = figure.value.map_or("unknown".to_owned(), |value| number(value, 2));
+    BigFigure::new(figure.title, value, beside)
 }
 
 /// The messages of a run as a bar.

@@ -42,9 +42,7 @@ pub struct BudgetReport {
     pub causes: Vec<&'static str>,
     /// Messages sent in each second of the run, by the cause they are charged to.
     pub seconds: Vec<Vec<u64>>,
-    /// How many seconds each row of `seconds` spans; left out if it is one, as in runs of up to a
-    /// day.
-    #[serde(skip_serializing_if = "is_one")]
+    /// How many seconds each row of `seconds` spans: one, in runs of up to a day.
     pub seconds_each: u64,
     /// Messages by sender and receiver.
     pub links: Vec<LinkRow>,
@@ -76,10 +74,6 @@ pub struct BudgetReport {
     /// What was learned of the replicas' program, if it is not ours.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<Program>,
-}
-
-fn is_one(number: &u64) -> bool {
-    *number == 1
 }
 
 /// The run that was analysed.
@@ -166,8 +160,7 @@ pub struct CauseShare {
 /// What the same arrivals would have cost with another plan or protocol.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Reference {
-    /// `floor_wait`, `floor_delay`, `floor_loss`, `floor_simulator`, `thrifty_star` or
-    /// `textbook`.
+    /// `floor_wait`, `floor_simulator` or `textbook`.
     pub name: &'static str,
     /// The reference's name for people.
     pub title: String,
@@ -385,8 +378,8 @@ pub struct LingerPoint {
     pub added_wait_us: f64,
 }
 
-/// The result of a check.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+/// The result of a check. A report lists its findings in this order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingVerdict {
     /// There is something to save, or to repair.

@@ -9,8 +9,7 @@ use laconic_util::words::{
     count, counted, knob_value, limit as limit_in_words, moment, number, time,
 };
 
-use super::brief::Room;
-use super::external::{self, is_external};
+use super::external;
 use super::foreign::{if_known, is_unknown};
 use super::report::{BudgetReport, DecisionRow, Distribution, EventRow, LimitRow};
 use super::terms::{meanings, outcome};
@@ -46,13 +45,17 @@ impl MessageCount {
     }
 }
 
-/// The table of `all` messages and their total, below its heading. Within the `room` of a short
-/// report, the rarest messages share a row, and bars replace the bytes.
-pub fn message_table(mut all: Vec<MessageCount>, commits: u64, room: Option<Room>) -> [Block; 2] {
+/// The table of `all` messages and their total, below its heading. A short report has `max_rows`:
+/// its rarest messages share a row, and bars replace the bytes.
+pub fn message_table(
+    mut all: Vec<MessageCount>,
+    commits: u64,
+    max_rows: Option<usize>,
+) -> [Block; 2] {
     let total = MessageCount::sum("total", String::new(), &all);
     all.sort_by_key(|row| Reverse(row.messages));
-    if let Some(room) = room.filter(|room| all.len() > room.rows) {
-        let rare = all.split_off(room.rows - 1);
+    if let Some(rows) = max_rows.filter(|rows| all.len() > *rows) {
+        let rare = all.split_off(rows - 1);
         all.push(MessageCount::sum("others", format!("{} rarer ones", rare.len()), &rare));
     }
 
@@ -60,13 +63,13 @@ pub fn message_table(mut all: Vec<MessageCount>, commits: u64, room: Option<Room
         let share = format!("{:.1} %", *messages as f64 * 100.0 / total.messages.max(1) as f64);
         let per_commit = or_dash((commits > 0).then(|| *messages as f64 / commits as f64));
         let mut cells = vec![kind.clone(), cause.clone(), count(*messages), share, per_commit];
-        cells.extend(room.is_none().then(|| bytes.map_or(UNKNOWN.to_owned(), count)));
+        cells.extend(max_rows.is_none().then(|| bytes.map_or(UNKNOWN.to_owned(), count)));
         cells
     };
     let mut head = vec!["type", "cause", "count", "share", "per commit"];
-    head.extend(room.is_none().then_some("bytes"));
+    head.extend(max_rows.is_none().then_some("bytes"));
     let rows = all.iter().chain([&total]).map(cells).collect();
-    let bars = room.map(|_| all.iter().map(|row| row.messages as f64).collect());
+    let bars = max_rows.map(|_| all.iter().map(|row| row.messages as f64).collect());
     [heading("Messages by type and cause"), Block::Table(Table { head, rows, left: 2, bars })]
 }
 
@@ -134,19 +137,14 @@ pub fn phases_and_fates(report: &BudgetReport) -> Vec<Block> {
 
 pub fn links(report: &BudgetReport) -> Vec<Block> {
     let rows = report.links.iter().filter(|link| link.sent > 0).map(|link| {
-        let of_simulator =
-            |value| if is_external(&report.run) { UNKNOWN.to_owned() } else { count(value) };
         vec![
             format!("{} to {}", Member(link.from), Member(link.to)),
             count(link.sent),
             if_known(report, Unknown::Bytes, count(link.bytes)),
-            of_simulator(link.counted),
-            of_simulator(link.unread),
-            of_simulator(link.lost),
             count(link.received),
         ]
     });
-    let head = ["link", "sent", "bytes", "counted", "unread", "lost", "received"];
+    let head = ["link", "sent", "bytes", "received"];
     vec![heading("Links"), table(&head, 1, rows.collect())]
 }
 

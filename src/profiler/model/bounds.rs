@@ -191,23 +191,6 @@ pub const fn textbook(commands: u64, span: Micros, replicas: u64) -> u64 {
     2 * replicas.saturating_sub(1) * (commands + span.0 / TEXTBOOK_HEARTBEAT_US)
 }
 
-/// The fewest messages, on average, that bring `messages` to their receivers if each is lost with
-/// probability `loss`, independently.
-///
-/// Whatever rule says when to send again and when to stop, it cannot know in advance what becomes
-/// of a message that is not sent yet. So by Wald's equation the mean number of arrivals is (1 − p)
-/// times the mean number of messages sent, and `messages` arrivals need messages/(1 − p) on
-/// average. If all are lost, no number is enough: infinity, unless none was needed.
-pub fn with_loss(messages: f64, loss: f64) -> f64 {
-    if messages <= 0.0 {
-        0.0
-    } else if loss >= 1.0 {
-        f64::INFINITY
-    } else {
-        messages / (1.0 - loss.max(0.0))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -388,7 +371,5 @@ mod tests {
         assert_eq!((others_needed(4), others_needed(5)), (2, 2));
         assert_eq!(simulator_floor(500, 5, 0.2, 0.5), 1000.0);
         assert_eq!(textbook(10, Micros::from_seconds(3), 5), 8 * 10 + 8 * 20);
-        assert_eq!(with_loss(90.0, 0.1), 100.0);
-        assert_eq!((with_loss(1.0, 1.0), with_loss(0.0, 1.0)), (f64::INFINITY, 0.0));
     }
 }

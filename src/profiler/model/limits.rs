@@ -85,17 +85,11 @@ impl Limits {
             StatedBy::Scenario => "scenario",
             StatedBy::Profile => "profile",
         };
-        let rows =
-            self.named().into_iter().zip(spent.named()).map(|((name, allowed), (_, spent))| {
-                Some(LimitRow {
-                    name,
-                    stated_by,
-                    allowed: allowed?,
-                    spent,
-                    exceeded: spent > allowed,
-                })
-            });
-        rows.flatten().collect()
+        let pairs = self.named().into_iter().zip(spent.named());
+        let rows = pairs.filter_map(|((name, allowed), (_, spent))| {
+            Some(LimitRow { name, stated_by, allowed: allowed?, spent, exceeded: spent > allowed })
+        });
+        rows.collect()
     }
 }
 

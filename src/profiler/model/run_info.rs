@@ -297,27 +297,17 @@ mod tests {
     /// The command must reproduce the run, and omits default values.
     #[test]
     fn the_command_names_what_is_not_usual() {
-        let told = |own_scenario, engine: &str, timing: &str, profile: &str| {
-            let (engine, timing, profile) = (engine.into(), timing.into(), profile.into());
-            let info = RunInfo {
-                scenario: "simple-1".into(),
-                own_scenario,
-                seed: 7,
-                engine,
-                timing,
-                profile,
-                replicas: 5,
-                ended_at: Micros(0),
-                requests: 0,
-                mix: 0.5,
-                drops: 0.0,
-                maximum_appends_batched_fraction: 0.0,
-                tuning: Tuning::course(),
-                counted: 0,
-                limits: Vec::new(),
-                verdict: None,
-                ran_by: String::new(),
-            };
+        let told = |own_scenario: bool, engine: &str, timing: &str, profile: &str| {
+            let run = serde_json::json!({
+                "scenario": {"replicas": 5, "requests": 0, "mix": 0.5, "drops": 0.0},
+                "own_scenario": own_scenario,
+                "tuning": Tuning::course(),
+                "outcome": {
+                    "scenario": "simple-1", "seed": 7, "engine": engine, "timing": timing,
+                    "profile": profile, "ended_at_us": 0, "messages": {"counted": 0},
+                },
+            });
+            let info = RunInfo::from_json(&run).unwrap();
             assert_eq!(ChangedKnob::all_of(&info.tuning), []);
             info.command()
         };

@@ -55,7 +55,7 @@ pub enum TuningFileError {
         /// The system's error.
         source: std::io::Error,
     },
-    /// A line is not TOML, or a key is missing, unknown or of the wrong type.
+    /// A line is not TOML, a key is missing or unknown, or a value is wrong.
     #[error("{file}:{line}: {rule}")]
     Malformed {
         /// The file's name.
@@ -63,18 +63,6 @@ pub enum TuningFileError {
         /// The line's number, from 1.
         line: usize,
         /// What is wrong.
-        rule: String,
-    },
-    /// A value is outside its limits.
-    #[error("{file}:{line}: {key} {rule}")]
-    Limit {
-        /// The file's name.
-        file: String,
-        /// The line's number, from 1.
-        line: usize,
-        /// The knob's name.
-        key: &'static str,
-        /// The rule that the value breaks.
         rule: String,
     },
 }
@@ -245,14 +233,12 @@ impl Layers {
         // What is missing in all layers is reported as missing in the profile itself.
         let knobs = Deserializer::from(Spanned::new(0..self.0[0].1.text.len(), knobs));
         let mut tuning = Tuning::deserialize(knobs).map_err(|error| self.malformed_by(&error))?;
-        // This timer only hastens a failover, so that of a base gives way to the profile's own timers.
+        // This timer only hastens a failover, so a base's value yields to the profile's timers.
         let is_in_the_way = tuning.check().is_err_and(|it| it.key == TIMEOUT_UNDER_LOAD);
         if is_in_the_way && self.is_inherited(&places, TIMEOUT_UNDER_LOAD) {
             tuning.election_timeout_under_load_us = 0;
         }
-        tuning
-            .check()
-            .map_err(|violation| self.violation(&places, &tuning, violation.key, violation.rule))?;
+        tuning.check().map_err(|it| self.violation(&places, &tuning, it.key, &it.rule))?;
         let budget = limits.map(|limits| self.budget(limits)).transpose()?;
         Ok(Profile { tuning, budget: budget.unwrap_or_default() })
     }
@@ -268,8 +254,8 @@ impl Layers {
         &self,
         places: &Places,
         tuning: &Tuning,
-        key: &'static str,
-        rule: String,
+        key: &str,
+        rule: &str,
     ) -> TuningFileError {
         if !self.is_inherited(places, key) {
             return self.limit(places, key, rule);
@@ -296,7 +282,7 @@ impl Layers {
         let places = value.get_ref().as_table().map(places_of_keys).unwrap_or_default();
         let limits = Limits::deserialize(ValueDeserializer::from(value))
             .map_err(|error| self.malformed_by(&error))?;
-        limits.check().map_err(|(key, rule)| self.limit(&places, key, rule))?;
+        limits.check().map_err(|(key, rule)| self.limit(&places, key, &rule))?;
         Ok(limits)
     }
 
@@ -309,9 +295,9 @@ impl Layers {
     }
 
     /// The error for a value outside its limits. If no line sets the knob, it names the first line.
-    fn limit(&self, places: &Places, key: &'static str, rule: String) -> TuningFileError {
+    fn limit(&self, places: &Places, key: &str, rule: &str) -> TuningFileError {
         let (file, line, _) = self.line(places.get(key).copied().unwrap_or(0));
-        TuningFileError::Limit { file, line, key, rule }
+        TuningFileError::Malformed { file, line, rule: format!("{key} {rule}") }
     }
 
     fn malformed_by(&self, error: &toml::de::Error) -> TuningFileError {

@@ -75,21 +75,6 @@ impl Unknown {
 }
 
 impl Program {
-    /// How many of its messages have a cause that is stated, one that is sure, and one that is
-    /// likely.
-    pub fn sureness(&self) -> [u64; 3] {
-        let mut counts = [0; 3];
-        for (ground, count) in &self.grounds {
-            let place = match ground {
-                Ground::Stated => 0,
-                ground if ground.is_sure() => 1,
-                _ => 2,
-            };
-            counts[place] += count;
-        }
-        counts
-    }
-
     /// Messages that are not part of Raft.
     pub fn others(&self) -> u64 {
         self.others.values().sum()

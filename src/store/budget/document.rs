@@ -172,7 +172,7 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
         None => {}
     }
 
-    blocks.extend(message_table(by_type_and_cause(report), report.commits, Some(room)));
+    blocks.extend(message_table(by_type_and_cause(report), report.commits, Some(room.rows)));
     for surplus in &SURPLUSES {
         let reason = report.trade_offs.iter().find(|it| it.purpose == surplus.name);
         blocks.extend(reason.map(trade_off).map(Block::Paragraph));
@@ -289,7 +289,7 @@ fn all_costs(report: &Report) -> [Block; 3] {
     }
     [
         heading("Costs"),
-        cost_table("cost", &report.costs.all(), report.commits),
+        cost_table("cost", &<[Cost; 4]>::from(report.costs), report.commits),
         Block::Paragraph(words),
     ]
 }

@@ -6,13 +6,14 @@ use laconic_budget::report::LimitRow;
 use laconic_budget::waterfall::{Step, StepGroup, Total, Waterfall};
 use laconic_budget::{Chart, frontier_chart};
 use laconic_doctor::{Diagnosis, Severity, Status};
-use laconic_raft::Cause;
 use laconic_timers::{TimerAdvice, Verdict};
 use laconic_util::words::{capital, number, rough, spaced};
 
-use crate::findings::Finding;
 use crate::replays::Replays;
 use crate::report::{Cost, Report};
+
+/// A replay does not count its messages by cause, so the changes in a waterfall have this one.
+const ALL_CAUSES: &str = "all causes";
 
 /// The first sentence of the doctor's verdict and its cause, if clients have suffered.
 pub fn client_impact_sentence(report: &Report) -> Option<String> {
@@ -68,16 +69,6 @@ fn figures(report: &Report) -> Vec<BigFigure> {
     ]
 }
 
-/// The cause of the messages that `finding` saves.
-fn saved_cause(finding: &Finding, start: &Total) -> &'static str {
-    let largest = start.by_cause.iter().max_by(|one, other| one.1.total_cmp(&other.1));
-    match finding.name {
-        "polling" => Cause::Confirm.name(),
-        "batching" | "unchanged_values" | "far_leader" => Cause::Replicate.name(),
-        _ => largest.map_or(Cause::Heartbeat.name(), |(cause, _)| cause),
-    }
-}
-
 /// The waterfall chart of the period's messages, and of how each finding, or else the user's
 /// what-if, would reduce them.
 pub fn waterfall(report: &Report) -> Option<Chart> {
@@ -95,7 +86,7 @@ pub fn waterfall(report: &Report) -> Option<Chart> {
         let added = what_if.figures.messages_per_second - unchanged.messages_per_second;
         let change = (added * report.seconds).max(-all);
         let (name, detail) = ("The changes".to_owned(), what_if.changes.join(", "));
-        steps.push(Step { name, detail, change, cause: Cause::Replicate.name() });
+        steps.push(Step { name, detail, change, cause: ALL_CAUSES });
         left += change;
     }
     for finding in report.findings.iter().filter(|it| it.saved_messages >= 1.0 && what_if.is_none())
@@ -108,13 +99,13 @@ pub fn waterfall(report: &Report) -> Option<Chart> {
             name: capital(&spaced(finding.name)),
             detail: finding.change.clone(),
             change: -saved,
-            cause: saved_cause(finding, &start),
+            cause: ALL_CAUSES,
         });
         left -= saved;
     }
 
     let name = if what_if.is_some() { "What if" } else { "With the advice" };
-    let end = Total { name: name.to_owned(), by_cause: vec![("all causes", left)] };
+    let end = Total { name: name.to_owned(), by_cause: vec![(ALL_CAUSES, left)] };
     let seconds = number(report.seconds, 1);
     let minimum = report.costs.messages.minimum as f64;
     let waterfall = Waterfall {

@@ -5,8 +5,8 @@
 //!   them among clients. `price` has the clients' latency. `findings` suggests changes to the
 //!   clients, and `replays` to the settings. `advice` writes those as a profile. `document` puts
 //!   it all into words, `first_screen` sums it up, and `observation` prepares it for a diff.
-//! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and the
-//!   timers that suit it.
+//! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and
+//!   the timers that suit it.
 //! - `clocks` aligns the members' records for a trace.
 //! - `compliance` says how well the cluster kept to an operator's budget.
 //! - [`console`] shows all that as a web page.

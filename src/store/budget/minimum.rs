@@ -90,16 +90,16 @@ pub const SURPLUSES: [Surplus; 2] = [
     Surplus {
         name: "spare followers",
         spent: |spent| spent.spare_messages,
-        benefit: "Some answers were late, so the leader asked more followers than a quorum needs. A \
-                  lost packet or a paused follower then delays no client. This ends after a calm \
+        benefit: "Some answers were late, so the leader asked more followers than a quorum needs. \
+                  A lost packet or a paused follower then delays no client. This ends after a calm \
                   period.",
     },
     Surplus {
         name: "third copies",
         spent: |spent| spent.third_copy_messages,
-        benefit: "The links are long, so a follower answers its clients before the leader has heard \
-                  from it. Both followers get each batch, so that such a write survives the loss of \
-                  one disk.",
+        benefit: "The links are long, so a follower answers its clients before the leader has \
+                  heard from it. Both followers get each batch, so that such a write survives the \
+                  loss of one disk.",
     },
 ];
 

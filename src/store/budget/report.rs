@@ -170,16 +170,12 @@ impl Costs {
             bytes_written: cost("bytes written", spent.bytes_written, spent.min_bytes_written),
         }
     }
-
-    /// The costs in the order of the report's table.
-    pub const fn all(self) -> [Cost; 4] {
-        [self.messages, self.syncs, self.bytes_sent, self.bytes_written]
-    }
 }
 
+/// The costs in the order of the report's table.
 impl From<Costs> for [Cost; 4] {
     fn from(costs: Costs) -> [Cost; 4] {
-        costs.all()
+        [costs.messages, costs.syncs, costs.bytes_sent, costs.bytes_written]
     }
 }
 

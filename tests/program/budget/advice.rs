@@ -34,7 +34,7 @@ fn slow_the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
     assert!(messages(&workdir, "slow") * 3 < messages(&workdir, "textbook"));
 
     let diff = unwrapped(&workdir.run("budget diff textbook mine").out);
-    assert!(diff.contains("For clients, the median latency goes from 2.12 ms to "), "{diff}");
+    assert!(diff.contains("Median latency 2.12 ms "), "{diff}");
 
     // The next round keeps the changes of the first, although it replaces their file.
     let first = fs::read(workdir.path().join("mine.toml")).unwrap();

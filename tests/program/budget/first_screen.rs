@@ -90,8 +90,12 @@ fn a_difference_has_its_own_title_a_waterfall_and_the_changed_settings() {
     case.workdir.run(&format!("sim {IDLE} --seed 1 {longer} --out other"));
 
     let page = case.text("budget diff run other --format html");
-    let parts =
-        ["<title>Before and after: idle", "fewer messages", "\"waterfall\"", "150 ms → 200 ms"];
+    let parts = [
+        "<title>Before and after: idle",
+        "fewer messages",
+        "\"waterfall\"",
+        "150 ms</td><td>200 ms",
+    ];
     assert_in_order(&page, &parts);
     assert!(case.text("budget diff run other").contains("heartbeat_interval_us 150 ms 200 ms"));
     assert_eq!(case.json("budget diff run other --format json")["settings"][0]["after"], 200_000);

@@ -47,7 +47,6 @@ fn the_difference_of_two_runs_has_their_throughput() {
     let difference = case.json("budget diff c1 c2 --format json");
     let row = difference["figures"].as_array().unwrap().last().unwrap();
     assert_eq!(*row, serde_json::json!({"name": "Answers a second", "before": one, "after": two}));
-    assert!(difference["words"].to_string().contains("The throughput goes from"));
 }
 
 #[test]

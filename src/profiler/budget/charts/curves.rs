@@ -84,18 +84,17 @@ fn linger(
     label: fn(f64) -> String,
 ) -> Option<Chart> {
     let points = &report.linger;
-    let longest = points.last()?.linger_us as f64;
-    let most = points.iter().map(value).fold(1.0, f64::max);
-    let x = Scale::new(Spacing::Root, 0.0, longest);
-    let y = Scale::up_to(most * 1.08);
-    let places = Vec::from_iter(points.iter().map(|it| (it.linger_us as f64, value(it))));
-    let mut ticks = Vec::from_iter(places.iter().map(|(linger_us, _)| *linger_us));
-    ticks.dedup_by(|next, last| x.share(*next) - x.share(*last) <= 0.12);
+    let most = points.iter().map(value).reduce(f64::max)?;
+    // The lingers grow by factors, so they are spread evenly.
+    let x = Scale::up_to(points.len() as f64 - 1.0);
+    let y = Scale::up_to(most.max(1.0) * 1.08);
+    let places = Vec::from_iter((0..).map(f64::from).zip(points.iter().map(value)));
+    let ticks = Vec::from_iter(places.iter().map(|(place, _)| *place));
 
     let mut plane = Plane::new(MARGIN, HEIGHTS, x, y);
     plane.name_axes("linger", if name == "linger_saved" { "messages saved" } else { "added wait" });
     plane.ticks_left(&y.ticks(4), label);
-    plane.ticks_below(&ticks, time);
+    plane.ticks_below(&ticks, |place| time(points[place as usize].linger_us as f64));
     plane.curve(&places, "thick stroke-accent");
     for (point, place) in points.iter().zip(places) {
         let tooltip = format!(

@@ -3,7 +3,6 @@
 use laconic_raft::Member;
 use laconic_util::words::{bytes, count};
 
-use super::super::external::is_external;
 use super::super::report::{BudgetReport, LinkRow};
 use super::drawing::{Chart, Panel, bar, tip};
 
@@ -32,7 +31,7 @@ pub fn matrix(report: &BudgetReport) -> Option<Chart> {
     for link in &report.links {
         let tint = (link.sent * TINTS).div_ceil(most);
         let (x, y, half) = (middle(link.to), top(link.from), 0.47 / replicas as f64);
-        let cell = bar(x - half, x + half, y + 1.0, side - 2.0).add(tip(tooltip(report, link)));
+        let cell = bar(x - half, x + half, y + 1.0, side - 2.0).add(tip(tooltip(link)));
         panel.add(cell.set("class", format!("mark fill-{}", colour(tint))));
         if !is_large {
             let class =
@@ -46,18 +45,13 @@ pub fn matrix(report: &BudgetReport) -> Option<Chart> {
     Some(Chart::new("matrix", "Messages sent, by sender and receiver", vec![panel]).colours(key))
 }
 
-fn tooltip(report: &BudgetReport, link: &LinkRow) -> String {
-    let mut words = format!(
+fn tooltip(link: &LinkRow) -> String {
+    format!(
         "{} to {}\nsent {}, {}\nreceived {}",
         Member(link.from),
         Member(link.to),
         count(link.sent),
         bytes(link.bytes),
         count(link.received),
-    );
-    if !is_external(&report.run) {
-        let [counted, unread, lost] = [link.counted, link.unread, link.lost].map(count);
-        words += &format!("\ncounted {counted}, unread {unread}, lost {lost}");
-    }
-    words
+    )
 }

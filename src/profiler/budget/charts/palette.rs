@@ -8,7 +8,7 @@ use laconic_util::words::spaced;
 use super::super::report::BudgetReport;
 
 /// Name, light colour, dark colour.
-const PALETTE: [(&str, &str, &str); 32] = [
+const PALETTE: [(&str, &str, &str); 24] = [
     ("page", "#f6f7f9", "#101317"),
     ("surface", "#ffffff", "#181c22"),
     ("soft", "#eef1f5", "#222831"),
@@ -31,16 +31,7 @@ const PALETTE: [(&str, &str, &str); 32] = [
     ("campaign", "#3b4250", "#f4f5f7"),
     ("retry", "#8a919c", "#88919d"),
     ("inquiry", "#7a5c2e", "#c9a66b"),
-    // Stages of a request: neighbours differ in hue, hops there and back in brightness.
-    ("stage-request", "#009e73", "#2cc295"),
-    ("stage-queued", "#b8a200", "#f0e442"),
-    ("stage-batched", "#e07b00", "#ffa94d"),
-    ("stage-odd-hop", "#0b62a8", "#5aa9ea"),
-    ("stage-even-hop", "#63b3e6", "#b3defa"),
-    ("stage-quorum-wait", "#8e3b8e", "#d08fd0"),
-    ("stage-applied", "#8a919c", "#88919d"),
-    ("stage-answered", "#c2354f", "#ff8098"),
-    // Colours for other things than causes and stages.
+    // Colours for other things than causes.
     ("floor", "#59626f", "#a3acb8"),
     ("reference", "#8a919c", "#88919d"),
     ("cut", "#f6dcc7", "#4a3220"),
@@ -73,52 +64,9 @@ fn rules(name: &str, colour: &str) -> String {
     format!(".fill-{name} {{ fill: {colour}; }} .stroke-{name} {{ stroke: {colour}; }}\n")
 }
 
-/// The colour of a request's stage. Each hop of its way is called `hop` and a number.
-pub fn stage(name: &str) -> &'static str {
-    let hop: Option<u32> = name.strip_prefix("hop ").and_then(|number| number.parse().ok());
-    match (name, hop) {
-        (_, Some(number)) if number % 2 == 1 => "stage-odd-hop",
-        (_, Some(_)) => "stage-even-hop",
-        ("request", _) => "stage-request",
-        ("queued", _) => "stage-queued",
-        ("batched", _) => "stage-batched",
-        ("quorum wait", _) => "stage-quorum-wait",
-        // A colour that pages have anyway: few runs have disks.
-        ("synced", _) => "inquiry",
-        ("applied", _) => "stage-applied",
-        _ => "stage-answered",
-    }
-}
-
 /// The legend of the causes that the run's messages are charged to.
 pub fn cause_key(report: &BudgetReport) -> Vec<(&'static str, String)> {
     let seen = |cause: &&&str| report.table.iter().any(|row| row.cause == **cause);
     let causes = report.causes.iter().filter(seen);
     causes.map(|cause| (*cause, spaced(cause))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Neighbours in a bar must look different, and each stage the same in every chart.
-    #[test]
-    fn each_stage_of_a_request_has_a_colour_of_its_own() {
-        let stages = [
-            "request",
-            "queued",
-            "batched",
-            "hop 1",
-            "hop 2",
-            "quorum wait",
-            "synced",
-            "applied",
-            "answered",
-        ];
-        let mut colours = stages.map(stage);
-        assert!(colours.iter().all(|name| has(name)));
-        assert_eq!([stage("hop 3"), stage("hop 12")], [stage("hop 1"), stage("hop 2")]);
-        colours.sort_unstable();
-        assert!(colours.windows(2).all(|pair| pair[0] != pair[1]), "{colours:?}");
-    }
 }

@@ -5,8 +5,6 @@
 pub enum Spacing {
     /// Evenly.
     Linear,
-    /// By their square root: small values get more room, and 0 has a place too.
-    Root,
     /// By their logarithm: equal factors get equal room. Only for values above 0.
     Logarithm,
 }
@@ -37,7 +35,6 @@ impl Scale {
     pub fn share(&self, value: f64) -> f64 {
         let spacing = |value: f64| match self.spacing {
             Spacing::Linear => value,
-            Spacing::Root => value.max(0.0).sqrt(),
             Spacing::Logarithm => value.max(f64::MIN_POSITIVE).ln(),
         };
         (spacing(value) - spacing(self.least)) / (spacing(self.most) - spacing(self.least))
@@ -99,11 +96,10 @@ mod tests {
 
     #[test]
     fn ends_lie_at_the_ends_however_values_are_spread() {
-        for spacing in [Spacing::Linear, Spacing::Root, Spacing::Logarithm] {
+        for spacing in [Spacing::Linear, Spacing::Logarithm] {
             let scale = Scale::new(spacing, 1.0, 16.0);
             assert_eq!((scale.share(1.0), scale.share(16.0)), (0.0, 1.0), "{spacing:?}");
         }
-        assert_eq!(Scale::new(Spacing::Root, 0.0, 4.0).share(1.0), 0.5);
         assert_eq!(Scale::new(Spacing::Logarithm, 1.0, 16.0).share(4.0), 0.5);
     }
 }

@@ -4,7 +4,6 @@ use laconic_util::words::{counted, time};
 
 use super::super::report::BudgetReport;
 use super::drawing::{Chart, Panel, bar, tip};
-use super::palette;
 use super::scale::Scale;
 
 const MARGIN: f64 = 86.0;
@@ -33,7 +32,7 @@ fn panel(title: &str, stages: &[(&str, f64, String)]) -> Panel {
         panel.write_behind(to, y + ROW / 2.0 + 4.0, &time(*lasted_us), "fill-ink");
         if *lasted_us > 0.0 {
             let mark = bar(from, to, y + 2.0, ROW - 4.0).add(tip(format!("{name}: {remark}")));
-            panel.add(mark.set("class", format!("mark fill-{}", palette::stage(name))));
+            panel.add(mark.set("class", "mark fill-accent"));
         }
     }
     panel

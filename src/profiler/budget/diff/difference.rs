@@ -43,7 +43,7 @@ pub struct Difference {
     /// The result of `--fail-above`, if that was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gate: Option<Gate>,
-    /// The changes in sentences, largest first.
+    /// What neither the verdict nor the rows say, such as a check that only one side fails.
     pub words: Vec<String>,
     /// Messages by the cause that they are charged to, largest change first. The last row is the
     /// sum.

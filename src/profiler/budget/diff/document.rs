@@ -1,15 +1,12 @@
 //! A difference as a document, and as the top of a page.
 
 use laconic_util::blocks::{Block, heading, table};
-use laconic_util::words::{capital, counted, number, spaced, time};
+use laconic_util::words::{capital, number, spaced, time};
 
 use super::difference::{Difference, DifferenceRow, FIGURES, ValueChange};
 use super::words::{caveat, conditions};
 use crate::charts::waterfall::{Step, StepGroup, Total, Waterfall};
 use crate::first_screen::{BigFigure, FirstScreen, PriceTile};
-
-/// The first screen names at most this many settings.
-const MAX_SETTINGS: usize = 6;
 
 impl DifferenceRow {
     fn cells(&self, name: &str, show: fn(f64) -> String) -> Vec<String> {
@@ -79,9 +76,6 @@ impl Difference {
 
         let mut verdict = Vec::from_iter(conditions(&self.conditions));
         verdict.push(self.verdict.clone());
-        let mut notes = Vec::from_iter(self.gate.map(|gate| gate.words()));
-        notes.push(settings_in_words(&self.settings));
-        notes.extend(caveat(&self.settings).map(str::to_owned));
         FirstScreen {
             verdict: verdict.join(" "),
             tone: self.tone,
@@ -89,7 +83,7 @@ impl Difference {
             pictures: vec![self.waterfall().chart()],
             price_title: "The price, before and after".to_owned(),
             prices: PriceTile::of_waits(before, Some(after)).into(),
-            notes,
+            notes: Vec::from_iter(self.gate.map(|gate| gate.words())),
         }
     }
 
@@ -111,20 +105,6 @@ impl Difference {
             groups: vec![StepGroup { heading: None, steps }],
             end: Some(Total::of("After", after)),
             minimum: after.minimum.map(|it| ("Minimum at the new timers".to_owned(), it)),
-        }
-    }
-}
-
-fn settings_in_words(changes: &[ValueChange]) -> String {
-    let listed = changes.iter().take(MAX_SETTINGS);
-    let listed = listed.map(|it| format!("`{}` {} → {}", it.setting, it.shown[0], it.shown[1]));
-    let listed = Vec::from_iter(listed).join(", ");
-    match changes.len() {
-        0 => "No setting is known to differ.".to_owned(),
-        1..=MAX_SETTINGS => format!("Changed: {listed}."),
-        all => {
-            let others = counted((all - MAX_SETTINGS) as u64, "other setting", "other settings");
-            format!("Changed: {listed}, and {others}, which are listed below.")
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use laconic_advice::Measure;
 use laconic_model::observation::Observation;
-use laconic_util::words::{failed_check, limit, number, percent, spaced, time};
+use laconic_util::words::{failed_check, limit, number, percent, time};
 
 use super::difference::{Difference, DifferenceRow, Gate, ValueChange, changed_load};
 use crate::first_screen::{PriceTile, Tone};
@@ -96,7 +96,7 @@ fn cost(before: &Observation, after: &Observation) -> Option<String> {
     is_worse(&throughput).then(|| format!("throughput falls by {}", percent(1.0 - new / old)))
 }
 
-/// The details that follow the verdict.
+/// What neither the verdict nor the tables say.
 pub(super) fn changes(difference: &Difference) -> Vec<String> {
     let Difference { causes, figures, sides: [before, after], .. } = difference;
     let is_same = causes.iter().chain(figures).all(|row| row.before == row.after);
@@ -107,40 +107,9 @@ pub(super) fn changes(difference: &Difference) -> Vec<String> {
     let mut words = Vec::from_iter(failed_only("after", after, before));
     words.extend(failed_only("before", before, after));
 
-    let (all, each) = causes.split_last().expect("the last row is the sum");
-    let changed =
-        Vec::from_iter(each.iter().filter(|row| row.before != row.after).map(count_change));
-    let changed =
-        if changed.is_empty() { "no cause changed".to_owned() } else { changed.join(", ") };
-    words.push(format!("Messages: {}; {changed}.", count_change(all)));
-
-    words.push(price(before, after));
-    if let Some((old, new)) = before.answers_per_second.zip(after.answers_per_second)
-        && old != new
-    {
-        let [old, new] = [old, new].map(|rate| Measure::AnswersPerSecond.format(rate));
-        words.push(format!("The throughput goes from {old} to {new} answers a second."));
-    }
-    words
-}
-
-/// A change such as `replicate -309 (-25.0 %)`.
-fn count_change(row: &DifferenceRow) -> String {
-    let share = row.rise().map_or("from none".to_owned(), |rise| format!("{:+.1} %", rise * 100.0));
-    format!("{} {:+.0} ({share})", spaced(&row.name), row.change().unwrap_or(0.0))
-}
-
-/// What the clients have paid for the change: their latency, and the time without a leader.
-fn price(before: &Observation, after: &Observation) -> String {
-    let [median, p99, leaderless] = PriceTile::of_waits(before, Some(after))
-        .map(|wait| format!("{} to {}", wait.before, wait.after.unwrap_or_default()));
-    let mut words = format!(
-        "For clients, the median latency goes from {median}, its 99th percentile from {p99}, and \
-         the time without a leader from {leaderless}."
-    );
     if let Some(side) = [before, after].into_iter().find(|side| side.source.times_only_members()) {
-        words +=
-            &format!(" In {}, the latency is only that inside the members.", side.source.words());
+        let source = side.source.words();
+        words.push(format!("In {source}, the latency is only that inside the members."));
     }
     words
 }

@@ -53,9 +53,9 @@ pub fn shared_syncs(run: &RunData) -> Finding {
         return Finding::nothing("A longer linger would save few syncs.");
     };
     let summary = format!(
-        "Followers synced entries {} times, for {}. Waiting {} would reduce the batches to {}, \
+        "The replicas synced {} times, for {}. Waiting {} would reduce the batches to {}, \
          and delay each put by {} on average.",
-        count(run.disks.by_followers),
+        count(run.disks.syncs),
         counted(batches, "batch", "batches"),
         time(point.linger_us as f64),
         count(point.batches),

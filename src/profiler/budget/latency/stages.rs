@@ -141,8 +141,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::disks::example as disks;
     use crate::message::example::hop;
-    use laconic_records::{Fact, Record};
 
     fn trace(times: [u64; 8], place: (Term, Index)) -> Trace {
         let [asked, taken, batched, sent, there, back, committed, answered] = times;
@@ -161,16 +161,6 @@ mod tests {
                 ..EntryTrack::default()
             },
         }
-    }
-
-    /// Disks that synced from some times until others.
-    fn disks(syncs: &[(u8, u64, u64)]) -> Disks {
-        let mut disks = Disks::default();
-        for (member, from, to) in syncs {
-            let fact = Fact::Stored { entries: 1, bytes: 1, took: Micros(to - from) };
-            disks.record(&Record { at: Micros(*to), source: Member(*member), fact }, false);
-        }
-        disks
     }
 
     const TIMES: [u64; 8] = [110, 125, 130, 131, 160, 200, 250, 250];

@@ -109,8 +109,8 @@ fn of_a_long_leadership_the_latest_entries_and_batches_are_remembered() {
     }
     let batches = led.finish(Micros(at(ALL + 9))).batches;
     assert_eq!(batches.len() as Index, ALL);
-    let sent: Vec<_> = batches.iter().filter(|one| one.messages > 0).collect();
-    assert_eq!(sent.iter().map(|one| one.sent_at.0).collect::<Vec<_>>(), [121]);
+    let resent = (2..).zip(&batches).filter(|(_, batch)| batch.messages > 0);
+    assert_eq!(Vec::from_iter(resent.map(|(index, _)| index)), [12]);
 }
 
 /// f others prove a batch. An acknowledgement beyond them, or one whose way is not known from its

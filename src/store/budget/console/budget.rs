@@ -3,31 +3,24 @@
 use laconic_budget::{sections, side_by_side};
 use laconic_doctor::background;
 use laconic_util::blocks::{Block, list};
-use laconic_util::words::number;
 
 use crate::console::markup::{Html, tag};
 use crate::document::{advice, chart, details, spending};
 use crate::first_screen::first_screen;
-use crate::report::{Cost, Report};
+use crate::report::Report;
 
-fn tile(cost: Cost) -> Html {
-    let beside = match cost.ratio() {
-        Some(ratio) => {
-            format!("{} times the minimum of {}", number(ratio, 1), cost.amount(cost.minimum))
-        }
-        None => "the minimum is 0".to_owned(),
-    };
-    let spent = format!("{} {}", cost.amount(cost.spent), cost.name.trim_start_matches("bytes "));
-    tag("div").class("tile").with(tag("b").with(spent)).with(tag("span").with(beside))
+/// A section with the charts of these `names`; `None` if none has anything to draw.
+fn charts(title: &str, names: &[&str], report: &Report) -> Option<Html> {
+    let charts = Vec::from_iter(names.iter().filter_map(|name| chart(report, name)));
+    let section = tag("section").with(tag("h2").with(title));
+    (!charts.is_empty()).then(|| section.with(side_by_side(&charts)))
 }
 
 /// The summary of `laconic budget`, followed by its curves.
 pub fn answer(report: &Report) -> Html {
-    let names = ["batch_wait", "timers"].into_iter().filter(|_| report.etcd.is_none());
-    let curves = Vec::from_iter(names.filter_map(|name| chart(report, name)));
-    let section = tag("section").with(tag("h2").with("What each setting does"));
-    let section = (!curves.is_empty()).then(|| section.with(side_by_side(&curves)));
-    tag("div").with_all(first_screen(report).map(|screen| screen.html())).with_all(section)
+    let curves = charts("What each setting does", &["batch_wait", "timers"], report);
+    let curves = curves.filter(|_| report.etcd.is_none());
+    tag("div").with_all(first_screen(report).map(|screen| screen.html())).with_all(curves)
 }
 
 /// Where the messages went, and what to change.
@@ -35,13 +28,9 @@ pub fn messages(report: &Report) -> Html {
     if let Some(costs) = &report.etcd {
         return tables("messages", &costs.document(true));
     }
-    let charts = ["prefixes", "clients", "purposes"].iter().filter_map(|name| chart(report, name));
-    let overview = tag("section")
-        .class("budget")
-        .with(tag("h2").with("Message budget"))
-        .with(tag("div").class("tiles").with_all(report.costs.all().map(tile)))
-        .with(side_by_side(&Vec::from_iter(charts)));
-    tag("div").with(overview).with(tables("messages", &[advice(report), spending(report)].concat()))
+    let shares = charts("Message budget", &["prefixes", "clients", "purposes"], report);
+    let tables = tables("messages", &[advice(report), spending(report)].concat());
+    tag("div").with_all(shares).with(tables)
 }
 
 /// The limits, and who causes the load.

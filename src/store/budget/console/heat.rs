@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_history::counts::Tally;
+use laconic_history::counts::{Tally, contains, table};
 use laconic_history::{Evidence, Slice};
 
 use crate::console::grid::Grid;
@@ -36,39 +36,27 @@ pub struct Row {
 
 /// The amount under `prefix` that is in none of the longer `rows`. `amounts` counts a key in all
 /// its prefixes.
-fn own_amount(prefix: &str, rows: &[&str], amounts: impl Fn(&str) -> u64) -> u64 {
-    let is_within = |inner: &str, outer: &str| inner != outer && inner.starts_with(outer);
-    let inner = rows.iter().filter(|row| is_within(row, prefix));
-    let nearest = inner.clone().filter(|row| !inner.clone().any(|outer| is_within(row, outer)));
+fn own_amount(prefix: &str, rows: &[String], amounts: impl Fn(&str) -> u64) -> u64 {
+    let inner = rows.iter().filter(|row| contains(prefix, row));
+    let nearest = inner.clone().filter(|row| !inner.clone().any(|outer| contains(outer, row)));
     amounts(prefix).saturating_sub(total(nearest.map(|row| amounts(row))))
 }
 
 impl Measure {
     /// The longest prefixes that have a notable part, in the order of their keys.
-    fn busiest<'a>(&self, evidence: &'a Evidence, grid: Grid) -> Vec<&'a str> {
-        let mut sums = BTreeMap::<&str, u64>::new();
+    fn busiest(&self, evidence: &Evidence, grid: Grid) -> Vec<String> {
+        let mut sums = BTreeMap::<String, Tally>::new();
         let all = || slices(evidence, grid.period());
         for row in all().flat_map(|slice| &slice.prefixes).filter(|row| !row.what.is_empty()) {
-            let sum = sums.entry(&row.what).or_default();
-            *sum = sum.saturating_add((self.value_of)(&row.tally));
+            sums.entry(row.what.clone()).or_default().add(&row.tally);
         }
         let least = (total(all().map(|slice| (self.value_of)(&slice.total))) / MAX_PARTS).max(1);
-        let mut notable = Vec::from_iter(sums.keys().copied().filter(|name| sums[name] >= least));
-        notable.sort_by_key(|name| Reverse(name.len()));
 
-        let mut rows = Vec::new();
-        let mut own_amounts = BTreeMap::new();
-        for prefix in notable {
-            let own = own_amount(prefix, &rows, |name| sums[name]);
-            if own >= least {
-                rows.push(prefix);
-                own_amounts.insert(prefix, own);
-            }
-        }
-        rows.sort_by_key(|prefix| Reverse(own_amounts[prefix]));
-        rows.truncate(MAX_ROWS);
-        rows.sort_unstable();
-        rows
+        let mut rows = table::longest(sums, |tally| (self.value_of)(tally) >= least);
+        rows.sort_by_key(|(_, tally)| Reverse((self.value_of)(tally)));
+        let mut names = Vec::from_iter(rows.into_iter().take(MAX_ROWS).map(|(name, _)| name));
+        names.sort_unstable();
+        names
     }
 
     /// The rows of this measure's heat map. No request is in two of them.
@@ -78,9 +66,9 @@ impl Measure {
             let row = slice.prefixes.iter().find(|row| row.what == name);
             row.map_or(0, |row| (self.value_of)(&row.tally))
         };
-        let row = |prefix: &&str| {
+        let row = |prefix: &String| {
             let own = |slice: &Slice| own_amount(prefix, &names, |name| amount(slice, name));
-            Row { prefix: (*prefix).to_owned(), rates: rates(evidence, grid, own) }
+            Row { prefix: prefix.clone(), rates: rates(evidence, grid, own) }
         };
         names.iter().map(row).collect()
     }

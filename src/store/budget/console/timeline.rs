@@ -50,7 +50,7 @@ fn plots(evidence: &Evidence, grid: Grid) -> [Plot; 4] {
     let latency = vec![
         area("still waiting", "catch_up", overdue(evidence, grid, goal)),
         line("median", "confirm", latencies(evidence, grid, 0.5)),
-        line("99th percentile", "stage-quorum-wait", latencies(evidence, grid, 0.99)),
+        line("99th percentile", "probe", latencies(evidence, grid, 0.99)),
     ];
     let messages = vec![
         area("messages", "heartbeat", rate(|it| total(it.sent.iter().map(|row| row.messages)))),
@@ -185,5 +185,5 @@ pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> Ht
         .with(tag("div").class("beside").with(tag("b").with("Prefixes")).with(choices))
         .with_all(maps)
         .with_all(caveat(evidence))
-        .with(Html::data(&axis).expect("it has no maps"))
+        .with(Html::data(&axis))
 }

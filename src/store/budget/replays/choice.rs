@@ -130,8 +130,8 @@ impl Chooser<'_> {
         let mean_us = |trial: &Trial| {
             let times = &trial.result.latencies;
             let mean = times.iter().map(|it| it.0).sum::<u64>().checked_div(times.len() as u64);
-            let promised = mean.filter(|_| self.replayer.calibration.predicts_latency);
-            promised.map_or(0, |mean| mean + self.replayer.calibration.request_overhead.0)
+            let promised = mean.filter(|_| self.replayer.accuracy.has_true_latency);
+            promised.map_or(0, |mean| mean + self.replayer.observed.request_overhead.0)
         };
 
         // Scale the saving down if the replay has higher costs than the real cluster, so that it
@@ -312,7 +312,7 @@ impl Chooser<'_> {
         // any batching delay, so add it to each result.
         let observed = self.replayer.observed.figures.p99_us.unwrap_or_default();
         let unexplained =
-            observed.since(present.latency(0.99)).max(self.replayer.calibration.request_overhead);
+            observed.since(present.latency(0.99)).max(self.replayer.observed.request_overhead);
         // A wait must also fit into the latency goal by itself, or the server would raise the goal
         // to allow for it.
         let meets_goal = |trial: &&Arc<Trial>| {

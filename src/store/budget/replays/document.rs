@@ -13,10 +13,6 @@ const SECONDS_PER_DAY: f64 = 86_400.0;
 /// The smallest relative change that is reported. A smaller one is within the error of a replay.
 const MIN_NOTABLE_CHANGE: f64 = 0.1;
 
-fn format_bytes_per_day(bytes_per_second: f64) -> String {
-    size((bytes_per_second * SECONDS_PER_DAY) as u64)
-}
-
 impl Accuracy {
     /// How far the replay is from the observation, and what follows from that.
     pub(crate) fn words(&self) -> Option<String> {
@@ -164,7 +160,9 @@ pub fn links(replays: &Replays) -> Vec<Block> {
     let row = |(from, to): (&String, &String)| {
         let cells = columns.iter().map(|(_, figures)| {
             let link = figures.links.iter().find(|link| link.from == *from && link.to == *to);
-            link.map_or("-".to_owned(), |link| format_bytes_per_day(link.bytes_per_second))
+            link.map_or("-".to_owned(), |link| {
+                size((link.bytes_per_second * SECONDS_PER_DAY) as u64)
+            })
         });
         [from.clone(), to.clone()].into_iter().chain(cells).collect()
     };

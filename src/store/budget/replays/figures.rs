@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use laconic_advice::{Measure, Scorecard};
 use laconic_history::counts::part;
 use laconic_raft::Micros;
+use laconic_store_sim::{Replay, ReplayResult};
 use laconic_util::percentile::of_sorted;
 use serde::Serialize;
 
@@ -68,6 +69,28 @@ impl Figures {
             (Measure::P99LatencyUs, us(self.p99_us)),
             (Measure::SilentFailoverUs, us(self.failover_us)),
         ])
+    }
+
+    /// The figures of `replayed`, which is the result of `replay`, without the failover. Each
+    /// request takes the `overhead` besides its time in the replay.
+    pub(super) fn replayed(replay: &Replay, replayed: &ReplayResult, overhead: Micros) -> Figures {
+        let rate = |count: u64| count as f64 / replayed.length.as_seconds();
+        let latency = |share| of_sorted(&replayed.latencies, share).map(|time| time + overhead);
+        let link = |(&(from, to), bytes): (&(usize, usize), &u64)| LinkBytes {
+            from: replay.machines[from].name.clone(),
+            to: replay.machines[to].name.clone(),
+            bytes_per_second: rate(*bytes),
+        };
+        Figures {
+            messages_per_second: rate(replayed.messages),
+            syncs_per_second: rate(replayed.syncs),
+            bytes_per_second: rate(replayed.bytes.values().sum()),
+            links: replayed.bytes.iter().map(link).collect(),
+            p50_us: latency(0.5),
+            p99_us: latency(0.99),
+            failed_share: part(replayed.failed, replayed.latencies.len() as u64),
+            failover_us: None,
+        }
     }
 
     /// What the members have counted.

@@ -1,12 +1,10 @@
 //! Compares a replay with the observation, which decides what the other replays may promise.
 
-use laconic_history::counts::part;
 use laconic_raft::Micros;
 use laconic_store_sim::{Replay, ReplayResult};
-use laconic_util::percentile::of_sorted;
 use serde::Serialize;
 
-use super::figures::{Figures, LinkBytes, median_range};
+use super::figures::{Figures, median_range};
 use super::observed::ObservedCluster;
 
 /// A replay counts as accurate if its numbers of messages and fsyncs are within this share of the
@@ -42,14 +40,6 @@ pub struct Accuracy {
     pub has_arrivals: bool,
 }
 
-/// Turns replays into figures.
-#[derive(Clone, Copy, Debug)]
-pub struct Calibration {
-    /// What each request takes besides its time in the replay.
-    pub request_overhead: Micros,
-    pub predicts_latency: bool,
-}
-
 fn relative_error(observed: f64, replayed: f64) -> Option<f64> {
     (observed > 0.0).then(|| replayed / observed - 1.0)
 }
@@ -62,12 +52,12 @@ fn is_near(times: Option<(Micros, Micros)>, (factor, slack): (f64, Micros)) -> b
     })
 }
 
-impl Calibration {
+impl Accuracy {
     /// Compares a cluster with the replay of it, which decides what other replays may promise.
-    pub fn compare(observed: &ObservedCluster, replayed: &ReplayResult) -> (Calibration, Accuracy) {
-        let measure =
-            Calibration { request_overhead: observed.request_overhead, predicts_latency: true };
-        let (real, ours) = (&observed.figures, measure.figures(&observed.replay, replayed));
+    pub(super) fn of(observed: &ObservedCluster, replayed: &ReplayResult) -> Accuracy {
+        let overhead = observed.request_overhead;
+        let real = &observed.figures;
+        let ours = Figures::replayed(&observed.replay, replayed, overhead);
 
         let counts = [
             (real.messages_per_second, ours.messages_per_second),
@@ -79,9 +69,7 @@ impl Calibration {
 
         let (medians, tails) = (real.p50_us.zip(ours.p50_us), real.p99_us.zip(ours.p99_us));
         let range = median_range(&replayed.latencies);
-        let range = range.map(|it| {
-            (*it.start() + measure.request_overhead, *it.end() + measure.request_overhead)
-        });
+        let range = range.map(|it| (*it.start() + overhead, *it.end() + overhead));
         let nearest =
             real.p50_us.zip(range).map(|(real, (low, high))| (real, real.clamp(low, high)));
         let has_true_latency =
@@ -90,7 +78,7 @@ impl Calibration {
         let of_times =
             |(real, ours): (Micros, Micros)| relative_error(real.0 as f64, ours.0 as f64);
         let [messages, syncs] = counts.map(|(real, ours)| relative_error(real, ours));
-        let accuracy = Accuracy {
+        Accuracy {
             messages,
             syncs,
             p50: medians.and_then(of_times),
@@ -99,34 +87,21 @@ impl Calibration {
             has_true_latency,
             unsteady_median_us: range.filter(|_| has_true_latency && !is_near(range, MEDIAN_ERROR)),
             has_arrivals: observed.has_arrivals,
-        };
-        (Calibration { predicts_latency: has_true_latency, ..measure }, accuracy)
+        }
     }
 
-    /// The time that `share` of the requests with these `sorted` times take, if it is promised.
-    fn latency(self, sorted: &[Micros], share: f64) -> Option<Micros> {
-        of_sorted(sorted, share)
-            .filter(|_| self.predicts_latency)
-            .map(|time| time + self.request_overhead)
-    }
-
-    /// The figures of `replayed`, which is the result of `replay`, without the failover.
-    pub fn figures(self, replay: &Replay, replayed: &ReplayResult) -> Figures {
-        let rate = |count: u64| count as f64 / replayed.length.as_seconds();
-        let link = |(&(from, to), bytes): (&(usize, usize), &u64)| LinkBytes {
-            from: replay.machines[from].name.clone(),
-            to: replay.machines[to].name.clone(),
-            bytes_per_second: rate(*bytes),
-        };
-        Figures {
-            messages_per_second: rate(replayed.messages),
-            syncs_per_second: rate(replayed.syncs),
-            bytes_per_second: rate(replayed.bytes.values().sum()),
-            links: replayed.bytes.iter().map(link).collect(),
-            p50_us: self.latency(&replayed.latencies, 0.5),
-            p99_us: self.latency(&replayed.latencies, 0.99),
-            failed_share: part(replayed.failed, replayed.latencies.len() as u64),
-            failover_us: None,
+    /// The figures of a replay of the `observed` cluster, without the times that it cannot promise.
+    pub(super) fn promised(
+        self,
+        observed: &ObservedCluster,
+        replay: &Replay,
+        replayed: &ReplayResult,
+    ) -> Figures {
+        let figures = Figures::replayed(replay, replayed, observed.request_overhead);
+        if self.has_true_latency {
+            figures
+        } else {
+            Figures { p50_us: None, p99_us: None, ..figures }
         }
     }
 }

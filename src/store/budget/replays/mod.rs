@@ -1,7 +1,7 @@
 //! Tunes a cluster by replaying its observed requests in the store's simulator.
 //!
 //! `observed` turns the observations into a replay, and `measure` compares its `figures` with them.
-//! The `replayer` tries other settings, `choice` picks among them, and `curves` has their trade-off.
+//! The `replayer` tries other settings, `choice` picks among them, and `curves` draws them.
 //! `what_if` tries another cluster. `answer` runs all of those, and `document` shows the results.
 
 mod answer;

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::figures::{FAILING_SHARE, Figures};
-use super::measure::{Accuracy, Calibration};
+use super::measure::Accuracy;
 use super::observed::{ObservedCluster, with_goals};
 
 /// The names of the settings that have a curve.
@@ -65,7 +65,6 @@ pub struct Replayer {
     /// The replay of the unchanged cluster, and how far that is from the observation.
     pub present: Arc<Trial>,
     pub accuracy: Accuracy,
-    pub calibration: Calibration,
     trials: Mutex<Vec<Arc<Trial>>>,
     idle: Mutex<Vec<(Setup, Option<Idle>)>>,
 }
@@ -80,13 +79,13 @@ impl Replayer {
         let observed = ObservedCluster::of(all, latency_goal);
         let observed = observed.ok_or("no member knows the cluster's voters")?;
         let result = observed.replay.run()?;
-        let (calibration, accuracy) = Calibration::compare(&observed, &result);
+        let accuracy = Accuracy::of(&observed, &result);
 
         let setup = Setup { goals: observed.replay.settings.goals, leader: observed.replay.leader };
-        let figures = calibration.figures(&observed.replay, &result);
+        let figures = accuracy.promised(&observed, &observed.replay, &result);
         let present = Arc::new(Trial { setup, result, figures });
         let trials = Mutex::new(vec![present.clone()]);
-        Ok(Replayer { observed, present, accuracy, calibration, trials, idle: Mutex::default() })
+        Ok(Replayer { observed, present, accuracy, trials, idle: Mutex::default() })
     }
 
     fn replay(&self, Setup { goals, leader }: Setup) -> Replay {
@@ -101,7 +100,7 @@ impl Replayer {
         }
         let replay = self.replay(setup);
         let result = replay.run()?;
-        let figures = self.calibration.figures(&replay, &result);
+        let figures = self.accuracy.promised(&self.observed, &replay, &result);
         let trial = Arc::new(Trial { setup, result, figures });
         locked(&self.trials).push(trial.clone());
         Ok(trial)

@@ -8,7 +8,6 @@ use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
 use super::figures::Figures;
-use super::measure::Calibration;
 use super::observed::ObservedCluster;
 use super::what_if::with_changes;
 use super::{ReplayOptions, Replays};
@@ -94,8 +93,7 @@ fn names(report: &Report) -> Vec<&str> {
 fn what_if(all: &[Observation], changes: &str) -> Result<Figures, String> {
     let changes = changes.split(' ').map(str::parse).collect::<Result<Vec<_>, _>>()?;
     let replay = with_changes(&ObservedCluster::of(all, Goals::LATENCY).unwrap().replay, &changes)?;
-    let measure = Calibration { request_overhead: Micros(0), predicts_latency: true };
-    Ok(measure.figures(&replay, &replay.run()?))
+    Ok(Figures::replayed(&replay, &replay.run()?, Micros(0)))
 }
 
 #[test]

@@ -215,7 +215,7 @@ impl WhatIf {
     /// Replays the observed cluster after `changes`.
     pub(super) fn of(changes: &[Change], replayer: &Replayer) -> Result<WhatIf, String> {
         let replay = with_changes(&replayer.observed.replay, changes)?;
-        let figures = replayer.calibration.figures(&replay, &replay.run()?);
+        let figures = replayer.accuracy.promised(&replayer.observed, &replay, &replay.run()?);
 
         let mut blind_spots = vec![
             "A replay has no CPU that could be saturated.",

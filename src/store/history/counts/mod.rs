@@ -21,7 +21,7 @@ pub use observation::{
     MAX_ARRIVALS, NotableEvent, Observation, Peer, Sent, Span, Storage, adjustment_words, mean_sync,
 };
 pub(crate) use prefix::{MAX_NAME_BYTES, common_prefix};
-pub use prefix::{bytes_of, longest_prefix, prefixes, printable, printable_in_full};
+pub use prefix::{bytes_of, contains, longest_prefix, prefixes, printable, printable_in_full};
 pub use tally::{Spent, StageTimes, Tally, part};
 pub(crate) use words::shown;
 pub use words::{member_name, with_names};
