@@ -163,10 +163,9 @@ impl Timers<'_> {
         mend!(self, lease_margin_us, is_wrong, with_promise(base.lease_margin_us));
 
         let is_wrong = !(under_load..=timeout).contains(&self.new.election_timeout_under_load().0);
-        let usual = self.with_timeout(base.election_timeout_under_load_us);
-        mend!(self, election_timeout_under_load_us, is_wrong, usual.min(timeout).max(under_load));
+        // This timer only hastens a failover, so it gives way to all others.
         let checks_leader = asks && self.new.pre_vote && self.new.check_quorum;
-        mend!(self, election_timeout_under_load_us, !checks_leader, 0);
+        mend!(self, election_timeout_under_load_us, is_wrong || !checks_leader, 0);
     }
 }
 

@@ -27,7 +27,9 @@ pub fn frontier_chart(name: &'static str, frontier: &Frontier) -> Option<Chart> 
     let upwards = scale(points.map(|(_, cost)| cost).chain(minimum), 0.08)?;
 
     let mut panel = Panel::new(MARGIN, ABOVE + HEIGHT + BELOW);
-    panel.title(12.0, &format!("↑ {}", frontier.cost.title()), "fill-quiet");
+    let brackets = centre(frontier)
+        .map_or(String::new(), |(name, _)| format!(" (in brackets: beside {name})"));
+    panel.title(12.0, &format!("↑ {}{brackets}", frontier.cost.title()), "fill-quiet");
     for tick in ticks(upwards, 8) {
         panel.label(height(upwards, tick), &frontier.cost.format(tick));
     }
@@ -50,6 +52,14 @@ pub(super) fn described(point: &Point) -> String {
     let figures =
         point.figures.iter().map(|(it, value)| format!("{}: {}", it.title(), it.cell(*value)));
     Vec::from_iter(settings.chain(figures).chain(point.failure.clone())).join("\n")
+}
+
+/// The name and the cost of the settings with which labels compare. Rare events have no such share.
+fn centre(frontier: &Frontier) -> Option<(&'static str, f64)> {
+    let recommended = frontier.recommended.as_ref().map(|point| ("the recommendation", point));
+    let (name, point) = recommended.or(frontier.present.as_ref().map(|point| ("now", point)))?;
+    let cost = point.figure(frontier.cost)?;
+    (frontier.cost != Measure::NeedlessElectionsPerDay).then_some((name, cost))
 }
 
 fn curves_with(frontier: &Frontier, price: Measure) -> impl Iterator<Item = (usize, &Curve)> {
@@ -261,12 +271,12 @@ impl Plot<'_> {
     /// Names each point's value, and how its cost differs from that of the marked settings.
     fn label_curve(&mut self, panel: &mut Panel, curve: &Curve, colour: &str) {
         let Frontier { cost, present, recommended, .. } = self.frontier;
-        let centre = recommended.as_ref().or(present.as_ref());
-        for point in curve.points.iter().rev().filter(|point| Some(*point) != centre) {
+        let is_marked = |point: &&Point| present.iter().chain(recommended).any(|it| it == *point);
+        for point in curve.points.iter().rev().filter(|point| !is_marked(point)) {
             let Some(place) = self.place(point) else { continue };
             let mut words = point.setting(&curve.setting);
-            let costs = point.figure(*cost).zip(centre.and_then(|it| it.figure(*cost)));
-            let change = costs.map(|(own, marked)| own / marked - 1.0);
+            let costs = point.figure(*cost).zip(centre(self.frontier));
+            let change = costs.map(|(own, (_, marked))| own / marked - 1.0);
             if let Some(change) = change.filter(|it| (0.01..10.0).contains(&it.abs())) {
                 let sign = if change < 0.0 { '−' } else { '+' };
                 words += &format!(" ({sign}{})", in_percent(change.abs()));
@@ -280,7 +290,7 @@ impl Plot<'_> {
         let width = words.chars().count() as f64 * LETTER;
         let shifts = [-1.1, 1.1, -2.1, 2.1]
             .into_iter()
-            .flat_map(|down| [0.5, -0.5, 0.0].map(|right| (x + right * width, y + down * LINE)));
+            .flat_map(|down| [0.0, 0.5, -0.5].map(|right| (x + right * width, y + down * LINE)));
         let is_free = |(x, y): &(f64, f64)| {
             let is_inside =
                 (x - self.left - self.width / 2.0).abs() <= (self.width - width + GAP) / 2.0;
