@@ -104,6 +104,14 @@ impl Measure {
         matches!(self, Measure::FailoverUs | Measure::SilentFailoverUs)
     }
 
+    /// Whether it is a 99th percentile.
+    pub const fn is_p99(self) -> bool {
+        matches!(
+            self,
+            Measure::P99LatencyUs | Measure::ExactP99LatencyUs | Measure::LossP99LatencyUs
+        )
+    }
+
     /// A value with its unit.
     pub fn format(self, value: f64) -> String {
         match self {
@@ -191,7 +199,10 @@ pub struct Price {
 impl Price {
     /// The price of going from `before` to `after`; `None` if the difference is tolerated.
     pub fn of(figure: Measure, before: f64, after: f64) -> Option<Price> {
-        let is_high = figure.worsening(before, after) > figure.tolerance(before)? * CAUTION;
+        // An extrapolation needs more room than a measurement.
+        let caution =
+            if figure == Measure::NeedlessElectionsPerDay { CAUTION / 2.0 } else { CAUTION };
+        let is_high = figure.worsening(before, after) > figure.tolerance(before)? * caution;
         is_high.then_some(Price { figure, before, after, seeds: Seeds::All })
     }
 

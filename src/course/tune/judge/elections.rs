@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::sample::Sample;
+use super::sample::{Sample, mean, mean_of_all};
 use super::variants::ENOUGH_ELECTIONS;
 
 /// With more loss, elections take so long that their rate is no longer a power of it.
@@ -15,16 +15,18 @@ const DAY_SECONDS: f64 = 86_400.0;
 
 /// The needless elections a day at the loss `loss`. `run` doubles that loss so many times, and
 /// `timeout` is the shortest election timeout in seconds.
-pub fn per_day(loss: f64, timeout: f64, run: impl Fn(u8) -> Arc<Sample>) -> Option<f64> {
+pub fn per_day(loss: f64, timeout: f64, run: impl Fn(u8) -> Vec<Arc<Sample>>) -> Option<f64> {
     // If all messages are lost, each timeout begins an election.
     let mut rates = vec![(1.0, 1.0 / timeout)];
     let most = (MAX_LOSS / loss).log2().max(0.0) as u8;
     for doublings in (0..=most).rev() {
-        let sample = run(doublings);
-        // A run without an election shows only that they are rare.
-        let elections = (sample.needless_elections as f64).max(0.5);
-        rates.push((loss * f64::from(1 << doublings), elections / sample.led_seconds?));
-        if sample.needless_elections < ENOUGH_ELECTIONS {
+        let runs = run(doublings);
+        // Runs without an election show only that they are rare.
+        let elections =
+            mean(&runs, |run| run.needless_elections as f64).max(0.5 / runs.len() as f64);
+        let seconds = mean_of_all(&runs, |run| run.led_seconds)?;
+        rates.push((loss * f64::from(1 << doublings), elections / seconds));
+        if elections < ENOUGH_ELECTIONS as f64 {
             break;
         }
     }
@@ -42,9 +44,9 @@ fn the_rate_at_a_small_loss_follows_from_runs_with_more_loss() {
         let rate = 5.0 * (0.02 * f64::from(1 << doublings)).powi(3);
         let needless_elections = ((1_000.0 * rate) as u64).min(ENOUGH_ELECTIONS);
         let led_seconds = Some(needless_elections as f64 / rate);
-        Arc::new(Sample { needless_elections, led_seconds, ..Sample::default() })
+        vec![Arc::new(Sample { needless_elections, led_seconds, ..Sample::default() })]
     };
     let exact = 5.0 * 0.02_f64.powi(3) * DAY_SECONDS;
     assert!((per_day(0.02, 0.2, run).unwrap() / exact - 1.0).abs() < 1e-6);
-    assert_eq!(per_day(0.02, 0.2, |_| Arc::default()), None);
+    assert_eq!(per_day(0.02, 0.2, |_| vec![Arc::default()]), None);
 }

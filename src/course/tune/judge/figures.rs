@@ -10,9 +10,13 @@ use serde_json::{Map, Value};
 use super::elections;
 use super::harm::Harm;
 use super::latency::latency;
-use super::runs::Judge;
+use super::runs::{Judge, USUAL_SEEDS};
 use super::sample::{Sample, mean, mean_of_all};
 use super::variants::{Variant, added_loss};
+
+/// More needless elections a day than this are counted on [`ELECTION_SEEDS`].
+const NEGLIGIBLE_PER_DAY: f64 = 0.005;
+const ELECTION_SEEDS: usize = 5;
 
 /// The figures that can be a price. Those that need the least work come first, because the first
 /// price already rules settings out.
@@ -114,11 +118,17 @@ impl Judge {
     fn elections_per_day(&self, tuning: &Tuning) -> Option<f64> {
         let losses = self.scenarios().map(added_loss).enumerate();
         let (scenario, loss) = losses.min_by(|one, other| one.1.total_cmp(&other.1))?;
-        let run = |doublings| {
-            let variant = Variant::IdleLoss(doublings);
-            self.run(&[tuning], scenario..scenario + 1, variant, 1).remove(0)
+        let on_seeds = |count| {
+            let run =
+                |it| self.run(&[tuning], scenario..scenario + 1, Variant::IdleLoss(it), count);
+            elections::per_day(loss, tuning.election_timeout_min().as_seconds(), run)
         };
-        elections::per_day(loss, tuning.election_timeout_min().as_seconds(), run)
+        // One seed is enough for a draft, and to see that such elections hardly happen.
+        let rough = on_seeds(1)?;
+        if rough < NEGLIGIBLE_PER_DAY || self.seeds.len() < USUAL_SEEDS {
+            return Some(rough);
+        }
+        on_seeds(ELECTION_SEEDS)
     }
 }
 

@@ -11,10 +11,8 @@ use laconic_campaign::random_stream::RandomStream;
 const GROUPS: u64 = 200;
 /// This many groups, or 2 % of them, are worse than the one that counts as unlucky.
 const WORSE_GROUPS: usize = 4;
-/// A figure that gets worse in this many groups is a price and not a risk. A few resends decide a
-/// 99th percentile, so that needs 10 % of the groups.
-const FREQUENT_GROUPS: usize = 2;
-const FREQUENT_GROUPS_OF_P99: usize = 20;
+/// A 99th percentile that gets worse in this many groups, or 10 % of them, is a price and no risk.
+const FREQUENT_GROUPS: usize = 20;
 
 /// The value of a figure in each group. Equally long lists of runs give groups of the same seeds.
 #[derive(Debug)]
@@ -39,28 +37,30 @@ impl Spread {
 
     /// The highest price that any one group pays `after` a change.
     pub fn highest_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
-        self.prices(after, figure).pop()
+        self.prices(after, figure).pop().filter(Price::exceeds_tolerance)
     }
 
     /// A price that many groups pay `after` a change. A change can make a slow tail more frequent
     /// without making that tail slower, and [`Spread::unlucky`] then shows no difference. Chance
     /// alone improves as many groups as it worsens, so each better group cancels a worse group.
     pub fn frequent_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
-        let better = after.prices(self, figure).len();
-        let is_p99 = matches!(
-            figure,
-            Measure::P99LatencyUs | Measure::ExactP99LatencyUs | Measure::LossP99LatencyUs
-        );
-        let frequent = if is_p99 { FREQUENT_GROUPS_OF_P99 } else { FREQUENT_GROUPS };
-        self.prices(after, figure).into_iter().nth_back(better + frequent - 1)
+        let [mut worse, mut better] = [self.prices(after, figure), after.prices(self, figure)];
+        // Only a p99, which a few resends decide, may be a risk. Any other figure must not even come
+        // near its bound in more groups than chance explains.
+        let explained = if figure.is_p99() {
+            worse.retain(Price::exceeds_tolerance);
+            better.retain(Price::exceeds_tolerance);
+            better.len() + FREQUENT_GROUPS
+        } else {
+            2 * better.len() + WORSE_GROUPS
+        };
+        worse.into_iter().nth_back(explained - 1)
     }
 
-    /// The prices of the groups that get worse than is tolerated, the highest last.
+    /// The prices of the groups that get noticeably worse, the highest last.
     fn prices(&self, after: &Spread, figure: Measure) -> Vec<Price> {
         let pairs = self.0.iter().zip(&after.0);
         let prices = pairs.filter_map(|(before, after)| Price::of(figure, (*before)?, (*after)?));
-        let prices = prices.filter(Price::exceeds_tolerance);
-
         let mut prices = Vec::from_iter(prices.map(|it| Price { seeds: Seeds::Unlucky, ..it }));
         prices.sort_by_key(|price| figure.worsening(price.before, price.after) as u64);
         prices
