@@ -95,7 +95,7 @@ enum Command {
     Limit(limit::LimitArguments),
     Doctor(doctor::DoctorArguments),
     Console(console::ConsoleArguments),
-    Budget(budget::BudgetArguments),
+    Budget(Box<budget::BudgetArguments>),
     Import(import::ImportArguments),
     Lexicon(lexicon::LexiconArguments),
     Records(records::RecordsArguments),

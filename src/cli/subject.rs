@@ -58,6 +58,12 @@ pub fn load_scenarios(names: &[String], overrides: &Overrides) -> Result<Vec<Sce
     names.map(|name| Ok(load(name)?.0)).collect()
 }
 
+/// Prints the warnings about these scenario files, such as a key that is misspelt.
+pub fn warn_of_files(names: &[String]) {
+    let files = names.iter().filter(|name| Path::new(name).is_file());
+    files.flat_map(|name| Scenario::load_noting(name)).flat_map(|it| it.1).for_each(complain);
+}
+
 /// The profile of this name, file or saved run, with the settings of `overrides`.
 pub fn load_profile(name: &str, overrides: &Overrides) -> Result<Profile, Failure> {
     let Profile { tuning, budget } = match saved_run(name)? {

@@ -26,7 +26,7 @@ use super::output::{check_directory, growing_bar, print, print_styled, write};
 use super::overrides::{Overrides, parse_override};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
-use super::subject::{load_profile, load_scenarios, saved_run};
+use super::subject::{load_profile, load_scenarios, saved_run, warn_of_files};
 
 const JOURNAL: &str = "journal.jsonl";
 /// The files with the frontier.
@@ -165,6 +165,7 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
 
     let TuneArguments { scenarios, ending, .. } = arguments;
     ending.check(scenarios.iter().chain(&arguments.profile).map(PathBuf::from))?;
+    warn_of_files(scenarios);
     let saved = saved_run(&scenarios[0])?;
     let of_run = saved.as_ref().map(|_| scenarios[0].clone());
     let profile = arguments.profile.clone().or(of_run).unwrap_or("course".to_owned());
@@ -283,7 +284,7 @@ impl Ending {
         let search = &job.search;
         let directory = self.directory_of(search);
         let path = directory.join(FINALISTS);
-        if !is_finished(&directory, search) {
+        if job.force || !is_finished(&directory, search) {
             let best = self.judged(job, |judge| search.finalist(judge, self.accepted()))?;
             write(&path, &finalists_text(search, best))?;
         }

@@ -19,7 +19,7 @@ use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{file_name, print, print_styled, write};
 use crate::cli::overrides::Overrides;
 use crate::cli::sim::parse_seed;
-use crate::cli::subject::{load_profile, load_scenarios};
+use crate::cli::subject::{load_profile, load_scenarios, warn_of_files};
 
 /// Compare profiles on the same seeds, in virtual time
 #[derive(Args)]
@@ -125,6 +125,7 @@ impl ProfilesArguments {
 pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let inputs = arguments.profiles.iter().chain(&arguments.scenario).map(PathBuf::from);
     check_beside_runs(arguments.output.as_deref().as_slice(), &Vec::from_iter(inputs))?;
+    warn_of_files(&arguments.scenario);
     let sweep = Sweep::new(&arguments.set)?;
     let swept = || sweep.run(|overrides| arguments.scenarios(overrides));
     let Some(overrides) = sweep.only_overrides() else {
