@@ -45,8 +45,8 @@ impl Spread {
     /// alone improves as many groups as it worsens, so each better group cancels a worse group.
     pub fn frequent_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
         let [mut worse, mut better] = [self.prices(after, figure), after.prices(self, figure)];
-        // Only a p99, which a few resends decide, may be a risk. Any other figure must not even come
-        // near its bound in more groups than chance explains.
+        // Only a p99, which a few resends decide, may be a risk. Any other figure must not even
+        // come near its bound in more groups than chance explains.
         let explained = if figure.is_p99() {
             worse.retain(Price::exceeds_tolerance);
             better.retain(Price::exceeds_tolerance);
