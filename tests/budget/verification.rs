@@ -136,7 +136,7 @@ fn slow_a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_ne
             "wan",
             "course",
             "early_resends",
-            json!({"resend_timeout_us": 244_000, "heartbeat_interval_us": 812_000}),
+            json!({"resend_timeout_us": 247_000, "heartbeat_interval_us": 806_000}),
         ),
         (
             "advanced-4",

@@ -373,12 +373,12 @@ fn a_file_size_limit_is_an_error_and_not_a_crash() {
 #[ignore = "slow"]
 fn slow_a_campaign_says_which_seed_exceeded_what() {
     let workdir = Workdir::new();
-    workdir.write("tight.toml", "base = \"course\"\n[budget]\nmessages_per_commit = 2.8\n");
+    workdir.write("tight.toml", "base = \"course\"\n[budget]\nmessages_per_commit = 2.85\n");
     let done = workdir.run("sim simple-2 --seed 1 --repeat 10 --profile tight.toml");
     assert_eq!((done.status, done.err.as_str()), (3, ""), "{}", done.out);
     let (_, told) = done.out.split_once("Over budget: ").unwrap();
     let (count, runs) = told.split_once(" of 10\n").unwrap();
     assert_eq!(runs.lines().count().to_string(), count);
     assert!((1..10).contains(&runs.lines().count()), "some seeds keep it: {runs}");
-    assert!(runs.contains("  simple-2 seed 1: Messages per commit: 2.86 spent, 2.8 allowed.\n"));
+    assert!(runs.contains("  simple-2 seed 1: Messages per commit: 2.87 spent, 2.85 allowed.\n"));
 }

@@ -50,7 +50,7 @@ fn a_small_run_gets_a_page_with_curves_verified_findings_and_a_better_profile() 
 #[ignore = "slow"]
 fn slow_a_page_has_the_verdict_the_waterfall_the_price_and_then_the_curves_that_are_not_flat() {
     let case = Case::new(IDLE);
-    case.simulate("textbook");
+    case.simulate("textbook --set heartbeat_interval_us=50ms");
     case.workdir.run("budget run --seeds 1 -o page.html");
 
     let page = case.read("page.html");

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use laconic_model::limits::Limits;
 use laconic_raft::{Member, Micros, Tuning};
-use laconic_records::{Membership, Observable, Record, Sink};
+use laconic_records::{Fact, Membership, Observable, Record, Sink};
 use laconic_util::text_file::printable;
 
 use super::exposition::{Format, Series, escaped, samples};
@@ -216,6 +216,9 @@ fn without_bound(labels: &str) -> (String, f64) {
 
 impl Sink for OpenMetrics {
     fn record(&mut self, record: &Record) {
+        if let Fact::Killed { member, .. } = record.fact {
+            self.end_roles(record.at, member);
+        }
         if let Some(sink) = self.replicas.get_mut(record.source.rank()) {
             sink.record(record);
         }
