@@ -11,6 +11,7 @@ use laconic_tune::{
     measure_findings, propose_findings, setting_charts, verification,
 };
 use laconic_util::blocks::{Block, heading};
+use laconic_util::journal::JournalError;
 use serde::Serialize;
 use serde_json::json;
 
@@ -116,7 +117,14 @@ fn kept_reruns(directory: &Path, subject: &Experiment) -> Option<Reruns> {
         "precise": subject.precise,
         "program": [json!(program.len()), json!(program.modified().ok()?)],
     });
-    Reruns::kept_in(&directory.join(RERUNS), &head, true).ok()
+    let path = directory.join(RERUNS);
+    match Reruns::kept_in(&path, &head, true) {
+        Err(JournalError::Malformed { .. }) => {
+            std::fs::remove_file(&path).ok()?;
+            Reruns::kept_in(&path, &head, true).ok()
+        }
+        opened => opened.ok(),
+    }
 }
 
 impl Results {

@@ -23,7 +23,7 @@ pub fn parse_values(text: &str) -> Result<Values, String> {
         return parse_override(text).map(|(key, value)| (key, vec![value]));
     }
     let parse = |value: &str| parse_override(&format!("{key}={}", value.trim()));
-    let parsed = list.split(',').map(parse).collect::<Result<Vec<_>, _>>()?;
+    let parsed = list.trim_end_matches(',').split(',').map(parse).collect::<Result<Vec<_>, _>>()?;
     Ok((parsed[0].0.clone(), parsed.into_iter().map(|(_, value)| value).collect()))
 }
 

@@ -40,6 +40,7 @@ pub fn adjust(base: &Tuning, given: &[(String, Value)]) -> Result<Adjusted, Stri
         timers.lower_to_fit();
         timers.fit_promises();
     }
+    timers.drop_haste();
 
     let tuning = timers.new;
     tuning.check().map_err(|violation| violation.to_string())?;
@@ -67,6 +68,12 @@ macro_rules! mend {
 }
 
 impl Timers<'_> {
+    /// A shorter timeout under load would undo a new election timeout.
+    fn drop_haste(&mut self) {
+        let has_moved = self.new.election_timeout_min_us != self.base.election_timeout_min_us;
+        mend!(self, election_timeout_under_load_us, has_moved, 0);
+    }
+
     /// The shortest election timeout that the heartbeats and the promise allow.
     fn least_timeout(&self) -> u64 {
         let Tuning { heartbeat_interval_us: heartbeat, resend_timeout_us, inquiries, .. } =

@@ -233,14 +233,31 @@ impl Layers {
         // What is missing in all layers is reported as missing in the profile itself.
         let knobs = Deserializer::from(Spanned::new(0..self.0[0].1.text.len(), knobs));
         let mut tuning = Tuning::deserialize(knobs).map_err(|error| self.malformed_by(&error))?;
-        // This timer only hastens a failover, so a base's value yields to the profile's timers.
-        let is_in_the_way = tuning.check().is_err_and(|it| it.key == TIMEOUT_UNDER_LOAD);
-        if is_in_the_way && self.is_inherited(&places, TIMEOUT_UNDER_LOAD) {
-            tuning.election_timeout_under_load_us = 0;
-        }
+        self.drop_inherited_haste(&places, &mut tuning);
         tuning.check().map_err(|it| self.violation(&places, &tuning, it.key, &it.rule))?;
         let budget = limits.map(|limits| self.budget(limits)).transpose()?;
         Ok(Profile { tuning, budget: budget.unwrap_or_default() })
+    }
+
+    /// The short timers under load of a base suit only its other timers. So they give way to a
+    /// profile that has its own election timeout, or whose settings they would make invalid.
+    fn drop_inherited_haste(&self, places: &Places, tuning: &mut Tuning) {
+        let layer = |key| places.get(key).map(|place| self.0.partition_point(|it| it.0 <= *place));
+        let has_own_timeout = layer("election_timeout_min_us") < layer(TIMEOUT_UNDER_LOAD);
+        let is_hasty = tuning.election_timeout_under_load_us > 0;
+        if !is_hasty || !self.is_inherited(places, TIMEOUT_UNDER_LOAD) {
+            return;
+        }
+        if has_own_timeout || tuning.check().is_err() {
+            tuning.election_timeout_under_load_us = 0;
+        }
+
+        let promise_under_load_us = Tuning::default().promise_under_load_us;
+        let longer = Tuning { promise_under_load_us, ..tuning.clone() };
+        let may_grow = self.is_inherited(places, "promise_under_load_us") && longer.check().is_ok();
+        if may_grow && tuning.check().is_err() {
+            *tuning = longer;
+        }
     }
 
     /// Whether a base sets `key`, and not the profile itself.

@@ -100,3 +100,14 @@ fn slow_a_steady_load_gets_no_advice_that_only_suits_the_courses_clumps() {
     assert!(advice["recommended"].is_null(), "{advice}");
     assert!(advice["second_choice"]["exact_saving"].as_f64().unwrap() > 0.05, "{advice}");
 }
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_advice_lets_a_leader_pause_about_as_long_as_before() {
+    let case = Case::new("simple-2");
+    case.follow("textbook --set heartbeat-interval=100ms --set election-timeout=1s");
+    let path = case.workdir.path().join("mine.toml");
+    let tuning = laconic_model::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
+    assert!(tuning.election_timeout_under_load().0 >= 750_000, "{}", case.read("mine.toml"));
+    assert!(case.saving("textbook", "mine.toml") > 0.7);
+}

@@ -64,12 +64,10 @@ const COMMON_SWEEPS: &[&[Step]] = &[
     &[|it| it.batch_most_entries = it.batch_most_entries.max(256)],
     &[|it| it.batch_most_bytes = it.batch_most_bytes.max(60_000)],
     &[
-        |it| {
-            it.heartbeat_interval_us = it.heartbeat_interval_us.max(it.election_timeout_min_us / 5)
-        },
-        |it| {
-            it.heartbeat_interval_us = it.heartbeat_interval_us.max(it.election_timeout_min_us / 3)
-        },
+        |it| beat_at_most(it, 20),
+        |it| beat_at_most(it, 10),
+        |it| beat_at_most(it, 5),
+        |it| beat_at_most(it, 3),
     ],
     &[|it| scale_timers(it, 1.5), |it| scale_timers(it, 3.0)],
     &[|it| it.resend_timeout_us *= 2, |it| it.resend_timeout_us *= 8],
@@ -152,6 +150,12 @@ impl Scope {
     }
 }
 
+/// Leaves at most this `count` of heartbeats in an election timeout.
+fn beat_at_most(tuning: &mut Tuning, count: u64) {
+    let interval_us = tuning.election_timeout_min_us / count;
+    tuning.heartbeat_interval_us = tuning.heartbeat_interval_us.max(interval_us);
+}
+
 /// A wait is of use only if a batch can take what arrives in it.
 pub fn linger(tuning: &mut Tuning, wait_us: u64) {
     tuning.linger_us = wait_us;
@@ -190,6 +194,12 @@ fn resend_sooner(tuning: &mut Tuning) {
 /// shows a harm in that, but on a busy machine nearly every append would be sent several times.
 pub fn is_fragile(base: &Tuning, tuning: &Tuning) -> bool {
     tuning.resend_from == ResendFrom::Fixed && tuning.resend_timeout_us < base.resend_timeout_us
+}
+
+/// Whether a clearly shorter pause of the leader causes an election with `tuning` than with `base`.
+/// No rerun shows that, but a busy machine does.
+pub fn is_hasty(base: &Tuning, tuning: &Tuning) -> bool {
+    4 * tuning.election_timeout_under_load().0 < 3 * base.election_timeout_under_load().0
 }
 
 /// Sends a batch directly to more followers.
@@ -292,8 +302,14 @@ pub fn profiles_for(base: &Tuning) -> Vec<Tuning> {
         tuning.answer_interval_us = base.answer_interval_us;
         tuning.waiting_most_requests = base.waiting_most_requests;
         tuning.lease_margin_us = tuning.lease_margin_us.max(base.lease_margin_us);
+        if tuning.election_timeout_under_load_us > 0 {
+            tuning.election_timeout_under_load_us = base.election_timeout_under_load().0;
+        }
     };
-    let retime = |tuning: &mut Tuning| set_election_timeout(tuning, base.election_timeout_min_us);
+    let retime = |tuning: &mut Tuning| {
+        set_election_timeout(tuning, base.election_timeout_min_us);
+        adopt(tuning);
+    };
 
     let frugal = built_in().filter(|(_, it)| !it.heartbeat_always && !it.eager_commit);
     let mut profiles = Vec::from_iter(frugal.filter_map(|(_, it)| changed(&it, adopt)));

@@ -145,6 +145,7 @@ impl Descent {
         let screening = self.rules.judge.screening();
         let mut candidates =
             Vec::from_iter(candidates.into_iter().map(|it| screening.made_safe(it)));
+        candidates.retain(|tuning| self.rules.allows(tuning));
         screening.prepare(&candidates);
         candidates.sort_by_cached_key(|tuning| (screening.cost(tuning) * 1e6) as u64);
         self.search.offer(candidates, &mut self.rules);

@@ -52,7 +52,7 @@ fn drops(
         let simpler = apply(tuning, &[Change { to: it.from.clone(), ..it.clone() }]).ok()?;
         let base = quick.base();
         let becomes_fragile = is_fragile(base, &simpler) && !is_fragile(base, tuning);
-        (!becomes_fragile && rules.scope.allows(base, &simpler)).then_some(simpler)
+        (!becomes_fragile && (rules.allows(&simpler) || !rules.allows(tuning))).then_some(simpler)
     };
 
     // A change that another change needs can only go after that one has gone.

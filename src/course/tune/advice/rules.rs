@@ -4,7 +4,7 @@ use laconic_advice::{Evaluator, Measure, Policy, Price, Ruling};
 use laconic_raft::Tuning;
 use laconic_util::words::percent;
 
-use super::candidates::{Scope, after_each};
+use super::candidates::{Scope, after_each, is_hasty};
 use crate::judge::{Harm, Judge};
 
 /// A step must save this share of the messages. A smaller saving may be chance.
@@ -33,8 +33,8 @@ pub struct Rules {
 
 impl Policy<Tuning> for Rules {
     fn rule(&mut self, best: &Tuning, candidate: &Tuning) -> Ruling<Tuning> {
-        let is_allowed = self.scope.allows(self.judge.base(), candidate);
-        if !is_allowed || !improves(&self.judge.screening(), best, candidate, MIN_GAIN) {
+        if !self.allows(candidate) || !improves(&self.judge.screening(), best, candidate, MIN_GAIN)
+        {
             return Ruling::Refused;
         }
         for judge in &self.judge.stages() {
@@ -69,6 +69,12 @@ pub fn harm(judge: &Judge, best: &Tuning, tuning: &Tuning) -> Option<Harm> {
 }
 
 impl Rules {
+    /// Whether `tuning` may be advised at all. Only an objective can ask for hasty timers.
+    pub fn allows(&self, tuning: &Tuning) -> bool {
+        self.scope.allows(self.judge.base(), tuning)
+            && (self.judge.has_objective() || !is_hasty(&self.reference, tuning))
+    }
+
     /// Whether `tuning` is clearly better than `best` in one of `figures`, for the same messages.
     pub fn is_faster(&self, best: &Tuning, tuning: &Tuning, figures: &[Measure]) -> bool {
         let is_as_cheap = |judge: &Judge| judge.saves(judge.base(), tuning, -MIN_GAIN);

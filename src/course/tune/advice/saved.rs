@@ -36,7 +36,7 @@ pub fn profile_text(
 ) -> String {
     let tuning = choice.map_or(present, |choice| &choice.tuning);
     let nearest = built_in().min_by_key(|(_, base)| changed_knobs(base, present).len());
-    let (base, base_tuning) = nearest.unwrap_or_else(|| (EMBEDDED[0].0, Tuning::course()));
+    let (base, mut base_tuning) = nearest.unwrap_or_else(|| (EMBEDDED[0].0, Tuning::course()));
 
     let mut lines = vec![(format!("base = \"{base}\""), "for all other settings".to_owned())];
     let advised = choice.map_or(&[][..], |choice| &choice.changes);
@@ -45,6 +45,11 @@ pub fn profile_text(
         let reason = reason.map_or("", String::as_str);
         let line = format!("{} = {}", change.knob, toml_value(&change.to));
         lines.push((line, format!("was {}. {reason}", toml_value(&change.from))));
+    }
+    // A base's timeout under load gives way to a profile's own election timeout.
+    let has_timeout = advised.iter().any(|change| change.knob == "election_timeout_min_us");
+    if has_timeout || tuning.election_timeout_min_us != base_tuning.election_timeout_min_us {
+        base_tuning.election_timeout_under_load_us = 0;
     }
     for KnobChange { name, after, .. } in changed_knobs(&base_tuning, tuning) {
         if advised.iter().all(|change| change.knob != name) {

@@ -21,7 +21,11 @@ pub fn per_day(loss: f64, timeout: f64, run: impl Fn(u8) -> Vec<Arc<Sample>>) ->
     let most = (MAX_LOSS / loss).log2().max(0.0) as u8;
     for doublings in (0..=most).rev() {
         let runs = run(doublings);
-        // Runs without an election show only that they are rare.
+        // No election at several times the loss leaves nothing to extrapolate.
+        if doublings == most && most >= 2 && runs.iter().all(|run| run.needless_elections == 0) {
+            return runs[0].led_seconds.and(Some(0.0));
+        }
+        // With less loss, runs without an election show only that they are rare.
         let elections =
             mean(&runs, |run| run.needless_elections as f64).max(0.5 / runs.len() as f64);
         let seconds = mean_of_all(&runs, |run| run.led_seconds)?;

@@ -91,6 +91,11 @@ pub fn warnings(before: &Tuning, after: &Tuning) -> Vec<String> {
         let [old, new] = [old, new].map(time);
         warnings.push(format!("Without requests, the election timeout is {new} instead of {old}."));
     }
+    let [old, new] = [before, after].map(|it| it.election_timeout_under_load().0 as f64);
+    if new < 0.9 * old {
+        let [old, new] = [old, new].map(time);
+        warnings.push(format!("A pause of {new} can depose a busy leader, instead of {old}."));
+    }
     if after.quiet && !before.quiet {
         warnings.push("Only a request to a follower reveals that the leader has failed.".into());
     }

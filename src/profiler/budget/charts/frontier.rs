@@ -28,7 +28,7 @@ pub fn frontier_chart(name: &'static str, frontier: &Frontier) -> Option<Chart> 
 
     let mut panel = Panel::new(MARGIN, ABOVE + HEIGHT + BELOW);
     let brackets = centre(frontier)
-        .map_or(String::new(), |(name, _)| format!(" (in brackets: beside {name})"));
+        .map_or(String::new(), |(name, _)| format!(" (in brackets: compared with {name})"));
     panel.title(12.0, &format!("↑ {}{brackets}", frontier.cost.title()), "fill-quiet");
     for tick in ticks(upwards, 8) {
         panel.label(height(upwards, tick), &frontier.cost.format(tick));
@@ -280,6 +280,8 @@ impl Plot<'_> {
             if let Some(change) = change.filter(|it| (0.01..10.0).contains(&it.abs())) {
                 let sign = if change < 0.0 { '−' } else { '+' };
                 words += &format!(" ({sign}{})", in_percent(change.abs()));
+            } else if let (None, Some(own), Some(_)) = (change, point.figure(*cost), present) {
+                words += &format!(" ({})", cost.format(own));
             }
             self.label(panel, place, &words, &format!("roomy fill-{colour}"));
         }

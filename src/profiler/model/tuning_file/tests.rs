@@ -148,3 +148,16 @@ fn the_suggested_base_makes_the_profile_valid() {
     let error = parse("mine.toml", "pipeline_window = 9999\n").unwrap_err().to_string();
     assert!(error.contains("pipeline_window must be 1 to 256"), "{error}");
 }
+
+#[test]
+fn the_timers_under_load_of_a_base_give_way_to_the_profiles_own() {
+    let under_load = |keys: &str| {
+        let tuning = parse("mine.toml", &format!("base = \"course\"\n{keys}")).unwrap().tuning;
+        [tuning.election_timeout_under_load_us, tuning.promise_under_load_us]
+    };
+    let patient = "election_timeout_min_us = \"10s\"\nelection_timeout_max_us = \"15s\"\n";
+    assert_eq!(under_load("linger_us = 1"), [450_000, 300_000]);
+    assert_eq!(under_load(patient), [0, 300_000]);
+    assert_eq!(under_load(&format!("{patient}{TIMEOUT_UNDER_LOAD} = 450_000"))[0], 450_000);
+    assert_eq!(under_load("lease_margin_us = 350_000"), [0, 400_000]);
+}
