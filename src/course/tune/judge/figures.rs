@@ -16,7 +16,7 @@ use super::variants::{Variant, added_loss};
 
 /// More needless elections a day than this are counted on [`ELECTION_SEEDS`].
 const NEGLIGIBLE_PER_DAY: f64 = 0.005;
-const ELECTION_SEEDS: usize = 5;
+const ELECTION_SEEDS: usize = 10;
 
 /// The figures that can be a price. Those that need the least work come first, because the first
 /// price already rules settings out.
