@@ -205,7 +205,7 @@ def test_directory_of_a_cluster_is_read_across_restarts_and_checks_limits(lab: L
         assert cluster.wait() == 0
     text = run(LACONIC, "budget", lab.directory / "data", "--full", status=3)
     assert re.search(r"\n  /a/ +10 ", text), text
-    assert re.search(r"messages per commit +exceeded", text), text
+    assert re.search(r"messages per commit +profile +EXCEEDED", text), text
     next((lab.directory / "data").rglob("observations/*.json")).write_text("{")
     assert "EOF while parsing" in run(LACONIC, "budget", lab.directory / "data", status=2)
 
