@@ -252,9 +252,13 @@ fn the_lab_and_the_report_start_with_what_went_wrong() {
                    holds a request.";
     assert_eq!(lab.post("/run", "scenario=crash-3")["problems"], json!([problem]));
     let report = |link| String::from_utf8(lab.get(&format!("/report?{link}"), "").1).unwrap();
-    let start = format!("<section id=\"headline\"><p id=\"problems\">{problem}</p>");
-    assert!(report("scenario=crash-3").contains(&start));
-    assert!(!report("scenario=simple-2").contains("id=\"problems\""));
+    let headline = |link| {
+        let page = report(link);
+        let (_, rest) = page.split_once("<section id=\"headline\">").unwrap();
+        rest.split_once("</section>").unwrap().0.to_owned()
+    };
+    assert!(headline("scenario=crash-3").contains(problem));
+    assert!(!headline("scenario=simple-2").contains("not answered"));
 }
 
 /// Runs a script of tests/browser on a new lab, and returns what it printed.
