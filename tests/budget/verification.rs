@@ -136,7 +136,7 @@ fn slow_a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_ne
             "wan",
             "course",
             "early_resends",
-            json!({"resend_timeout_us": 247_000, "heartbeat_interval_us": 806_000}),
+            json!({"resend_timeout_us": 244_000, "heartbeat_interval_us": 812_000}),
         ),
         (
             "advanced-4",
@@ -146,7 +146,11 @@ fn slow_a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_ne
         ),
     ];
     for (name, profile, finding_name, wanted) in cases {
-        let (scenario, tuning) = (scenario(name), tuning(profile));
+        let (scenario, mut tuning) = (scenario(name), tuning(profile));
+        if name == "wan" {
+            // The timers under load of `course` are too short for such a network.
+            (tuning.promise_under_load_us, tuning.election_timeout_under_load_us) = (400_000, 0);
+        }
         let report = analysed(&scenario, &tuning, false, 1).report;
         let changes = &finding(&report, finding_name).changes;
         let turned: serde_json::Map<_, _> =

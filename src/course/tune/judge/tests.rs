@@ -87,8 +87,7 @@ fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
     let judge = judge(&textbook, r#""mix": 0"#);
     let per_day = |tuning| judge.value(tuning, Measure::NeedlessElectionsPerDay).unwrap();
 
-    let text = r#"{"lifetime": 86400, "replicas": 3, "requests": 0, "drops": 0.02,
-        "max_packets": 5000000}"#;
+    let text = r#"{"lifetime": 86400, "replicas": 3, "requests": 0, "drops": 0.02}"#;
     let scenario = Scenario::parse("day", "day.json", text).unwrap();
     let day = Experiment { scenario, tuning: hasty.clone(), precise: false, seeds: vec![1] };
     let seen =
