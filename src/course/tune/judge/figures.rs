@@ -14,10 +14,6 @@ use super::runs::{Judge, USUAL_SEEDS};
 use super::sample::{Sample, mean, mean_of_all};
 use super::variants::{Variant, added_loss};
 
-/// More needless elections a day than this are counted on [`ELECTION_SEEDS`].
-const NEGLIGIBLE_PER_DAY: f64 = 0.005;
-const ELECTION_SEEDS: usize = 10;
-
 /// The figures that can be a price. Those that need the least work come first, because the first
 /// price already rules settings out.
 pub const PRICES: [Measure; 12] = [
@@ -118,17 +114,9 @@ impl Judge {
     fn elections_per_day(&self, tuning: &Tuning) -> Option<f64> {
         let losses = self.scenarios().map(added_loss).enumerate();
         let (scenario, loss) = losses.min_by(|one, other| one.1.total_cmp(&other.1))?;
-        let on_seeds = |count| {
-            let run =
-                |it| self.run(&[tuning], scenario..scenario + 1, Variant::IdleLoss(it), count);
-            elections::per_day(loss, tuning.election_timeout_min().as_seconds(), run)
-        };
-        // One seed is enough for a draft, and to see that such elections hardly happen.
-        let rough = on_seeds(1)?;
-        if rough < NEGLIGIBLE_PER_DAY || self.seeds.len() < USUAL_SEEDS {
-            return Some(rough);
-        }
-        on_seeds(ELECTION_SEEDS)
+        let run =
+            |it| self.run(&[tuning], scenario..scenario + 1, Variant::IdleLoss(it), USUAL_SEEDS);
+        elections::per_day(tuning, loss, run)
     }
 }
 
