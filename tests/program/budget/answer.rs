@@ -22,7 +22,7 @@ fn settings(changes: &Value) -> Map<String, Value> {
 fn slow_every_form_of_the_report_gives_one_answer_in_two_parts() {
     let case = Case::new(SMALL);
     // These heartbeats leave something for the first part.
-    case.simulate("textbook --set heartbeat_interval_us=50ms");
+    case.simulate("textbook --set heartbeat_interval_us=30ms");
     let plain = advice(&case, "--seeds 1")["recommended"].take();
     let saved = advice(&case, "--seeds 1 --verify --save-profile mine.toml")["recommended"].take();
     assert_eq!(plain, saved);
