@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use laconic_util::times::Unit;
 use serde_json::Value;
@@ -79,7 +80,7 @@ pub struct BudgetArguments {
     /// Print the whole report, and not only a summary of at most 50 lines
     #[arg(long)]
     pub full: bool,
-    /// Output format [default: text, or that of -o FILE.html, FILE.svg or FILE.csv]
+    /// Output format [default: text, or the one that the ending of -o FILE names]
     #[arg(long, value_enum)]
     format: Option<Format>,
     /// The chart to draw with --format svg; the names are listed below
@@ -153,28 +154,16 @@ pub struct DiffArguments {
 #[derive(Args)]
 pub struct DifferenceForm {
     /// Output format; html has a chart of the change, and the reports of two runs [default: text,
-    /// or html for -o FILE.html]
-    #[arg(long, value_enum)]
-    format: Option<DiffFormat>,
+    /// or the one that the ending of -o FILE names]
+    #[arg(long, value_parser = PossibleValuesParser::new(["text", "json", "markdown", "html"])
+        .try_map(|name| Format::from_str(&name, false)))]
+    format: Option<Format>,
     /// Write to this file instead of standard output
     #[arg(long, short, value_name = "FILE")]
     pub output: Option<PathBuf>,
     /// Open the output file in its default application
     #[arg(long, requires = "output")]
     pub open: bool,
-}
-
-/// The form in which a difference is shown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum DiffFormat {
-    /// For the terminal, 80 columns
-    Text,
-    /// An object: conditions, verdict, words, causes, figures, settings
-    Json,
-    /// For pages and pull requests
-    Markdown,
-    /// One self-contained page
-    Html,
 }
 
 /// Reads `10%` or `10` as the share 0.1.
@@ -186,9 +175,8 @@ fn parse_percent(text: &str) -> Result<f64, &'static str> {
 
 impl DifferenceForm {
     /// The format that was asked for, by the flag or by the file's name.
-    pub fn format(&self) -> DiffFormat {
-        let is_page = self.output.as_deref().and_then(Format::of_file) == Some(Format::Html);
-        self.format.unwrap_or(if is_page { DiffFormat::Html } else { DiffFormat::Text })
+    pub fn format(&self) -> Format {
+        self.format.or(self.output.as_deref().and_then(Format::of_file)).unwrap_or(Format::Text)
     }
 }
 
@@ -220,6 +208,8 @@ impl Format {
     pub fn of_file(path: &Path) -> Option<Format> {
         match path.extension()?.to_ascii_lowercase().to_str()? {
             "html" | "htm" => Some(Format::Html),
+            "json" => Some(Format::Json),
+            "md" => Some(Format::Markdown),
             "svg" => Some(Format::Svg),
             "csv" => Some(Format::Csv),
             _ => None,
@@ -232,7 +222,7 @@ impl Format {
 pub enum Format {
     /// For the terminal, 80 columns
     Text,
-    /// A list with one object per run (keys: docs/reference/reports.md)
+    /// For programs (keys: docs/reference/reports.md)
     Json,
     /// For pages and pull requests
     Markdown,

@@ -7,7 +7,7 @@ use laconic_model::observation::Observation;
 use laconic_util::terminal::text;
 use serde_json::Value;
 
-use super::arguments::{DiffArguments, DiffFormat, DifferenceForm};
+use super::arguments::{DiffArguments, DifferenceForm, Format};
 use super::runs::RunBudget;
 use super::show::{Budget, emit, worst};
 use crate::cli::failure::{ExitStatus, Failure};
@@ -79,25 +79,28 @@ impl Side {
 impl DifferenceForm {
     /// Whether text is printed for a person.
     pub fn is_for_terminal(&self) -> bool {
-        self.format() == DiffFormat::Text && self.output.is_none()
+        self.format() == Format::Text && self.output.is_none()
     }
 
     /// Writes the `difference` of these `sides` into the file, or prints it.
     pub fn emit(&self, sides: [Side; 2], difference: &Difference) -> Result<(), Failure> {
         let blocks = difference.document();
         let rendered = match (self.format(), sides.map(|side| side.report)) {
-            (DiffFormat::Text, _) => Ok(text(&blocks)),
-            (DiffFormat::Markdown, _) => Ok(markdown(&blocks)),
-            (DiffFormat::Json, _) => serde_json::to_string(difference).map(|json| json + "\n"),
-            (DiffFormat::Html, [Some(before), Some(after)]) => {
+            (Format::Text, _) => Ok(text(&blocks)),
+            (Format::Markdown, _) => Ok(markdown(&blocks)),
+            (Format::Json, _) => serde_json::to_string(difference).map(|json| json + "\n"),
+            (Format::Html, [Some(before), Some(after)]) => {
                 Ok(html_of_difference(&[before, after], difference))
             }
-            (DiffFormat::Html, _) => {
+            (Format::Html, _) => {
                 Ok(page_below("Before and after", difference.first_screen().html(), &blocks))
+            }
+            (Format::Svg | Format::Csv, _) => {
+                return Err(Failure::input("a difference is text, json, markdown or html"));
             }
         };
         let rendered = rendered.map_err(Failure::environment)?;
-        emit(&rendered, self.format() == DiffFormat::Text, self.output.as_deref(), self.open)
+        emit(&rendered, self.format() == Format::Text, self.output.as_deref(), self.open)
     }
 }
 

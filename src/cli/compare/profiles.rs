@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use laconic_advice::SCHEMA;
-use laconic_budget::{Chart, frontier_chart, page};
+use laconic_budget::{Chart, frontier_chart, markdown, page};
 use laconic_sim::scenario::Scenario;
 use laconic_tune::{ComparedProfile, Comparison, Experiment};
 use laconic_util::blocks::Block;
@@ -68,7 +68,7 @@ pub struct ProfilesArguments {
     /// Print one JSON object
     #[arg(long)]
     json: bool,
-    /// Write the result to this file: FILE.svg is a picture, FILE.csv a table, and any other a page
+    /// Write the result to this file: a page, unless its name ends with .svg, .csv, .json or .md
     #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
 }
@@ -99,8 +99,9 @@ impl ProfilesArguments {
         chart: Option<Chart>,
         csv: impl FnOnce() -> Result<String, Failure>,
     ) -> Result<ExitStatus, Failure> {
+        let json = serde_json::to_string(json).map_err(Failure::environment)? + "\n";
         if self.json {
-            print(&(serde_json::to_string(json).map_err(Failure::environment)? + "\n"))?;
+            print(&json)?;
         } else {
             print_styled(&text(document))?;
         }
@@ -109,6 +110,8 @@ impl ProfilesArguments {
         let names = Vec::from_iter(self.profiles.iter().map(|name| file_name(name.as_ref())));
         let title = format!("Profiles: {}", names.join(", "));
         let content = match Format::of_file(path) {
+            Some(Format::Json) => json,
+            Some(Format::Markdown) => markdown(document),
             Some(Format::Csv) => csv()?,
             Some(Format::Svg) => chart.ok_or(Failure::input("there is nothing to draw"))?.picture(),
             _ => page(&title, chart.as_slice(), document),

@@ -98,9 +98,9 @@ pub fn load(name_or_path: &str) -> Result<Profile, TuningFileError> {
 /// As [`load`].
 pub fn explain(name_or_path: &str) -> Result<ExplainedProfile, TuningFileError> {
     let layers = Layers::of(Text::find(name_or_path, Path::new(""))?)?;
-    layers.profile()?;
+    let tuning = layers.profile()?.tuning;
     let texts = layers.0.iter().map(|(_, text)| (named(&text.file), text.text.as_str()));
-    Ok(explain::explained(&texts.collect::<Vec<_>>()))
+    Ok(explain::explained(&texts.collect::<Vec<_>>(), &tuning))
 }
 
 /// The name of the embedded profile `file`; of another file, its path.

@@ -46,6 +46,18 @@ fn the_gate_fails_if_the_messages_per_commit_rise_by_more_than_is_allowed() {
 }
 
 #[test]
+fn the_ending_of_a_file_chooses_its_format() {
+    let case = runs(&[]);
+    for command in ["budget diff base base", "compare profiles course quiet --repeat 1"] {
+        assert_eq!(case.workdir.run(&format!("{command} -o out.json")).status, 0);
+        let json: Value = serde_json::from_str(&case.read("out.json")).unwrap();
+        assert_eq!(json["schema"], laconic_budget::report::SCHEMA);
+    }
+    let refused = case.workdir.run("budget diff base base -o out.csv");
+    refused.assert_refused(2, &["a difference is text, json, markdown or html"]);
+}
+
+#[test]
 fn a_side_without_load_passes_neither_the_gate_nor_a_limit() {
     let case = runs(&[("idle", "--set requests=0 --set budget.messages_per_commit=50")]);
     for sides in ["base idle", "idle base", "idle idle"] {

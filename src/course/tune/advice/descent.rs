@@ -122,7 +122,8 @@ impl Descent {
         }
 
         // Few seeds can mislead the very first step. Then all seeds must judge each step after all.
-        if improves(&fewer, self.best(), draft.search.best(), MAX_LOST_GAIN) {
+        let (best, drafted) = (self.best(), draft.search.best());
+        if best != drafted && improves(&fewer, best, drafted, MAX_LOST_GAIN) {
             self.sweep(candidates);
         }
     }

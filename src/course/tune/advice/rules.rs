@@ -77,15 +77,17 @@ impl Rules {
 
     /// Whether `tuning` is clearly better than `best` in one of `figures`, for the same messages.
     pub fn is_faster(&self, best: &Tuning, tuning: &Tuning, figures: &[Measure]) -> bool {
-        let is_as_cheap = |judge: &Judge| judge.saves(judge.base(), tuning, -MIN_GAIN);
+        let gains = |judge: &Judge| {
+            judge.saves(judge.base(), tuning, -MIN_GAIN)
+                && !judge.gains(best, tuning, figures).is_empty()
+        };
         let idle = |tuning| self.judge.value(tuning, Measure::IdleMessagesPerSecond);
         let holds = |judge: &Judge| {
-            is_as_cheap(judge)
-                && !judge.gains(best, tuning, figures).is_empty()
+            gains(judge)
                 && self.objection(judge, best, tuning).is_none()
                 && judge.prices(best, tuning).next().is_none()
         };
-        is_as_cheap(&self.judge.screening())
+        gains(&self.judge.screening())
             && self.judge.stages().iter().all(holds)
             && idle(tuning) <= idle(self.judge.base()).map(|rate| rate * (1.0 + IDLE_EXCESS))
     }

@@ -2,27 +2,54 @@
 //!
 //! Such an election needs several losses in a row, so a run would need days to show one. Short runs
 //! with much more loss count them, and each halving of that loss divides their rate by two for
-//! each of those losses. A test compares the result with a simulated day.
+//! each of those losses. A test compares the result with long runs.
 
 use std::sync::Arc;
 
 use laconic_raft::Tuning;
+use laconic_sim::scenario::Scenario;
 
 use super::sample::{Sample, mean, mean_of_all};
+use super::variants::{ENOUGH_ELECTIONS, added_loss, high_loss};
 
-/// With more loss, elections take so long that their rate is no longer a power of it.
-const MAX_LOSS: f64 = 0.35;
 const DAY_SECONDS: f64 = 86_400.0;
+/// The numbers of runs that are tried, until more would not matter.
+const RUNS: [usize; 4] = [1, 3, 6, 10];
+/// So few elections a day are never a price.
+const NEGLIGIBLE: f64 = 0.2;
 
-/// The needless elections a day of `tuning` at the loss `loss`. `run` doubles that so many times.
-pub fn per_day(tuning: &Tuning, loss: f64, run: impl Fn(u8) -> Vec<Arc<Sample>>) -> Option<f64> {
-    let doublings = (MAX_LOSS / loss).log2().max(0.0) as u8;
-    let runs = run(doublings);
-    let seconds = mean_of_all(&runs, |run| run.led_seconds)?;
-    let rate = mean(&runs, |run| run.needless_elections as f64) / seconds;
+/// The needless elections a day of `tuning` in `scenario`. `run` does so many idle runs.
+pub fn per_day(
+    tuning: &Tuning,
+    scenario: &Scenario,
+    run: impl Fn(usize) -> Vec<Arc<Sample>>,
+) -> Option<f64> {
+    let losses = losses_in_a_row(tuning, scenario.replicas);
+    let rarer = (high_loss(scenario) / added_loss(scenario)).powf(losses);
 
+    let mut estimate = None;
+    for count in RUNS {
+        let runs = run(count);
+        let days = mean_of_all(&runs, |run| run.led_seconds)? * count as f64 / DAY_SECONDS;
+        let elections = mean(&runs, |run| run.needless_elections as f64) * count as f64;
+        estimate = Some(elections / days / rarer);
+
+        let at_most = (2.0 * elections + 3.0) / days / rarer;
+        if at_most < NEGLIGIBLE || elections > 2.0 * ENOUGH_ELECTIONS as f64 {
+            break;
+        }
+    }
+    estimate
+}
+
+/// The losses that an election takes. With a pre-vote, the voters must miss the leader too.
+fn losses_in_a_row(tuning: &Tuning, replicas: usize) -> f64 {
+    let heartbeats = |us: u64| us / tuning.heartbeat_interval_us;
+    let of_candidate = heartbeats(tuning.election_timeout_min_us) + tuning.inquiries;
+    let of_voter = match tuning.inquiries {
+        0 => heartbeats(tuning.promise_us),
+        inquiries => inquiries,
+    };
     // The last heartbeat of a timeout counts half, because it often comes too late anyway.
-    let heartbeats = tuning.election_timeout_min_us / tuning.heartbeat_interval_us;
-    let losses_in_a_row = (heartbeats + tuning.inquiries) as f64 - 0.5;
-    Some(rate * DAY_SECONDS / 2_f64.powf(f64::from(doublings) * losses_in_a_row))
+    (of_candidate + of_voter * (replicas / 2) as u64) as f64 - 0.5
 }

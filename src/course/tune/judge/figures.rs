@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::elections;
 use super::harm::Harm;
 use super::latency::latency;
-use super::runs::{Judge, USUAL_SEEDS};
+use super::runs::Judge;
 use super::sample::{Sample, mean, mean_of_all};
 use super::variants::{Variant, added_loss};
 
@@ -113,10 +113,9 @@ impl Judge {
     /// The needless elections a day, in the scenario that loses the fewest messages.
     fn elections_per_day(&self, tuning: &Tuning) -> Option<f64> {
         let losses = self.scenarios().map(added_loss).enumerate();
-        let (scenario, loss) = losses.min_by(|one, other| one.1.total_cmp(&other.1))?;
-        let run =
-            |it| self.run(&[tuning], scenario..scenario + 1, Variant::IdleLoss(it), USUAL_SEEDS);
-        elections::per_day(tuning, loss, run)
+        let (place, _) = losses.min_by(|one, other| one.1.total_cmp(&other.1))?;
+        let run = |count| self.run(&[tuning], place..place + 1, Variant::IdleLoss, count);
+        elections::per_day(tuning, &self.subjects[place].scenario, run)
     }
 }
 

@@ -93,7 +93,8 @@ pub fn loses_failover(figure: Measure, before: &[Arc<Sample>], after: &[Arc<Samp
         .map(|runs| Vec::from_iter(runs.iter().filter_map(|run| Some(run.failover?.0 as f64))));
     let mean = |times: &[f64]| times.iter().sum::<f64>() / times.len() as f64;
     let is_partial = (1..before.len()).contains(&old.len());
-    new.len() < old.len() || (is_partial && Price::of(figure, mean(&old), mean(&new)).is_some())
+    let is_rarer = new.len() * before.len() < old.len() * after.len();
+    is_rarer || (is_partial && Price::of(figure, mean(&old), mean(&new)).is_some())
 }
 
 #[test]

@@ -34,6 +34,14 @@ impl Judge {
 
     fn price(&self, before: &Tuning, after: &Tuning, figure: Measure) -> Option<Price> {
         let on_all = Price::of(figure, self.value(before, figure)?, self.value(after, figure)?);
+        // Few failovers can show a price by chance, but hardly a doubling.
+        let may_be_chance = |it: Price| figure.is_failover() && it.after < 2.0 * it.before;
+        if on_all.is_some_and(may_be_chance)
+            && let Some(surer) = self.surer()
+        {
+            return surer.price(before, after, figure);
+        }
+
         let on_unlucky = || {
             let [before, after] = [before, after].map(|tuning| self.unlucky_value(tuning, figure));
             Some(Price { seeds: Seeds::Unlucky, ..Price::of(figure, before?, after?)? })
@@ -60,9 +68,11 @@ impl Judge {
         }
     }
 
-    /// A figure in random groups of runs, if there are more seeds than one group has.
+    /// A figure in random groups of runs, if the runs are enough to tell.
     fn groups(&self, tuning: &Tuning, figure: Measure) -> Option<Arc<Spread>> {
-        let (variant, statistic) = source(figure).filter(|_| self.seeds.len() > USUAL_SEEDS)?;
+        let has_enough =
+            if figure.is_failover() { self.is_final() } else { self.seeds.len() > USUAL_SEEDS };
+        let (variant, statistic) = source(figure).filter(|_| has_enough)?;
         let key = (self.fingerprint(tuning), figure, self.seeds.clone());
         if let Some(known) = locked(&self.groups).get(&key) {
             return Some(known.clone());
@@ -70,7 +80,7 @@ impl Judge {
 
         // A figure that has no value has no spread either.
         self.value(tuning, figure)?;
-        let size = if figure.is_failover() { self.failovers() } else { USUAL_SEEDS };
+        let size = if figure.is_failover() { self.failovers(tuning, variant) } else { USUAL_SEEDS };
         let runs = self.samples(tuning, variant);
         let groups = Arc::new(Spread::of(&runs, size * self.scenarios().len(), statistic));
         locked(&self.groups).insert(key, groups.clone());

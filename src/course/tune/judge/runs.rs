@@ -30,6 +30,10 @@ const MAX_THOROUGH_SEEDS: u64 = 100;
 /// One failover says little, so each judgement has at least this many of each kind. With more
 /// followers it varies less, so a larger cluster gets fewer.
 const FAILOVERS: usize = 20;
+/// Loss makes failovers vary so much that they need up to this many times as many runs.
+const MAX_FAILOVER_FACTOR: usize = 16;
+/// They are enough when their mean's standard error is this share of what a change may add to it.
+const FAILOVER_ERROR: f64 = 1.0 / 6.0;
 /// A quick judgement takes as many seeds as give this many requests, up to [`MAX_QUICK_SEEDS`].
 const QUICK_REQUESTS: u64 = 1_500;
 const MAX_QUICK_SEEDS: u64 = 3;
@@ -39,6 +43,14 @@ pub fn thorough_seeds(scenario: &Scenario) -> u64 {
     let by_requests = THOROUGH_REQUESTS.checked_div(scenario.requests).unwrap_or(0);
     let by_time = (MAX_THOROUGH_SECONDS / scenario.lifetime.as_seconds()) as u64;
     (by_requests.min(by_time) / size(scenario).pow(2)).clamp(USUAL_SEEDS as u64, MAX_THOROUGH_SEEDS)
+}
+
+/// Whether chance could hide a price in the mean failover of `runs`, if they have one.
+fn is_vague(runs: &[Arc<Sample>]) -> Option<bool> {
+    let mean = mean_of_all(runs, |run| Some(run.failover?.0 as f64))?;
+    let square = mean_of_all(runs, |run| Some((run.failover?.0 as f64).powi(2)))?;
+    let error = ((square - mean * mean) / runs.len() as f64).sqrt();
+    Some(error > Measure::FailoverUs.tolerance(mean)? * FAILOVER_ERROR)
 }
 
 pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -66,6 +78,8 @@ pub struct Judge {
     objective: Option<Weights>,
     /// Whether settings must also hold with exact times.
     pub(super) checks_exact_times: bool,
+    /// Up to how many times [`FAILOVERS`] it runs.
+    failover_factor: usize,
 }
 
 impl Judge {
@@ -86,7 +100,9 @@ impl Judge {
             groups: Arc::default(),
             objective: None,
             checks_exact_times: false,
+            failover_factor: 1,
         };
+        let judge = judge.at_most(usize::MAX);
         // Only the course sends its requests in clumps, so other advice must not rely on them.
         if judge.scenarios().any(Scenario::has_tests) { judge } else { judge.with_exact_times() }
     }
@@ -105,7 +121,8 @@ impl Judge {
     /// The same judge with `count` seeds from `first` on.
     pub fn on_seeds(&self, first: u64, count: usize) -> Judge {
         let seeds = (0..count as u64).map(|place| first.wrapping_add(place)).collect();
-        Judge { seeds, ..self.clone() }
+        let failover_factor = if count < USUAL_SEEDS { 1 } else { MAX_FAILOVER_FACTOR };
+        Judge { seeds, failover_factor, ..self.clone() }
     }
 
     /// The same judge with at most `count` of its seeds.
@@ -124,16 +141,23 @@ impl Judge {
         self.at_most(QUICK_REQUESTS.div_ceil(requests.max(1)).min(MAX_QUICK_SEEDS) as usize)
     }
 
-    /// The same judge with the usual number of seeds.
-    pub fn usual(&self) -> Judge {
-        self.at_most(USUAL_SEEDS)
+    /// The same judge with ever more runs. Most settings fail early, and then need few.
+    pub(crate) fn stages(&self) -> Vec<Judge> {
+        let draft = Judge { failover_factor: 1, ..self.at_most(USUAL_SEEDS) };
+        let mut stages = vec![self.quick(), draft, self.clone()];
+        stages.dedup_by_key(|judge| (judge.seeds.len(), judge.is_final()));
+        stages
     }
 
-    /// The same judge with ever more seeds. Most settings fail early, and then need few runs.
-    pub(crate) fn stages(&self) -> Vec<Judge> {
-        let mut stages = vec![self.quick(), self.usual(), self.clone()];
-        stages.dedup_by_key(|judge| judge.seeds.len());
-        stages
+    /// Whether its figures must hold on other seeds.
+    pub(super) const fn is_final(&self) -> bool {
+        self.seeds.len() >= USUAL_SEEDS && self.failover_factor == MAX_FAILOVER_FACTOR
+    }
+
+    /// The same judge with more failovers where they vary much, unless it has the most.
+    pub(super) fn surer(&self) -> Option<Judge> {
+        let failover_factor = 4 * self.failover_factor;
+        (failover_factor <= MAX_FAILOVER_FACTOR).then(|| Judge { failover_factor, ..self.clone() })
     }
 
     pub(super) fn scenarios(&self) -> impl ExactSizeIterator<Item = &Scenario> {
@@ -213,23 +237,28 @@ impl Judge {
         let count = match variant {
             Variant::Loss if self.is_steady_with_loss(tuning) => USUAL_SEEDS,
             Variant::Own | Variant::Exact | Variant::Loss => seeds,
-            Variant::Crash | Variant::Silence => seeds.max(self.failovers()),
-            Variant::Analysed | Variant::Idle | Variant::IdleLoss(_) | Variant::Whole => 1,
+            Variant::Crash | Variant::Silence => seeds.max(self.failovers(tuning, variant)),
+            Variant::Analysed | Variant::Idle | Variant::IdleLoss | Variant::Whole => 1,
         };
         self.first_samples(tuning, variant, count)
     }
 
-    /// How many failovers of each kind a figure needs in each scenario. Loss makes them vary more.
-    pub(super) fn failovers(&self) -> usize {
-        let is_lossy = self.seeds.len() >= USUAL_SEEDS && self.scenarios().any(|it| it.drops > 0.0);
-        let all = if is_lossy { 2 * FAILOVERS } else { FAILOVERS };
-        all.div_ceil(self.scenarios().map(size).sum::<u64>() as usize)
+    /// How many runs of a failover's `variant` its figure needs in each scenario.
+    pub(super) fn failovers(&self, tuning: &Tuning, variant: Variant) -> usize {
+        let least = FAILOVERS.div_ceil(self.scenarios().map(size).sum::<u64>() as usize);
+        let is_vague = |count| is_vague(&self.first_samples(tuning, variant, count)) == Some(true);
+        let mut count = least;
+        while count < least * self.failover_factor && is_vague(count) {
+            count *= 2;
+        }
+        count
     }
 
     /// Whether the usual seeds already tell what all seeds would. The lossy variant has no faults,
     /// so none of its seeds is unlike the others.
     fn is_steady_with_loss(&self, tuning: &Tuning) -> bool {
-        self.seeds.len() > USUAL_SEEDS && is_steady(&self.usual().samples(tuning, Variant::Loss))
+        self.seeds.len() > USUAL_SEEDS
+            && is_steady(&self.first_samples(tuning, Variant::Loss, USUAL_SEEDS))
     }
 
     /// Whether the first run of any variant differs between two settings. Many settings only matter

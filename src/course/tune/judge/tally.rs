@@ -172,7 +172,7 @@ impl Sink for Tally {
 impl Observer for Tally {
     fn goes_on(&self) -> bool {
         let is_spoilt = self.variant.needs_leader() && self.missed_leaders > 0;
-        let has_enough = matches!(self.variant, Variant::IdleLoss(_))
+        let has_enough = self.variant == Variant::IdleLoss
             && (self.needless_elections >= ENOUGH_ELECTIONS || self.messages >= ENOUGH_MESSAGES);
         self.failover.is_none() && !is_spoilt && !has_enough
     }

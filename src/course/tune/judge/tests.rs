@@ -6,6 +6,7 @@ use laconic_model::limits::Limits;
 use laconic_model::tuning_file;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
+use serde_json::json;
 
 use super::variants::Variant;
 use super::*;
@@ -80,22 +81,48 @@ fn settings_whose_first_leader_comes_after_a_fault_of_the_scenario_are_refused()
 }
 
 #[test]
+fn a_failover_gets_as_many_runs_as_its_spread_needs() {
+    let tuning = tuning_file::load("textbook").unwrap().tuning;
+    let runs = |keys| judge(&tuning, keys).on_seeds(1, 10).failovers(&tuning, Variant::Crash);
+    let [calm, lossy] = [r#""drops": 0"#, r#""drops": 0.15"#].map(runs);
+    assert!(lossy >= 4 * calm, "{calm} and {lossy}");
+}
+
+#[test]
 #[ignore = "slow"]
 fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
+    // Each case has enough loss and hours for about ten elections or more.
+    for (name, setting, value, replicas, loss, hours) in [
+        ("textbook", "heartbeat_interval_us", 225_000, 3, 0.02, 24),
+        ("textbook", "heartbeat_interval_us", 200_000, 5, 0.08, 3),
+        ("textbook", "heartbeat_interval_us", 160_000, 3, 0.08, 8),
+        ("course", "inquiries", 1, 3, 0.16, 8),
+        ("course", "inquiries", 2, 3, 0.16, 24),
+    ] {
+        let base = tuning_file::load(name).unwrap().tuning;
+        let tuning = adjust(&base, &[(setting.into(), value.into())]).unwrap().tuning;
+        let idle = |drops: f64| {
+            let keys = json!({"lifetime": hours * 3_600, "replicas": replicas, "requests": 0});
+            let scenario = Scenario::parse("idle", "idle.json", &keys.to_string()).unwrap();
+            let scenario = Scenario { drops, ..scenario };
+            Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] }
+        };
+
+        let run = Sample::of(&idle(loss), &Limits::default(), Variant::Whole, &tuning, 1);
+        let seen = (run.needless_elections * 24 / hours) as f64;
+        let judge = Judge::new(idle(loss - 0.02), Limits::default());
+        let told = judge.value(&tuning, Measure::NeedlessElectionsPerDay).unwrap();
+        assert!((seen / 3.0..seen * 3.0).contains(&told), "{name}, {value}: {seen}, not {told}");
+    }
+}
+
+#[test]
+fn two_heartbeats_in_a_timeout_cost_elections() {
     let textbook = tuning_file::load("textbook").unwrap().tuning;
     let hasty = Tuning { heartbeat_interval_us: 225_000, ..textbook.clone() };
     let judge = judge(&textbook, r#""mix": 0"#);
-    let per_day = |tuning| judge.value(tuning, Measure::NeedlessElectionsPerDay).unwrap();
-
-    let text = r#"{"lifetime": 86400, "replicas": 3, "requests": 0, "drops": 0.02}"#;
-    let scenario = Scenario::parse("day", "day.json", text).unwrap();
-    let day = Experiment { scenario, tuning: hasty.clone(), precise: false, seeds: vec![1] };
-    let seen =
-        Sample::of(&day, &Limits::default(), Variant::Whole, &hasty, 1).needless_elections as f64;
-    assert!((seen / 3.0..seen * 3.0).contains(&per_day(&hasty)), "{seen}, {}", per_day(&hasty));
-    assert!(
-        judge.prices(&textbook, &hasty).any(|it| it.figure == Measure::NeedlessElectionsPerDay)
-    );
+    let mut prices = judge.prices(&textbook, &hasty);
+    assert!(prices.any(|price| price.figure == Measure::NeedlessElectionsPerDay));
 }
 
 #[test]

@@ -19,6 +19,8 @@ const MAX_LIFETIME: Micros = Micros::from_seconds(120);
 const MAX_PACKETS: u64 = 5_000_000;
 /// The share of messages that the lossy variant loses, beyond those that the scenario loses.
 const ADDED_LOSS: f64 = 0.02;
+/// With more loss, elections take so long that their rate is no longer a power of it.
+const HIGH_LOSS: f64 = 0.32;
 /// How long the idle variant is measured.
 const OBSERVED: Micros = Micros::from_seconds(30);
 /// The idle variant with loss lasts at most this many election timeouts.
@@ -47,8 +49,8 @@ pub enum Variant {
     Whole,
     /// No requests and no faults.
     Idle,
-    /// The same for long, with the loss of [`Variant::Loss`] doubled this many times.
-    IdleLoss(u8),
+    /// The same for long, with a loss that makes elections frequent.
+    IdleLoss,
     /// A light load, and a crash of the leader. Clients notice that, and ask the followers.
     Crash,
     /// A light load that ends when the leader freezes. Only the followers' timers can notice that.
@@ -81,9 +83,9 @@ impl Variant {
                 scenario.drops = added_loss(scenario);
             }
             Variant::Idle => make_idle(scenario, OBSERVED),
-            Variant::IdleLoss(doublings) => {
+            Variant::IdleLoss => {
                 make_idle(scenario, Micros(LOSSY_TIMEOUTS * tuning.election_timeout_min_us));
-                scenario.drops = added_loss(scenario) * f64::from(1 << doublings);
+                scenario.drops = high_loss(scenario);
             }
             Variant::Crash => {
                 let at = failure_at(seed);
@@ -113,7 +115,7 @@ impl Variant {
 
     /// `tuning` without what makes no difference to this variant, so more settings share a run.
     pub fn what_matters_of(self, tuning: &Tuning) -> Tuning {
-        if !matches!(self, Variant::Idle | Variant::IdleLoss(_)) {
+        if !matches!(self, Variant::Idle | Variant::IdleLoss) {
             return tuning.clone();
         }
         let Tuning { batch_most_entries, batch_most_bytes, pipeline_window, .. } = Tuning::course();
@@ -140,6 +142,11 @@ impl Variant {
 /// The share of the messages that the lossy variant of `scenario` loses.
 pub fn added_loss(scenario: &Scenario) -> f64 {
     (scenario.drops + ADDED_LOSS).min(1.0)
+}
+
+/// The share that its variant [`Variant::IdleLoss`] loses.
+pub fn high_loss(scenario: &Scenario) -> f64 {
+    added_loss(scenario).max(HIGH_LOSS)
 }
 
 /// How many usual clusters the replicas of `scenario` would fill. A run's work grows with the

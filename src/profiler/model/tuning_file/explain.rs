@@ -1,8 +1,12 @@
 //! A profile with the reason of each value: the comment beside it.
 
+use laconic_raft::Tuning;
 use serde::Serialize;
+use serde_json::json;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+
+use super::hint::in_unit_of;
 
 /// The key that names the base, whose values hold where a file has none.
 pub(super) const BASE: &str = "base";
@@ -65,8 +69,8 @@ impl ExplainedProfile {
 }
 
 /// The profile whose `texts`, each with its name, are its own and those of its bases, its own
-/// first. They have been read as profiles before.
-pub(super) fn explained(texts: &[(String, &str)]) -> ExplainedProfile {
+/// first. They have been loaded as `tuning`.
+pub(super) fn explained(texts: &[(String, &str)], tuning: &Tuning) -> ExplainedProfile {
     let name = texts.first().map_or_else(String::new, |(name, _)| name.clone());
     let about = texts.first().map_or_else(String::new, |(_, text)| about(text));
     let base = texts.get(1).map(|(name, _)| name.clone());
@@ -81,7 +85,24 @@ pub(super) fn explained(texts: &[(String, &str)]) -> ExplainedProfile {
             lay_over(&mut limits, table, text, from);
         }
     }
+
+    let loaded = json!(tuning);
+    for knob in &mut knobs {
+        if let Some((written, loaded)) = number(knob).zip(loaded[&knob.name].as_u64())
+            && written != loaded
+        {
+            knob.value = loaded.to_string();
+            knob.reason = format!("in place of {}'s, which does not suit these timers", knob.from);
+            knob.from.clone_from(&name);
+        }
+    }
     ExplainedProfile { name, about, base, knobs, limits }
+}
+
+/// The value of `knob`, if it is written as a whole number or as a time.
+fn number(knob: &ExplainedKnob) -> Option<u64> {
+    let digits = knob.value.replace('_', "").parse().ok();
+    digits.or_else(|| in_unit_of(&knob.name, knob.value.trim_matches(['"', '\''])))
 }
 
 /// Replaces what `table` sets, in the order of `text`, and adds what is new.
@@ -127,6 +148,17 @@ mod tests {
             assert_eq!(whole, load(name).unwrap(), "{name}");
             assert!(explained.knobs.iter().all(|knob| !knob.reason.is_empty()), "{name}");
             assert!(explained.base.is_none() == ["course", "fast"].contains(&name), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_timer_that_gives_way_is_shown_as_it_is_in_force() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let name = file.path().to_str().unwrap();
+        for own in ["election_timeout_min_us = \"1.5s\"", "lease_margin_us = 350_000"] {
+            std::fs::write(name, format!("base = \"course\"\n{own}")).unwrap();
+            let shown = explain(name).unwrap().toml();
+            assert_eq!(parse("whole.toml", &shown).unwrap(), load(name).unwrap(), "{shown}");
         }
     }
 
