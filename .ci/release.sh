@@ -127,7 +127,9 @@ mutants() {
 
 step advice_drawn "" "the benchmark of advice, on cases that are drawn from the commit"
 advice_drawn() {
-    # A miss prints its case. Keep that as a test in tests/program/budget/measured.rs.
+    # A miss prints its case, which then joins these: they once hid a price under loss.
+    local case
+    for case in 58 75 79; do cargo bench --locked --bench advice -- 1 1 "$case"; done
     cargo bench --locked --bench advice -- 100 "$((16#$(git rev-parse --short=8 HEAD)))"
 }
 

@@ -6,7 +6,7 @@
 
 use std::process::ExitCode;
 
-use laconic_advice::{Measure, Price};
+use laconic_advice::{Measure, Price, Seeds};
 use laconic_budget::{BudgetReport, adjust, apply};
 use laconic_campaign::random_stream::RandomStream;
 use laconic_model::limits::Limits;
@@ -214,7 +214,8 @@ impl Results {
 
         self.with_risk += u32::from(!choice.risks.is_empty());
         let mut prices = fresh.prices(fresh.base(), &choice.tuning);
-        let hidden = prices.find(|price| price.exceeds_tolerance() && !is_named(price.figure));
+        let is_paid = |price: &Price| price.seeds == Seeds::All && price.exceeds_tolerance();
+        let hidden = prices.find(|price| is_paid(price) && !is_named(price.figure));
         hidden.map(|price| format!("hides {price}"))
     }
 
