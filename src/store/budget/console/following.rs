@@ -51,7 +51,11 @@ pub(crate) fn join(mut earlier: MemberHistory, later: &mut MemberHistory) {
     let now = Micros(earlier.now.0.saturating_add_signed(shift));
     earlier.align(Period::new(now, now));
     let first = later.slices.first().map_or(Micros::NEVER, |slice| slice.period.from);
-    earlier.slices.retain(|slice| slice.period.until <= first);
+    // A member converts its times anew for each answer, so the same border can move a little.
+    earlier.slices.retain(|slice| slice.period.from.0.midpoint(slice.period.until.0) < first.0);
+    if let Some(last) = earlier.slices.last_mut().filter(|_| first < Micros::NEVER) {
+        last.period.until = last.period.until.min(first);
+    }
     later.slices.splice(..0, earlier.slices);
     later.suffered_before = earlier.suffered_before;
     later.state.storage = earlier.state.storage;

@@ -76,6 +76,23 @@ fn slices_that_are_fetched_again_count_once_although_the_clock_jitters() {
 }
 
 #[test]
+fn no_slice_is_lost_or_doubled_if_a_member_moves_its_borders() {
+    let history = |range: std::ops::Range<u64>, moved_us: i64| {
+        let at = |second| Micros(Micros::from_seconds(second).0.saturating_add_signed(moved_us));
+        let slices = range.map(|from| slice(Period::new(at(from), at(from + 1)), &[("/", 1)]));
+        MemberHistory { slices: slices.collect(), ..MemberHistory::default() }
+    };
+    let mut known = history(100..104, 0);
+    for (from, moved_us) in (102..).step_by(2).zip([-1, 1, -40_000, 40_000, 0]) {
+        let mut later = history(from..from + 4, moved_us);
+        join(known, &mut later);
+        known = later;
+    }
+    assert_eq!(Slice::sum(&known.slices).total.requests, 14);
+    assert!(known.slices.windows(2).all(|pair| pair[0].period.until <= pair[1].period.from));
+}
+
+#[test]
 fn a_grid_has_round_columns_and_never_too_many() {
     for length in [0, 1, 60, 300, 3_600, 604_800, 4_000_000_000] {
         let window = seconds(1_000_003, 1_000_003 + length);

@@ -40,8 +40,10 @@ class Console {
     return this.field("from") && [this.field("from"), this.field("to")];
   }
 
+  /** The verdict of a selected period must never pass for the present one. */
   follows() {
-    return this.isLive && !this.isPaused && !this.field("until") && !document.hidden;
+    const isInThePast = this.field("until") || this.selection();
+    return this.isLive && !this.isPaused && !isInThePast && !document.hidden;
   }
 
   /** Sets these fields of the URL, removes those that are null, and shows the result. */
@@ -74,7 +76,7 @@ class Console {
     if (button.id === "pause") {
       this.isPaused = this.follows();
       if (this.isPaused) this.showState();
-      else this.go(this.field("until") ? { last: null, until: null } : {});
+      else this.go({ from: null, to: null, until: null, ...(this.field("until") && { last: null }) });
     }
   }
 
