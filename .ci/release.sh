@@ -12,6 +12,20 @@ more_lints() {
     cargo test --locked
 }
 
+step macos "" "all crates and their tests compile for macOS"
+macos() {
+    require micromamba
+    tests/tools rust-for-macos
+    local target=aarch64-apple-darwin
+    # The C parts of ring and mimalloc need Apple's SDK. A check links nothing, so these settings
+    # skip the two build scripts. Their keys are the `links` in those crates' manifests.
+    PATH="$PWD/target/tools/rust-for-macos/bin:$PATH" RUSTFLAGS="-D warnings" \
+        cargo check --quiet --locked --workspace --all-targets --target "$target" \
+        --target-dir target/macos \
+        --config "target.$target.ring_core_0_17_14_.rustc-link-lib=[]" \
+        --config "target.$target.mimalloc.rustc-link-lib=[]"
+}
+
 step oldest_rust "" "the oldest Rust that the README promises"
 oldest_rust() {
     tests/tools oldest-rust
