@@ -291,6 +291,12 @@ fn a_newcomer_can_read_steer_and_share_a_lesson() {
     browse("newcomer.mjs");
 }
 
+#[test]
+#[ignore = "needs Chromium, Node and playwright-core in target/tools/browser"]
+fn no_action_changes_the_past_or_another_server() {
+    browse("actions.mjs");
+}
+
 fn list<'a>(value: &'a Value, key: &str) -> &'a Vec<Value> {
     value[key].as_array().unwrap_or_else(|| panic!("no {key} in {value}"))
 }

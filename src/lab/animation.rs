@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use laconic_raft::{Event, Member, Micros, RoleName};
+use laconic_raft::{Disposition, Event, Kind, Member, Micros, RoleName};
 use laconic_records::{AnswerKind, ClientRequest, Fact, Record, RequestId, SIMULATOR, Sink};
 use laconic_replica::Replica;
 use serde::{Serialize, Serializer};
@@ -148,10 +148,19 @@ impl Animation {
         states.push(next);
     }
 
-    /// Notes until when `replica` has a lease, and how long it has promised not to vote. Its own
+    /// Notes the state of `replica`, its lease, and how long it has promised not to vote. Its own
     /// clock shows `local` at `now`.
-    pub fn note_leases(&mut self, now: Micros, local: Micros, replica: &Replica) {
+    pub fn note(&mut self, now: Micros, local: Micros, replica: &Replica) {
         let status = replica.status();
+        self.change(now, status.member, |state| {
+            // Its last turn may have ended it.
+            if state.role != DEAD {
+                (state.role, state.term) = (status.role as u8, status.term);
+                (state.last_index, state.commit) = (status.last.index, status.commit);
+                state.leader = status.leader.map(|leader| leader.0);
+            }
+        });
+
         // Its clock may run faster or slower than the run's.
         let rate = now.0 as f64 / local.0.max(1) as f64;
         let on_the_runs_clock = |until: Micros| {
@@ -166,6 +175,12 @@ impl Animation {
             self.kept += 1;
             leases.push((now.0, lease, promise));
         }
+    }
+
+    /// Follows a record of a run that was kept, whose replicas cannot be asked for their state.
+    pub fn follow(&mut self, record: &Record) {
+        self.record(record);
+        self.change(record.at, record.source, |state| follow(state, record));
     }
 
     /// Completes the requests with what their clients saw.
@@ -203,7 +218,6 @@ impl Sink for Animation {
             terms.push([at.0, first, term]);
         }
         match fact {
-            Fact::State(event) => self.change(at, source, |state| follow(state, event, source)),
             Fact::Killed { member, .. } if source == SIMULATOR => {
                 self.change(at, member, |state| {
                     state.role = DEAD;
@@ -231,9 +245,17 @@ impl Sink for Animation {
     }
 }
 
-/// `state` after this event of the replica `own`.
-fn follow(state: &mut State, event: Event, own: Member) {
+/// `state` after this record of its replica.
+fn follow(state: &mut State, &Record { source: own, fact, .. }: &Record) {
     let State { role, term: current, last_index, commit, leader, .. } = state;
+    let event = match fact {
+        Fact::State(event) => event,
+        // A replica that hears its old leader again has no event for that.
+        Fact::Received { kind: Kind::Append, disposition: Disposition::Accepted, .. } => {
+            return *role = RoleName::Follower as u8;
+        }
+        _ => return,
+    };
     match event {
         Event::TermStarted { term } => {
             (*role, *current, *leader) = (RoleName::Follower as u8, term, None);

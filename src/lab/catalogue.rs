@@ -114,7 +114,7 @@ fn troubles() -> Value {
         ["partition", {"type": "part_hard"}],
         ["partition, leader in majority", {"type": "part_easy"}],
         ["end partition", {"type": "part_end"}],
-        ["crash and restart", {"type": "restart", "replica": "leader", "lasts": 2}],
+        ["crash and restart", {"type": "crash", "replica": "leader", "lasts": 2}],
         ["pause", {"type": "pause", "replica": "leader", "lasts": 2}],
         ["slow", {"type": "slow", "replica": "leader", "turn_ms": 5, "lasts": 4}],
         ["mute", {"type": "mute", "replica": "leader", "lasts": 3}],

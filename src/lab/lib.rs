@@ -11,6 +11,7 @@
 mod animation;
 mod catalogue;
 mod export;
+mod frontier;
 mod lessons;
 mod page;
 mod picture;

@@ -112,10 +112,8 @@ impl Observer for AnimationBuilder<'_> {
         self.animation.timers.push(replica.deadline().0);
     }
 
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
-
     fn acted(&mut self, now: Micros, local: Micros, replica: &Replica) {
-        self.animation.note_leases(now, local, replica);
+        self.animation.note(now, local, replica);
     }
 
     fn goes_on(&self) -> bool {
@@ -174,7 +172,7 @@ pub(super) fn picture(settings: &Settings, wanted: Wanted<'_>) -> Result<Picture
 pub(super) fn of_kept(kept: Kept) -> Picture {
     let Kept { report, records, requests, scenario, outcome } = kept;
     let mut animation = Animation::new(report.run.replicas);
-    records.iter().for_each(|record| animation.record(record));
+    records.iter().for_each(|record| animation.follow(record));
     animation.finish(&requests);
     let headline = headline(&report);
     Picture {
@@ -241,6 +239,9 @@ fn headline(report: &BudgetReport) -> Vec<Headline> {
 pub(super) fn refusal(line: &str) -> String {
     json!({ "refused": line }).to_string()
 }
+
+#[cfg(test)]
+mod rules;
 
 #[cfg(test)]
 mod tests {
@@ -320,7 +321,7 @@ mod tests {
         let source = laconic_raft::Member(1);
         for event in [Event::TermStarted { term: 2 }, Event::Committed { through: 7 }] {
             let fact = laconic_records::Fact::State(event);
-            animation.record(&Record { at: Micros(5), source, fact });
+            animation.follow(&Record { at: Micros(5), source, fact });
         }
         assert_eq!(
             json!(animation)["states"][1],

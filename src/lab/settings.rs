@@ -11,7 +11,7 @@
 
 use std::sync::OnceLock;
 
-use laconic_budget::{with_values, written};
+use laconic_budget::{Adjusted, adjust, written};
 use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::{Micros, Tuning};
@@ -85,11 +85,12 @@ impl Settings {
             }
         }
         let (scenario, remarks) = scenario_of(&scenario, keys)?;
-        let tuning = turned(&profile(&base)?, &set)?;
+        let Adjusted { tuning, moved } = adjust(&profile(&base)?, &set)?;
+        set.extend(moved.into_iter().map(|change| (change.name.to_owned(), change.after)));
         let fork = match from {
             None if then.is_empty() => None,
             None => return Err("then: needs from, the time of the change".to_owned()),
-            Some(at) => Some((Retuning { at, tuning: turned(&tuning, &then)? }, then)),
+            Some(at) => Some((Retuning { at, tuning: adjust(&tuning, &then)?.tuning }, then)),
         };
         let experiment = Experiment { scenario, tuning, precise, seeds: vec![seed] };
         Ok(Settings { experiment, base, set, fork, remarks, against })
@@ -157,12 +158,6 @@ fn profile(name: &str) -> Result<Tuning, String> {
     };
     let parse = || tuning_file::load(name).map(|file| file.tuning).map_err(|e| e.to_string());
     PARSED[place].get_or_init(parse).clone()
-}
-
-fn turned(tuning: &Tuning, knobs: &[(String, Value)]) -> Result<Tuning, String> {
-    let tuning = with_values(tuning, knobs.iter().map(|(name, value)| (name.as_str(), value)))?;
-    tuning.check().map_err(|violation| violation.to_string())?;
-    Ok(tuning)
 }
 
 /// The built-in scenario `name` with the overrides `keys`, and its warnings.

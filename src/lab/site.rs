@@ -18,6 +18,7 @@ use serde::Serialize;
 use tokio::sync::Semaphore;
 
 use super::export::{Exported, export, report};
+use super::frontier::frontier;
 use super::page::page;
 use super::picture::{Kept, NoPicture, Wanted, of_kept, picture, refusal};
 use super::settings::Settings;
@@ -138,6 +139,7 @@ impl Lab {
                 Ok(response("application/json", json.clone()))
             }
             (&Method::POST, "/run", None) => self.respond(request, picture).await,
+            (&Method::POST, "/frontier", None) => self.respond(request, frontier).await,
             (&Method::POST, "/spread", None) => self.respond(request, spread).await,
             (&Method::GET, path, None) => match path.strip_prefix("/export/") {
                 Some(what) => self.exported(what, &link).await,

@@ -39,7 +39,8 @@ const checks = {
     assert.equal(first, "Five servers must agree on every write. None of them is the leader yet.");
     await page.getByText(/Step [234] of 4/).waitFor();
     const visible = await page.locator("#bench label:visible").allInnerTexts();
-    assert.deepEqual(visible, ["Replicas", "Requests", "Lost messages, %", "Delay, ms", "Profile"]);
+    const ofRun = ["Replicas", "Requests", "Lost messages, %", "Delay, ms", "Profile"];
+    assert.deepEqual(visible, ["Heartbeat, ms", "Batch wait, ms", ...ofRun]);
   },
 
   async "no word appears before it is explained"() {

@@ -24,7 +24,9 @@ async function redraw() {
 
 function show(picture) {
   part("refusal").hidden = picture.refused == null;
-  part("refusal").textContent = picture.refused ?? "";
+  // A link that is refused at once leaves no setting with which to mend it.
+  const way = document.body.dataset.shown ? [] : [" ", h("a", { href: "/" }, "Start again")];
+  part("refusal").replaceChildren(picture.refused ?? "", ...way);
   if (picture.refused != null) return part("refusal").scrollIntoView({ block: "nearest" });
   for (const side of [picture, picture.before]) if (side) rewordEvents(side.report);
   reports.splice(0, reports.length, picture.report);

@@ -56,6 +56,12 @@ function replay({ report, stage }, scenario) {
     );
   }
 
+  /** The servers that one of the scenario's events has cut off at a moment. */
+  function partedAt(at) {
+    const isCut = ({ kind, at_us }) => at_us <= at && ["partitioned", "healed"].includes(kind);
+    return report.events.findLast(isCut)?.side ?? [];
+  }
+
   /** A request's end, the number of its messages, and a filter that keeps only its flights. */
   function trail(request) {
     const { asked_us, answered_us, index: entry } = requestOf(stage.requests[request]);
@@ -79,6 +85,7 @@ function replay({ report, stage }, scenario) {
     /** By message, when its arrow is complete. */
     arrivals,
     faultsAt,
+    partedAt,
     requests: stage.requests,
     ranks: [...Array(report.run.replicas).keys()],
     hasLeases: stage.leases.some((rows) => rows.some(([, lease]) => lease > 0)),
@@ -99,11 +106,6 @@ function replay({ report, stage }, scenario) {
       stage.terms[rank].findLast(([since, first]) => since <= at && first <= index)?.[2],
     /** What is left of a server's first election timer, as a share of the longest. */
     timer: (rank, at) => Math.max(0, stage.timers[rank] - at) / Math.max(...stage.timers),
-    cutOff(at) {
-      const isCut = ({ kind, at_us }) => at_us <= at && ["partitioned", "healed"].includes(kind);
-      return [report.events.findLast(isCut), ...faultsAt("split", at)].flatMap(
-        (cut) => cut?.side ?? [],
-      );
-    },
+    cutOff: (at) => [...partedAt(at), ...faultsAt("split", at).flatMap(({ side }) => side)],
   };
 }

@@ -20,21 +20,50 @@ const EXPORTS = {
   scenario: "Scenario (JSON)",
   profile: "Profile (TOML)",
 };
-/** The other seeds run only after the settings have rested this long. */
-const SPREAD_PAUSE_MS = 300;
+/** A chart that needs further runs is drawn only after the settings have rested this long. */
+const CHART_PAUSE_MS = 300;
+
+/** Returns a function that redraws the chart in the fold `id`, as soon as someone can see it. */
+function chartOnDemand(id) {
+  const place = part(id).lastChild;
+  let [timer, request, isSeen, isStale] = [null, null, false, false];
+  function update() {
+    if (!isStale || !isSeen || !part(id).open) return;
+    isStale = false;
+    place.textContent = "Running…";
+    timer = setTimeout(async () => {
+      request = new AbortController();
+      const answer = await ask(`/${id}`, request.signal);
+      if (answer?.refused != null) place.textContent = answer.refused;
+      else if (answer) place.innerHTML = answer.chart;
+      enliven(null, place);
+    }, CHART_PAUSE_MS);
+  }
+  part(id).addEventListener("toggle", update);
+  new IntersectionObserver((changes) => {
+    isSeen = changes.at(-1).isIntersecting;
+    update();
+  }).observe(part(id));
+  return () => {
+    clearTimeout(timer);
+    request?.abort();
+    isStale = true;
+    update();
+  };
+}
 
 const results = (() => {
   /** The suggestion that was last tried, and the settings that it led to. */
   let tried = null;
-  let [spreadTimer, spreadRequest] = [null, null];
+  const charts = ["frontier", "spread"].map(chartOnDemand);
 
   function showOutcome({ problems, outcome, report }) {
     const { puts, reads, messages } = report.run;
-    const fine = `The servers answered ${counted(puts + reads, "request")} and sent each other ${counted(messages, "message")}.`;
+    const totals = `The servers answered ${counted(puts + reads, "request")} and sent each other ${counted(messages, "message")}.`;
     const wrong = problems
       .join(" ")
       .replace(/\b(put|get)(?=s?\b)/g, (word) => (word === "put" ? "write" : "read"));
-    setText(part("outcome"), wrong || fine);
+    setText(part("outcome"), `${wrong} ${totals}`.trim());
     part("outcome").classList.toggle("bad", problems.length > 0 && !report.run.verdict?.passed);
     part("failures").replaceChildren(...(outcome?.faults ?? []).map((line) => h("li", {}, line)));
   }
@@ -68,8 +97,10 @@ const results = (() => {
     part("compare").ariaPressed = String(link.has("against"));
     if (!changes) return;
     const section = place.firstElementChild;
-    // The last table repeats the figures above.
-    section.lastElementChild.remove();
+    // That table repeats the figures above.
+    const figures = [...section.children].find(({ textContent }) => textContent === "Figures");
+    figures.nextElementSibling.remove();
+    figures.remove();
     if (tried?.link === link.toString()) {
       const saved = before.report.run.messages - report.run.messages;
       section.append(
@@ -86,7 +117,7 @@ const results = (() => {
         h(
           "p",
           {},
-          `Changes to the servers' settings apply from ${moment(link.get("from") * 1e6)} on. `,
+          `Changes to the servers' settings apply from ${moment(link.get("from") * 1e6)} on. For a loss from then on, add that fault on the timeline. `,
           button("Undo the fork", undo),
         ),
       );
@@ -112,21 +143,6 @@ const results = (() => {
     part("suggestions").lastChild.replaceChildren(...items);
   }
 
-  function showSpread() {
-    clearTimeout(spreadTimer);
-    spreadRequest?.abort();
-    if (!part("spread").open) return;
-    const place = part("spread").lastChild;
-    place.textContent = "Running…";
-    spreadTimer = setTimeout(async () => {
-      spreadRequest = new AbortController();
-      const spread = await ask("/spread", spreadRequest.signal);
-      if (spread?.refused != null) place.textContent = spread.refused;
-      else if (spread) place.innerHTML = spread.chart;
-      enliven(null, place);
-    }, SPREAD_PAUSE_MS);
-  }
-
   function showFiles({ command, remarks }) {
     const query = ownLink();
     part("report").href = `/report?${query}`;
@@ -139,7 +155,6 @@ const results = (() => {
     setText(part("run"), [command, ...remarks].join("\n"));
   }
 
-  part("spread").addEventListener("toggle", showSpread);
   part("compare").addEventListener("click", () =>
     turn({ against: link.has("against") ? null : ownLink() }, true),
   );
@@ -148,14 +163,7 @@ const results = (() => {
   );
 
   return (picture) => {
-    for (const show of [
-      showOutcome,
-      showFigures,
-      showChanges,
-      showSuggestions,
-      showSpread,
-      showFiles,
-    ])
+    for (const show of [showOutcome, showFigures, showChanges, showSuggestions, showFiles, ...charts])
       show(picture);
   };
 })();

@@ -1,7 +1,25 @@
 "use strict";
-// The settings: five that are always visible, and the rest under "All settings".
+// The settings: seven that are always visible, and the rest under "All settings".
 
-const VISIBLE = ["replicas", "requests", "drops", "network.one_way_ms", "profile"];
+/** The two settings whose trade-off the frontier shows, with their labels and their help. */
+const TRADED = {
+  heartbeat_interval_us: {
+    label: "heartbeat, ms",
+    about: "An idle leader sends a *heartbeat* this often. With fewer, a crash is noticed later.",
+  },
+  linger_us: {
+    label: "batch wait, ms",
+    about: "The leader waits this long for more writes, to send them as one *batch*.",
+  },
+};
+const VISIBLE = [
+  ...Object.keys(TRADED),
+  "replicas",
+  "requests",
+  "drops",
+  "network.one_way_ms",
+  "profile",
+];
 
 const valueAt = (object, path) => path.split(".").reduce((value, key) => value?.[key], object);
 
@@ -77,6 +95,7 @@ function settings() {
       limits: knob.limits ?? (isNumber ? [0, 1_000_000] : null),
       key: () => knobKey(knob.name),
       read: (picture) => (link.has(later) ? parsed(link.get(later)) : picture.knobs[knob.name]),
+      ...TRADED[knob.name],
     };
   });
   const dials = new Map(
@@ -106,6 +125,8 @@ function settings() {
   return (picture) => {
     for (const { show, read, key } of dials.values())
       show(read(picture), link.get(key()) !== usual(key()));
+    // Only the servers' settings can change in the middle of a run.
+    for (const { name } of ofRun) dials.get(name).row.inert = link.has("from");
     const profile = catalogue.profiles.find(({ name }) => name === dials.get("profile").read());
     setText(aboutProfile, profile?.about.split("\n\n")[0] ?? "");
   };

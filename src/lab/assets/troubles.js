@@ -40,10 +40,6 @@ function timeline(momentOf, seek) {
   const listed = (list) => structuredClone(valueAt(scenario, list) ?? []);
   const rounded = (seconds) => Math.max(0, Math.round(seconds * 1000) / 1000);
 
-  function set(list, troubles, step) {
-    turn({ [list]: troubles }, step);
-  }
-
   /** Changes one fault, and draws it without waiting for the run. */
   function change({ list, place }, changes) {
     const troubles = listed(list);
@@ -51,7 +47,7 @@ function timeline(momentOf, seek) {
     if (list === LISTS[0]) scenario.events = troubles;
     else scenario.network.faults = troubles;
     draw();
-    set(list, troubles, false);
+    turn({ [list]: troubles });
   }
 
   function put() {
@@ -62,12 +58,16 @@ function timeline(momentOf, seek) {
     const time = rounded(momentOf() / 1e6 - begin());
     troubles.push({ ...trouble, time });
     chosen = { list, place: troubles.length - 1 };
-    set(list, troubles, true);
+    // The end of a partition also reconnects the servers that were isolated.
+    const faults = listed(LISTS[1]);
+    const isolates = (it) => it.type === "split" && it.time <= time && time < it.time + it.lasts;
+    const ending = trouble.type === "part_end" ? faults.filter(isolates) : [];
+    turn({ [LISTS[1]]: endedAt(time, faults, ending), [list]: troubles }, true);
   }
 
   function remove({ list, place }) {
     chosen = null;
-    set(list, listed(list).toSpliced(place, 1), true);
+    turn({ [list]: listed(list).toSpliced(place, 1) }, true);
   }
 
   /** A fault that can be dragged, and a handle at the end of one that lasts. */
@@ -136,7 +136,9 @@ function timeline(momentOf, seek) {
       ...fields.map(([key, value]) => {
         const isNumber = typeof value === "number" && key !== "replica";
         const isSeconds = ["time", "lasts"].includes(key);
-        const text = isSeconds ? scaled(value, 1000) : [value].flat().join(" ");
+        // A scenario counts from its first request, and the page's clock from the start.
+        const offset = key === "time" ? begin() : 0;
+        const text = isSeconds ? scaled(value + offset, 1000) : [value].flat().join(" ");
         const input = h("input", { type: isNumber ? "number" : "text", step: "any", value: text });
         input.addEventListener("change", () => {
           const ranks = () =>
@@ -144,7 +146,7 @@ function timeline(momentOf, seek) {
               .split(/[\s,]+/)
               .filter(Boolean)
               .map(Number);
-          const one = isSeconds ? input.valueAsNumber / 1000 : parsed(input.value);
+          const one = isSeconds ? rounded(input.valueAsNumber / 1000 - offset) : parsed(input.value);
           change(entry, { [key]: Array.isArray(value) ? ranks() : one });
         });
         return h("label", {}, isSeconds ? `${key}, ms` : words(key.replace(/_ms$/, ", ms")), input);
@@ -185,9 +187,6 @@ function timeline(momentOf, seek) {
   });
   return {
     show(picture) {
-      // A fault that is being dragged is newer than the run.
-      if (bar.onpointermove) return;
-      scenario = structuredClone(picture.scenario);
       length = picture.report.run.duration_us / 1e6;
       const led = leaderships(picture.report).map(({ from, to, member }) => {
         const mark = h("div", { class: "led", "data-tip": `${replica(member)} leads` });
@@ -196,6 +195,9 @@ function timeline(momentOf, seek) {
         return mark;
       });
       marks.replaceChildren(...led);
+      // A fault that is being dragged is newer than the run.
+      if (bar.onpointermove) return;
+      scenario = structuredClone(picture.scenario);
       draw();
     },
     point(us) {

@@ -26,6 +26,8 @@ pub(super) struct Cluster {
     pub lives: Vec<Liveness>,
     /// Replicas that live. Clients ask only these, and events kill only these.
     pub living: MemberSet,
+    /// Replicas that have crashed and may restart.
+    pub crashed: MemberSet,
     /// Replicas whose sockets are open. A replica marked dead before its hello keeps its socket.
     open: MemberSet,
     /// Replicas that have said hello.
@@ -50,6 +52,7 @@ impl Cluster {
         Cluster {
             lives: vec![Liveness::Running; scenario.replicas],
             living: all,
+            crashed: MemberSet::EMPTY,
             open: all,
             ready: MemberSet::EMPTY,
             hurried: MemberSet::EMPTY,
@@ -116,6 +119,21 @@ impl Cluster {
     pub fn close(&mut self, member: Member, end: Liveness) {
         self.mark_dead(member, end);
         self.open.remove(member);
+    }
+
+    /// Notes that `member` runs again, if it had crashed.
+    pub fn reopen(&mut self, member: Member) {
+        if self.crashed.contains(member) {
+            self.crashed.remove(member);
+            self.lives[member.rank()] = Liveness::Running;
+            self.living.insert(member);
+            self.open.insert(member);
+        }
+    }
+
+    /// Whether no replica runs, and none may restart.
+    pub fn is_dead(&self) -> bool {
+        self.living.is_empty() && self.crashed.is_empty()
     }
 
     /// Carries out `event`. Returns true if all clients must forget the leader.

@@ -117,7 +117,7 @@ impl Course {
     /// Fires the first thing that was due before `edge`; a request is created at `now`. Returns
     /// false if nothing is left. It is for an engine that needs time for each of them.
     pub fn fire_next(&mut self, edge: Micros, now: Micros, effects: &mut Vec<Effect>) -> bool {
-        if self.living().is_empty() {
+        if self.cluster.is_dead() {
             return false;
         }
         match self.schedule.take_due(edge) {
@@ -166,6 +166,18 @@ impl Course {
         self.cluster.close(member, Liveness::Ended(now));
     }
 
+    /// Notes that `member` has crashed and may restart. Clients no longer ask it.
+    pub fn on_crashed(&mut self, now: Micros, member: Member) {
+        self.cluster.close(member, Liveness::Killed(now));
+        self.cluster.crashed.insert(member);
+        self.cluster.leader.take_if(|leader| *leader == member);
+    }
+
+    /// Notes that `member` runs again.
+    pub fn on_restarted(&mut self, member: Member) {
+        self.cluster.reopen(member);
+    }
+
     /// Notes that the machine's full socket refused a datagram to a replica. Such datagrams are
     /// counted (interface §5).
     pub fn on_blocked(&mut self) {
@@ -174,7 +186,7 @@ impl Course {
 
     /// Why the run is over at `now`, if it is.
     pub fn is_over(&self, now: Micros) -> Option<Over> {
-        if self.living().is_empty() {
+        if self.cluster.is_dead() {
             Some(Over::NobodyLives)
         } else if self.clients.counts.messages >= self.scenario.max_packets {
             Some(Over::MaxPackets)

@@ -142,6 +142,12 @@ pub enum FaultKind {
         /// The buffer's size in bytes, including the kernel's overhead.
         bytes: u64,
     },
+    /// A replica crashes, and clients notice that. When the fault ends, it restarts with all that
+    /// it knew, even if an event had killed it. It needs no disk before, so the past stays as it is.
+    Crash {
+        /// The replica.
+        whom: FaultTarget,
+    },
     /// A replica's machine crashes and may lose unsynced data. It restarts when the fault ends.
     /// This fault gives all replicas disks.
     Restart {
@@ -178,7 +184,7 @@ impl FaultKind {
             Mute { whom } | Deaf { whom } | SmallSocket { whom, .. } => Some(whom),
             Pause { whom } | ClockJump { whom, .. } | Slow { whom, .. } => Some(whom),
             SlowDisk { whom, .. } | FullDisk { whom } => Some(whom),
-            Restart { whom, .. } | Leave { whom } => Some(whom),
+            Crash { whom } | Restart { whom, .. } | Leave { whom } => Some(whom),
             Loss { .. } | Delay { .. } | Duplicates { .. } | Repeats { .. } => None,
             Cut { .. } | Split { .. } | RestartAll { .. } => None,
         }

@@ -43,6 +43,7 @@ fn fault(fields: &Fields, replicas: usize) -> Result<Fault, ScenarioError> {
         }
         "full_disk" => FaultKind::FullDisk { whom: whom()? },
         "leave" => FaultKind::Leave { whom: whom()? },
+        "crash" => FaultKind::Crash { whom: whom()? },
         "restart" => {
             let (found, told) = (found(fields)?, fields.flag_or("told", false)?);
             FaultKind::Restart { whom: whom()?, found, told }

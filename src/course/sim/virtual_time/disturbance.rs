@@ -32,6 +32,8 @@ pub(super) enum Change {
     Stop,
     /// Its machine fails.
     Crash,
+    /// Its machine fails, and clients notice that.
+    Vanish,
     /// This fault ends.
     End(FaultKind),
 }
@@ -125,6 +127,7 @@ impl Disturbance {
                     return self.coming.sort_by_key(|fault| std::cmp::Reverse(fault.at));
                 }
                 FaultKind::Restart { .. } => apply(Change::Crash),
+                FaultKind::Crash { .. } => apply(Change::Vanish),
                 FaultKind::Mute { .. } => cut = Some((MemberSet::only(member), self.all)),
                 FaultKind::Deaf { .. } => cut = Some((self.all, MemberSet::only(member))),
                 FaultKind::ClockJump { by, .. } => apply(Change::Jump(by)),
@@ -136,7 +139,8 @@ impl Disturbance {
                 _ => apply(Change::Pause(until)),
             }
         }
-        if !matches!(kind, FaultKind::Restart { .. } | FaultKind::Leave { .. }) {
+        use FaultKind::{Crash, Leave, Restart};
+        if !matches!(kind, Crash { .. } | Restart { .. } | Leave { .. }) {
             self.applied.push(AppliedFault {
                 kind: kind.name().to_owned(),
                 replica: affected.map(|member| member.0),

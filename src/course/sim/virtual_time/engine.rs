@@ -215,6 +215,8 @@ impl<'a> Engine<'a> {
             match change {
                 Change::Stop => self.terminate(rank),
                 Change::Crash => self.end(self.now, member, true),
+                Change::Vanish => self.vanish(member),
+                Change::End(FaultKind::Crash { .. }) => self.revive(member),
                 Change::End(FaultKind::Restart { found, .. }) => self.restart(rank, found),
                 Change::End(FaultKind::Leave { .. }) => self.restart(rank, Found::New),
                 Change::End(FaultKind::FullDisk { .. }) => self.restart(rank, Found::Kept),
@@ -276,7 +278,11 @@ impl<'a> Engine<'a> {
             self.check_step(rank);
         }
         self.send(rank);
+        self.show_turn(rank);
+    }
 
+    /// Shows the observer a replica that has just acted.
+    fn show_turn(&mut self, rank: usize) {
         let node = &self.nodes[rank];
         self.splitter.observer.acted(self.now, node.local(self.now), &node.replica);
     }

@@ -376,8 +376,8 @@ impl Node {
             Change::End(FaultKind::FullDisk { .. }) => self.fill_disk(false),
             Change::End(FaultKind::Slow { .. }) => self.turn = Micros(0),
             Change::End(FaultKind::SmallSocket { .. }) => self.inbox.limit(SOCKET_BYTES),
-            Change::Pause(_) | Change::Leave(_) | Change::Stop | Change::Crash | Change::End(_) => {
-            }
+            Change::Pause(_) | Change::Leave(_) | Change::End(_) => {}
+            Change::Stop | Change::Crash | Change::Vanish => {}
         }
     }
 

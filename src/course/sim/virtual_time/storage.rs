@@ -9,6 +9,7 @@ use laconic_records::Membership;
 use laconic_replica::{Arrival, Replica};
 use laconic_wal::{Opened, Owner, Snapshot, Store, StoreError, Written};
 
+use super::options::VirtualOptions;
 use crate::delays::Syncs;
 use crate::scenario::Found;
 
@@ -46,8 +47,8 @@ pub(super) struct Storage {
     snapshot: Option<Snapshot>,
     /// Whether a write has failed. The replica then exits at the end of its turn.
     pub has_failed: bool,
-    /// How many entries at the end of the log are kept when it is cleaned.
-    max_kept: u64,
+    /// How many entries at the end of the log are kept when it is cleaned; `None` if it never is.
+    max_kept: Option<u64>,
     /// How often the replica has started.
     incarnation: u32,
     /// Whether its disk is new, so that it must be readmitted.
@@ -76,13 +77,34 @@ impl Storage {
             under_way: None,
             snapshot: None,
             has_failed: false,
-            max_kept,
+            max_kept: Some(max_kept),
             incarnation: 0,
             joins: false,
             slow: Micros(0),
             syncs,
             times: RandomStream::new(seed, "syncs", rank as u64),
         }
+    }
+
+    /// For a `replica` that has run without a disk until `now` on its clock. It holds its state.
+    pub fn of(replica: &Replica, now: Micros, options: &VirtualOptions) -> Storage {
+        let (raft, syncs) = (replica.raft(), options.delays.sync_us);
+        let mut storage = Storage::new(replica.members(), options.seed, syncs, 0);
+        // The others have no disks, so no snapshot may replace a part of their logs.
+        storage.max_kept = None;
+        let state = Unstored {
+            term: raft.term(),
+            // It may have voted in this term. A vote for itself prevents a second, as any would.
+            voted_for: (raft.term() > 0).then_some(raft.member()),
+            longest_promise: replica.status().promise_until.since(now),
+            commit: raft.commit(),
+            after: 0,
+            entries: raft.log().entries().into(),
+        };
+        storage.open();
+        storage.write(&state, replica);
+        storage.finish();
+        storage
     }
 
     /// Opens the store for a starting replica. If files were truncated or removed, it starts with a
@@ -217,12 +239,12 @@ impl Storage {
     /// # Panics
     /// As [`Storage::write`].
     pub fn clean(&mut self, replica: &mut Replica) {
-        let Some(store) = &mut self.store else {
+        let (Some(store), Some(max_kept)) = (&mut self.store, self.max_kept) else {
             return;
         };
         match self.snapshot.take() {
             None => {
-                let rows = replica.clean_log(CLEANED_AFTER, self.max_kept);
+                let rows = replica.clean_log(CLEANED_AFTER, max_kept);
                 self.snapshot = rows.and_then(|rows| store.snapshot(rows));
             }
             Some(snapshot) if self.times.below(4) == 0 => {

@@ -84,4 +84,7 @@ document.getElementById("theme").addEventListener("click", () => {
     ? root.dataset.theme === "dark"
     : matchMedia("(prefers-color-scheme: dark)").matches;
   root.dataset.theme = dark ? "light" : "dark";
+  // A window keeps its name through reloads and links. A page in a file may have no storage.
+  window.name = root.dataset.theme;
 });
+if (["light", "dark"].includes(window.name)) document.documentElement.dataset.theme = window.name;

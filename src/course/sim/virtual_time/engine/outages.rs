@@ -22,6 +22,21 @@ impl Engine<'_> {
         }
     }
 
+    /// Crashes a replica, and lets the clients notice that.
+    pub(super) fn vanish(&mut self, member: Member) {
+        self.end(self.now, member, true);
+        self.course.on_crashed(self.now, member);
+    }
+
+    /// Restarts a replica with all that it knew, whatever has ended it.
+    pub(super) fn revive(&mut self, member: Member) {
+        let node = &mut self.nodes[member.rank()];
+        if !node.alive {
+            node.keep_state(self.now, self.options);
+            self.restart(member.rank(), Found::Kept);
+        }
+    }
+
     /// Simulates SIGTERM: the replica transfers leadership, and keeps running until its machine
     /// crashes.
     pub(super) fn terminate(&mut self, rank: usize) {
@@ -44,8 +59,10 @@ impl Engine<'_> {
             if found == Found::Old {
                 self.grounds.note_outdated(self.nodes[rank].replica.raft().member());
             }
+            self.course.on_restarted(Member(rank as u8));
             self.check_step(rank);
             self.send(rank);
+            self.show_turn(rank);
         }
     }
 }

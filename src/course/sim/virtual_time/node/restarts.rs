@@ -90,6 +90,14 @@ impl Node {
         self.replica.hand_over(local, &mut self.made, sink);
     }
 
+    /// Lets a replica that is down restart at `at`. If it has no disk, it gets one with its state.
+    pub fn keep_state(&mut self, at: Micros, options: &VirtualOptions) {
+        let (replica, local) = (&self.replica, self.local(at));
+        let storage = self.storage.get_or_insert_with(|| Storage::of(replica, local, options));
+        storage.end(false);
+        self.killed = false;
+    }
+
     /// Puts the disk into the state `found` while the replica is down.
     pub fn change_disk(&mut self, found: Found) {
         self.storage.iter_mut().for_each(|storage| storage.change(found));
