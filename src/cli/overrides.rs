@@ -183,7 +183,7 @@ fn unknown(key: &str, scenario: &Scenario) -> Failure {
     let file = scenario.to_json();
     let mut known = [keys(&json!(Tuning::default())), keys(&file)].concat();
     known.extend(keys(&file["network"]).iter().map(|inner| format!("network.{inner}")));
-    known.extend(["clients", "network.links"].map(str::to_owned));
+    known.extend(["clients", "network.bandwidth_mbit", "network.links"].map(str::to_owned));
     known.extend(SharedSetting::names().map(str::to_owned));
 
     let mut hint = hint_for(key, &known);

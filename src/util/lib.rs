@@ -1,5 +1,6 @@
 //! Small utilities that know nothing about Raft: text, files, signals and HTTP.
 
+pub mod bandwidth;
 pub mod blocks;
 pub mod columns;
 pub mod dates;

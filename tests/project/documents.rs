@@ -73,7 +73,9 @@ fn the_page_on_scenarios_has_every_key_and_every_event() {
     let mut scenario = Scenario::load("crash-1").unwrap();
     (scenario.seed, scenario.clients) = (Some(1), Some(1));
     let all = MemberSet::all(5);
-    scenario.network.links.push(Links { between: all, and: all, one_way: Micros(1) });
+    let bandwidth = "1Mbit".parse().ok();
+    scenario.network.bandwidth = bandwidth;
+    scenario.network.links.push(Links { between: all, and: all, one_way: None, bandwidth });
     let scenario = scenario.to_json();
     let mut known = BTreeSet::new();
     for (key, value) in scenario.as_object().unwrap() {

@@ -13,7 +13,7 @@ use super::show::{Budget, emit, worst};
 use crate::cli::failure::{ExitStatus, Failure};
 
 /// The keys of a scenario that describe the load or the cluster, beyond what a report has.
-const CONDITIONS: [&str; 13] = [
+const CONDITIONS: [&str; 14] = [
     "clients",
     "mix",
     "burst",
@@ -22,6 +22,7 @@ const CONDITIONS: [&str; 13] = [
     "events",
     "clock_drift_ppm",
     "network.one_way_ms",
+    "network.bandwidth_mbit",
     "network.links",
     "network.duplicates",
     "network.delayed",

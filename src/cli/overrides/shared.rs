@@ -2,6 +2,7 @@
 
 use laconic_model::shared_settings::{SharedSetting, load_factor};
 use laconic_sim::scenario::MAX_PACKETS;
+use laconic_util::bandwidth::Bandwidth;
 use laconic_util::times::with_unit;
 use laconic_util::words::value;
 use serde_json::{Value, json};
@@ -20,14 +21,28 @@ pub fn milliseconds(given: &Value) -> Result<f64, &'static str> {
 /// Changes the scenario in `file` for a `setting` that has no key of its own there.
 pub fn apply(setting: SharedSetting, given: &Value, file: &mut Value) -> Result<(), &'static str> {
     match setting {
-        SharedSetting::RoundTrip => {
-            let network = file["network"].as_object_mut().ok_or("needs a network")?;
-            network.insert("one_way_ms".to_owned(), json!(milliseconds(given)? / 2.0));
-            network.remove("links");
+        SharedSetting::RoundTrip => set_all_links("one_way_ms", milliseconds(given)? / 2.0, file)?,
+        SharedSetting::Bandwidth => {
+            let bandwidth: Bandwidth = value(given).parse()?;
+            set_all_links("bandwidth_mbit", bandwidth.megabits(), file)?;
         }
         SharedSetting::Sync => slow_all_disks(milliseconds(given)?, file)?,
         SharedSetting::Load => multiply_load(load_factor(&value(given))?, file),
         _ => unreachable!("{setting:?} has a key"),
+    }
+    Ok(())
+}
+
+/// Gives all links this `number` for their `key`, also those that had one of their own.
+fn set_all_links(key: &str, number: f64, file: &mut Value) -> Result<(), &'static str> {
+    let network = file["network"].as_object_mut().ok_or("needs a network")?;
+    network.insert(key.to_owned(), json!(number));
+
+    if let Some(links) = network.get_mut("links").and_then(Value::as_array_mut) {
+        for entry in links.iter_mut().filter_map(Value::as_object_mut) {
+            entry.remove(key);
+        }
+        links.retain(|entry| entry.get("one_way_ms").or(entry.get("bandwidth_mbit")).is_some());
     }
     Ok(())
 }

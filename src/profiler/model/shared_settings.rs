@@ -13,6 +13,8 @@ pub enum SharedSetting {
     Members,
     /// The median round trip between members.
     RoundTrip,
+    /// The bandwidth of each link between members.
+    Bandwidth,
     /// The median time of a disk's sync.
     Sync,
     /// A factor on the requests.
@@ -20,12 +22,13 @@ pub enum SharedSetting {
 }
 
 /// Each setting with its name, and with its key in a profile or a scenario if it has one.
-const NAMES: [(SharedSetting, &str, Option<&str>); 7] = [
+const NAMES: [(SharedSetting, &str, Option<&str>); 8] = [
     (SharedSetting::BatchWait, "batch-wait", Some("linger_us")),
     (SharedSetting::HeartbeatInterval, "heartbeat-interval", Some("heartbeat_interval_us")),
     (SharedSetting::ElectionTimeout, "election-timeout", Some("election_timeout_min_us")),
     (SharedSetting::Members, "members", Some("replicas")),
     (SharedSetting::RoundTrip, "round-trip", None),
+    (SharedSetting::Bandwidth, "bandwidth", None),
     (SharedSetting::Sync, "sync", None),
     (SharedSetting::Load, "load", None),
 ];

@@ -32,6 +32,7 @@ fn a_simulated_cluster_takes_the_names_of_a_served_one() {
         ("election-timeout=2s", "election_timeout_min_us=2000000"),
         ("members=7", "replicas=7"),
         ("round-trip=20ms", "network.one_way_ms=10"),
+        ("bandwidth=500kbit", "network.bandwidth_mbit=0.5"),
     ] {
         let [named, keyed] = [name, key].map(|it| outcome(&case, &format!("--set {it}")));
         assert!(named == keyed && named != plain, "{name}");

@@ -346,10 +346,12 @@ impl Scenario {
     /// The first key that only the virtual engine supports. Real clocks and networks cannot be
     /// disturbed.
     pub fn virtual_key(&self) -> Option<&'static str> {
-        let Network { duplicates, one_way, links, delayed, delay_max: _, faults } = &self.network;
+        let Network { duplicates, one_way, bandwidth, links, delayed, delay_max: _, faults } =
+            &self.network;
         let asked = [
             ("network.duplicates", *duplicates > 0.0),
             ("network.one_way_ms", *one_way > Micros(0)),
+            ("network.bandwidth_mbit", bandwidth.is_some()),
             ("network.links", !links.is_empty()),
             ("network.delayed", *delayed > 0.0),
             ("network.faults", faults.iter().any(|fault| fault.kind.is_virtual())),

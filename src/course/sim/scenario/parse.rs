@@ -3,6 +3,7 @@
 
 use laconic_model::limits::Limits;
 use laconic_raft::Micros;
+use laconic_util::bandwidth::Bandwidth;
 use laconic_util::nearest::shorten_unknown_field;
 use laconic_util::times::Unit;
 use serde::Deserialize;
@@ -121,8 +122,19 @@ impl Links {
             if side.is_empty() { Err(fields.refuse(key, "must name a rank")) } else { Ok(side) }
         };
         let (between, and) = (side("between")?, side("and")?);
-        Ok(Links { between, and, one_way: milliseconds(fields, "one_way_ms")? })
+
+        let bandwidth = bandwidth(fields)?;
+        // An entry without a bandwidth needs a delay, or it would change nothing.
+        let has_delay = bandwidth.is_none() || fields.value("one_way_ms").is_some();
+        let one_way = has_delay.then(|| milliseconds(fields, "one_way_ms")).transpose()?;
+        Ok(Links { between, and, one_way, bandwidth })
     }
+}
+
+fn bandwidth(fields: &Fields) -> Result<Option<Bandwidth>, ScenarioError> {
+    const KEY: &str = "bandwidth_mbit";
+    let megabits = fields.value(KEY).map(|_| fields.number(KEY, Bandwidth::MEGABITS));
+    Ok(megabits.transpose()?.and_then(Bandwidth::from_megabits))
 }
 
 /// `null` is no seed, as for the course's simulator.
@@ -255,6 +267,7 @@ fn network(fields: &Fields, replicas: usize) -> Result<Network, ScenarioError> {
     Ok(Network {
         duplicates: fields.number_or("duplicates", 0.0..=1.0, 0.0)?,
         one_way: milliseconds("one_way_ms")?,
+        bandwidth: bandwidth(fields)?,
         links: links.iter().map(|links| Links::parse(links, replicas)).collect::<Result<_, _>>()?,
         delayed: fields.number_or("delayed", 0.0..=1.0, 0.0)?,
         delay_max: milliseconds("delay_max_ms")?,

@@ -58,7 +58,8 @@ fn keys_given_are_read() {
         "seed": 18446744073709551615,
         "max_packets": 900000, "shared_keys": true, "pace": false, "clock_drift_ppm": [200, -300],
         "network":
-            {"duplicates": 0.01, "one_way_ms": 50, "delayed": 0.02, "delay_max_ms": 2.5},
+            {"duplicates": 0.01, "one_way_ms": 50, "delayed": 0.02, "delay_max_ms": 2.5,
+             "bandwidth_mbit": 2.5},
         "events": [{"type": "cut_leader", "time": 5}, {"type": "part_end", "time": 0.25}]"#,
     ));
     assert_eq!(scenario.mix, 0.25);
@@ -72,6 +73,7 @@ fn keys_given_are_read() {
     let network = Network {
         duplicates: 0.01,
         one_way: Micros(50_000),
+        bandwidth: "2.5Mbit".parse().ok(),
         links: Vec::new(),
         delayed: 0.02,
         delay_max: Micros(2_500),

@@ -58,6 +58,9 @@ impl Scenario {
         if let Some(clients) = self.clients {
             scenario["clients"] = json!(clients);
         }
+        if let Some(bandwidth) = self.network.bandwidth {
+            scenario["network"]["bandwidth_mbit"] = json!(bandwidth.megabits());
+        }
         if !self.network.links.is_empty() {
             let links = self.network.links.iter().map(|links| links.to_json());
             scenario["network"]["links"] = links.collect();
@@ -68,8 +71,14 @@ impl Scenario {
 
 impl Links {
     fn to_json(self) -> Value {
-        let (between, and) = (ranks(self.between), ranks(self.and));
-        json!({ "between": between, "and": and, "one_way_ms": as_ms(self.one_way) })
+        let mut links = json!({ "between": ranks(self.between), "and": ranks(self.and) });
+        if let Some(one_way) = self.one_way {
+            links["one_way_ms"] = json!(as_ms(one_way));
+        }
+        if let Some(bandwidth) = self.bandwidth {
+            links["bandwidth_mbit"] = json!(bandwidth.megabits());
+        }
+        links
     }
 }
 

@@ -15,6 +15,7 @@ use laconic_replica::interface::Answer;
 use laconic_replica::wire::{Datagram, MeasuredDatagram, Payload};
 
 use super::disturbance::{Change, Disturbance};
+use super::link_queues::LinkQueues;
 use super::node::Node;
 use super::observed::{Outage, VirtualRun};
 use super::observer::Observer;
@@ -72,6 +73,7 @@ pub(super) struct Engine<'a> {
     duplicated: Probability,
     delayed: Probability,
     disturbance: Disturbance,
+    link_queues: LinkQueues,
     outages: Vec<Outage>,
     /// MIDs of requests that came twice to their replica.
     repeated: Vec<Text>,
@@ -138,6 +140,7 @@ impl<'a> Engine<'a> {
             duplicated: Probability::of(scenario.network.duplicates),
             delayed: Probability::of(scenario.network.delayed),
             disturbance: Disturbance::new(scenario, options.seed),
+            link_queues: LinkQueues::default(),
             outages: Vec::new(),
             repeated: Vec::new(),
             effects: Vec::new(),

@@ -12,6 +12,7 @@
 
 mod disturbance;
 mod engine;
+mod link_queues;
 mod node;
 mod observed;
 mod observer;

@@ -29,7 +29,7 @@ impl Engine<'_> {
         let Some(Handed { from, datagram, bytes }) = handed else {
             return;
         };
-        let passage = self.pass_faults(*from, to);
+        let passage = self.pass_link(now, *from, to, *bytes);
         self.record_fate(now, to, handed, passage.fate);
         if passage.fate != Fate::Delivered {
             return;
@@ -54,9 +54,16 @@ impl Engine<'_> {
         }
     }
 
-    /// Applies the active faults to a delivery, and counts a loss.
-    fn pass_faults(&mut self, from: Member, to: Member) -> Passage {
-        let passage = self.disturbance.deliver(from, to);
+    /// Applies the active faults and the link's bandwidth to a delivery, and counts a loss.
+    fn pass_link(&mut self, now: Micros, from: Member, to: Member, bytes: usize) -> Passage {
+        let mut passage = self.disturbance.deliver(from, to);
+        if passage.fate == Fate::Delivered {
+            match self.link_queues.send(&self.scenario.network, now, (from, to), bytes) {
+                Some(sending) => passage.delay += sending,
+                None => passage.fate = Fate::Dropped,
+            }
+        }
+
         match passage.fate {
             Fate::Dropped => self.course.on_lost(LossReason::Dropped),
             Fate::CutOff => self.course.on_lost(LossReason::CutOff),
