@@ -1,5 +1,7 @@
 //! Meters that time work while it is in progress, so that work which never ends shows too.
 
+use std::collections::BTreeMap;
+
 use laconic_raft::Micros;
 
 use crate::counts::Histogram;
@@ -11,6 +13,7 @@ pub struct WorkMeter {
     busy_since: Option<Micros>,
     completed_work: Work,
     times: Histogram,
+    times_by_bytes: BTreeMap<u64, Histogram>,
 }
 
 impl WorkMeter {
@@ -30,6 +33,16 @@ impl WorkMeter {
     /// The times of all jobs that have ended.
     pub const fn times(&self) -> &Histogram {
         &self.times
+    }
+
+    /// Records the size of a job that has ended, and that `took` this long.
+    pub fn add_size(&mut self, bytes: u64, took: Micros) {
+        self.times_by_bytes.entry(bytes.next_power_of_two()).or_default().add(took);
+    }
+
+    /// The times of the jobs that have a size, by that size rounded up to a power of two.
+    pub const fn times_by_bytes(&self) -> &BTreeMap<u64, Histogram> {
+        &self.times_by_bytes
     }
 
     /// Returns the figures of the work since the last call.

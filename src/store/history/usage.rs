@@ -8,8 +8,8 @@ use laconic_raft::Micros;
 
 use crate::counts::table::Table;
 use crate::counts::{
-    MAX_ARRIVALS, NotableEvent, Observation, Span, StageTimes, Tally, longest_prefix, prefixes,
-    printable,
+    Exchange, MAX_ARRIVALS, NotableEvent, Observation, Span, StageTimes, Tally, longest_prefix,
+    prefixes, printable,
 };
 use crate::errors::{Failures, RequestError};
 use crate::events::Event;
@@ -57,7 +57,7 @@ pub struct Usage {
     leader_events: VecDeque<(Micros, NotableEvent)>,
     member_events: VecDeque<(Micros, NotableEvent)>,
     request_events: VecDeque<(Micros, NotableEvent)>,
-    arrivals: VecDeque<(Micros, Option<u32>)>,
+    arrivals: VecDeque<((Micros, Option<u32>), Exchange)>,
     spans: VecDeque<Span>,
 }
 
@@ -145,7 +145,8 @@ impl Usage {
         }
         if tally.commits + tally.reads > 0 {
             let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
-            push_bounded(&mut self.arrivals, MAX_ARRIVALS, (served.arrived_at, size));
+            let sample = ((served.arrived_at, size), Exchange::of(served));
+            push_bounded(&mut self.arrivals, MAX_ARRIVALS, sample);
         }
         self.open_slice.slice.total.add_measured(&tally);
         match &mut self.pending_row {
@@ -351,7 +352,7 @@ impl Usage {
             *observation.latencies.entry(*limit).or_default() += count;
         }
         if detail == StatsDetailLevel::Full {
-            observation.arrivals.extend(&self.arrivals);
+            (observation.arrivals, observation.exchanges) = self.arrivals.iter().copied().unzip();
             observation.spans.extend(self.spans.iter().cloned());
         }
         observation

@@ -3,10 +3,12 @@
 //! The member returns them as an [`Observation`]. That has a [`table`] of `tally` rows for the
 //! clients, and another for the key prefixes that `prefix` finds. [`controller`] finds the
 //! Kubernetes controller that caused a write. `changes` explains each change of leader, and `words`
-//! formats times and members. A [`Histogram`] has the durations of syncs or of round trips.
+//! formats times and members. A [`Histogram`] has the durations of syncs or of round trips. An
+//! [`Exchange`] says who sent a sampled request.
 
 mod changes;
 pub mod controller;
+mod exchange;
 mod histogram;
 mod observation;
 mod prefix;
@@ -15,6 +17,7 @@ mod tally;
 mod words;
 
 pub use changes::{ChangeCause, ExplainedChange, explain, leader_changes};
+pub use exchange::Exchange;
 pub use histogram::Histogram;
 pub(crate) use histogram::bucket;
 pub use observation::{

@@ -13,6 +13,7 @@ use laconic_mvcc::state::Keys;
 use laconic_raft::{Member, Micros};
 use serde::{Deserialize, Serialize};
 
+use super::exchange::Exchange;
 use super::histogram::Histogram;
 use super::prefix::prefixes;
 use super::table::{self, Rows, Table};
@@ -20,7 +21,8 @@ use super::tally::{Spent, StageTimes, Tally};
 use super::words::{member_name, shown};
 use crate::figures::is_default;
 
-/// The most request arrivals that an observation lists.
+/// The most request arrivals that an observation lists. With its [`Exchange`], each takes 32 bytes
+/// of a member's memory.
 pub const MAX_ARRIVALS: usize = 8_192;
 
 /// One member's statistics for a period within one incarnation (one run of its process). Times are
@@ -91,6 +93,10 @@ pub struct Observation {
     /// The durations of the member's log writes, each including its sync.
     #[serde(skip_serializing_if = "Histogram::is_empty")]
     pub sync_times: Histogram,
+    /// The same by the size of the write, rounded up to a power of two. Versions up to 0.6.0 lack
+    /// this field.
+    #[serde(skip_serializing_if = "is_default")]
+    pub sync_times_by_bytes: BTreeMap<u64, Histogram>,
     /// The round trips to each other member, by rank, without any sync. The member measures them
     /// only while it is profiled.
     #[serde(skip_serializing_if = "is_default")]
@@ -100,6 +106,9 @@ pub struct Observation {
     pub events: Vec<(Micros, NotableEvent)>,
     /// The latest writes and linearizable reads: their arrival time, and the size of a write.
     pub arrivals: Vec<(Micros, Option<u32>)>,
+    /// The sender and the duration of each of those. Versions up to 0.6.0 lack this field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exchanges: Vec<Exchange>,
     /// The latest sampled requests.
     pub spans: Vec<Span>,
     /// The breakdown of the storage that counts toward the quota.
@@ -304,10 +313,15 @@ impl Observation {
             *times = times.without(&before.stage_times.get(limit).copied().unwrap_or_default());
         }
         self.sync_times.subtract(&before.sync_times);
+        for (bytes, times) in &mut self.sync_times_by_bytes {
+            times.subtract(before.sync_times_by_bytes.get(bytes).unwrap_or(&Histogram::default()));
+        }
         for (rank, times) in &mut self.round_trips {
             times.subtract(before.round_trips.get(rank).unwrap_or(&Histogram::default()));
         }
         self.events.retain(|(at, _)| *at > before.until);
+        let mut are_new = self.arrivals.iter().map(|(at, _)| *at > before.until);
+        self.exchanges.retain(|_| are_new.next() == Some(true));
         self.arrivals.retain(|(at, _)| *at > before.until);
         self
     }

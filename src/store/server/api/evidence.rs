@@ -43,12 +43,17 @@ async fn observe(api: &Api, detail: StatsDetailLevel) -> Result<Observation, Err
     let usage = api.profiler.with_usage(|usage| usage.observe(detail));
     let mut node = api.node.ask(DriverEvent::ReadNode).await?;
     count_disk_writes(&mut node.spent);
+    let syncs = tasks::locked(&api.meters.syncs);
+    let (sync_times, sync_times_by_bytes) = (syncs.times().clone(), syncs.times_by_bytes().clone());
+    drop(syncs);
+
     Ok(Observation {
         cluster: format!("{:x}", api.node.identity.cluster_id),
         started_us: unix_now().since(api.profiler.clock.now()).0,
         limits: api.flags.profile().limits(),
         profile_failover: api.flags.profile_failover(),
-        sync_times: tasks::locked(&api.meters.syncs).times().clone(),
+        sync_times,
+        sync_times_by_bytes,
         round_trips: api.meters.round_trips(),
         stage_times: usage.stage_times,
         total: usage.total,
@@ -58,6 +63,7 @@ async fn observe(api: &Api, detail: StatsDetailLevel) -> Result<Observation, Err
         latencies: usage.latencies,
         events: usage.events,
         arrivals: usage.arrivals,
+        exchanges: usage.exchanges,
         spans: usage.spans,
         ..node
     })

@@ -183,6 +183,7 @@ fn run_log_writer(
                 let syncs = &telemetry.meters.syncs;
                 let written =
                     run_metered(telemetry.profiler.clock, syncs, || write(&mut disk, &job))?;
+                locked(syncs).add_size(written.bytes as u64, written.took);
                 // A write to a deleted file succeeds, but must not be acknowledged.
                 if is_lost(directory, handle) {
                     break;

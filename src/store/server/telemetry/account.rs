@@ -398,7 +398,10 @@ impl Account {
 
     /// Opens a separate account for one request on this stream.
     pub fn for_stream_request(&self, operation: Operation) -> Arc<Account> {
-        Account::open(&self.profiler, &self.served().client, operation, Timing::Timed, None)
+        let stream = self.served();
+        let account = Account::open(&self.profiler, &stream.client, operation, Timing::Timed, None);
+        account.served().connection = stream.connection;
+        account
     }
 
     /// The call's span. It is disabled unless the call is sampled.
