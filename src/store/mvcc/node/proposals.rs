@@ -19,34 +19,48 @@ impl Node {
     pub(super) fn enqueue(&mut self, from: Member, commands: Vec<Arc<[u8]>>) {
         assert!(self.raft.is_leader(), "a follower queues writes");
         let until = self.now + self.settings.request_timeout;
-        let Leadership {
-            proposals,
-            commit_notices: notices,
-            load_shares: shares,
-            budget_controller,
-            ..
-        } = &mut self.leadership;
 
         for command in commands {
-            shares.on_request(self.now, from, command.len());
+            self.leadership.load_shares.on_request(self.now, from, command.len());
             let proposal = Proposal::new(self.now, from, command, until);
             if !proposal.is_member_publish {
-                // A follower may commit an entry before this leader does (rule R93). So entries
-                // that the sender has already applied do not count as in flight.
-                let ended = self.raft.commit().max(proposal.seen_index);
-                let overlaps = proposals.has_write_in_flight(ended);
+                let overlaps = self.overlaps(&proposal);
                 if overlaps {
                     self.stats.on_overlap();
                 }
-                if let Some(budget_controller) = budget_controller {
+                if let Some(budget_controller) = &mut self.leadership.budget_controller {
                     budget_controller.spending.on_write(self.now, proposal.command.len(), overlaps);
                     budget_controller.pacer.on_write(self.now, overlaps);
                 }
             }
 
-            notices.on_write(self.now);
-            proposals.push(proposal);
+            self.leadership.commit_notices.on_write(self.now);
+            self.leadership.proposals.push(proposal);
         }
+    }
+
+    /// Whether the write of another client is in flight while `proposal` arrives (rule R59).
+    ///
+    /// A follower may answer a write before this leader has committed it (rule R93). Its client can
+    /// then send the next write to any member, as etcd's client does.
+    fn overlaps(&self, proposal: &Proposal) -> bool {
+        let from = proposal.origin.member;
+        let known_as_ended = self.raft.commit().max(proposal.seen_index);
+        // A round trip includes a sync, and varies. So a way can take less than half of it.
+        let way_us = |member| {
+            let round_trip =
+                self.timers.round_trip(member).filter(|_| member != self.origin.member);
+            round_trip.map_or(0, |trip| trip.0 * 3 / 8)
+        };
+
+        self.leadership.proposals.has_write_in_flight(|index, write| {
+            let is_at_other_follower = write.origin != from && write.origin != self.origin.member;
+            let may_be_answered =
+                is_at_other_follower && index <= self.highest_early_commit_index();
+            let age = self.now.since(write.arrived_at);
+            index <= known_as_ended
+                || (may_be_answered && age.0 >= way_us(write.origin) + way_us(from))
+        })
     }
 
     /// Appends the queued writes to the log, as far as that is possible now.

@@ -70,9 +70,10 @@ impl Proposals {
         !self.queue.is_empty()
     }
 
-    /// Whether any write is queued, or in the log after `commit`.
-    pub fn has_write_in_flight(&self, commit: Index) -> bool {
-        self.has_queued() || self.uncommitted.back().is_some_and(|(index, _)| *index > commit)
+    /// Whether any write is queued, or is in the log and has not ended for its client.
+    pub fn has_write_in_flight(&self, has_ended: impl Fn(Index, &LeaderWrite) -> bool) -> bool {
+        let mut newest_first = self.uncommitted.iter().rev();
+        self.has_queued() || newest_first.any(|(index, write)| !has_ended(*index, write))
     }
 
     pub fn push(&mut self, proposal: Proposal) {
