@@ -4,6 +4,7 @@ import json
 import re
 import signal
 import time
+from pathlib import Path
 
 import pytest
 
@@ -77,6 +78,22 @@ def test_a_replay_has_the_watchers_and_renewals_and_answers_what_if(lab: Lab) ->
     # A mistake is refused before the observation begins.
     words = "budget", f"--endpoints={members[0].url}", "--for=1h", "--set=m9.sync=1ms"
     assert "the voters are m1, m2, m3" in text(*words, status=2)
+
+
+@pytest.mark.extended
+@pytest.mark.usefixtures("undisturbed")
+def test_a_client_that_takes_turns_at_the_members_is_one_client_that_waits(lab: Lab) -> None:
+    members = lab.cluster()
+    with observed(lab, members[0]) as report:
+        for number in range(600):
+            members[number % 3].client.call("Put", key=b"/jobs/new/secret", value=b"hidden")
+    assert (report["replays"]["sample"], report["replays"]["waiting_clients"]) == ("full", 1)
+
+    far = budget(report["directory"], "--set=round-trip=100ms")["replays"]["what_if"]["figures"]
+    assert 5 < far["answers_per_second"] < 10
+    for file in Path(report["directory"]).glob("observations/*.json"):
+        exchanges = json.loads(file.read_text())["exchanges"]
+        assert len(exchanges) >= 200 and {type(it) for row in exchanges for it in row} == {int}
 
 
 @pytest.mark.usefixtures("undisturbed")

@@ -168,7 +168,7 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
     blocks.extend(what_to_change(report, changes.shorten(findings(report))));
     match report.replays.as_ref().filter(|_| room.items > 0) {
         Some(replays) if replays.advised.is_some() => blocks.extend(price(replays)),
-        Some(replays) => blocks.extend(replays.accuracy.words().map(Block::Paragraph)),
+        Some(replays) => blocks.push(Block::Paragraph(replays.basis())),
         None => {}
     }
 

@@ -47,7 +47,7 @@ pub struct ReplayedCosts {
     pub messages: [u64; 2],
     /// The syncs.
     pub syncs: [u64; 2],
-    /// The mean time of a request; 0 if the replays promise no latency.
+    /// The mean time of a request; 0 if there is no request.
     pub latency_us: [u64; 2],
 }
 

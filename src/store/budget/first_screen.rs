@@ -134,7 +134,7 @@ fn of_laconic(report: &Report, replays: &Replays) -> FirstScreen {
         pictures: pictures.into_iter().flatten().collect(),
         price_title: replays.title(),
         prices: replays.unchanged.scorecard().into_iter().map(tile).collect(),
-        notes: replays.accuracy.words().into_iter().collect(),
+        notes: vec![replays.basis()],
     }
 }
 

@@ -39,7 +39,7 @@ pub struct SlowestRequests {
 }
 
 impl SlowestRequests {
-    fn of(totals: &Totals) -> Option<SlowestRequests> {
+    pub(crate) fn of(totals: &Totals) -> Option<SlowestRequests> {
         let all: u64 = totals.stage_times.values().map(|times| times.requests).sum();
         let mut times = StageTimes::default();
         for (limit, bucket) in totals.stage_times.iter().rev() {
@@ -49,6 +49,14 @@ impl SlowestRequests {
             }
         }
         None
+    }
+
+    /// The share of these requests' time that was not spent on agreeing and applying.
+    pub(crate) fn share_outside_node(&self) -> f64 {
+        let times = &self.times;
+        let outside_us = times.read_us + times.send_us + times.other_us;
+        let agreeing_us = times.leader_us + times.disk_us + times.followers_us;
+        part(outside_us, outside_us + times.queue_us + agreeing_us + times.apply_us)
     }
 
     /// Names the stages that took a notable share of these requests' time, the longest first.

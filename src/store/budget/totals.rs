@@ -5,12 +5,16 @@ use std::collections::BTreeMap;
 
 use laconic_history::counts::table::Rows;
 use laconic_history::counts::{
-    Histogram, MAX_ARRIVALS, Observation, Sent, Spent, StageTimes, Tally,
+    Exchange, Histogram, MAX_ARRIVALS, Observation, Sent, Spent, StageTimes, Tally,
 };
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
 use super::minimum::Coverage;
+
+/// Members are observed at about the same time. If their clocks differ by more than this about that
+/// time, the clocks are wrong.
+const MAX_CLOCK_DIFFERENCE: u64 = 250_000;
 
 /// The sums over a cluster.
 pub struct Totals {
@@ -74,6 +78,12 @@ impl Totals {
         }
     }
 
+    /// The time that all writes have taken together, in microseconds.
+    pub fn write_time_us(&self) -> u64 {
+        let writes = self.operations.values().filter(|row| row.commits > row.reads);
+        writes.map(|row| row.busy_us).sum()
+    }
+
     /// The messages for any of `purposes`.
     pub fn messages(&self, purposes: &[Purpose]) -> u64 {
         self.sent.iter().filter(|row| purposes.contains(&row.purpose)).map(|row| row.messages).sum()
@@ -100,6 +110,8 @@ pub struct ObservedArrival {
     pub observer: usize,
     /// The size of a write; `None` for a read.
     pub write_bytes: Option<u32>,
+    /// Its sender and its duration; `None` if its member does not record those.
+    pub exchange: Option<Exchange>,
 }
 
 /// The arrivals of the last period for which every member still knows all of them, in order, and
@@ -113,14 +125,22 @@ pub fn arrivals(all: &[Observation]) -> (Vec<ObservedArrival>, Micros) {
         _ => one.length(),
     });
     let length = known.min().unwrap_or_default();
+
+    // A client's next request can be at another member within a millisecond, so prefer the clocks.
+    let end_of = |one: &Observation| one.started_us.saturating_add(one.until.0);
+    let first_end = latest().map(|(_, one)| end_of(one)).min().unwrap_or(0);
+    let clocks_agree = latest().all(|(_, one)| end_of(one) - first_end <= MAX_CLOCK_DIFFERENCE);
+
     let mut arrivals = Vec::new();
     for (observer, one) in latest() {
-        let start = one.until.since(length);
-        let within = one.arrivals.iter().filter(|(at, _)| *at >= start);
-        arrivals.extend(within.map(|&(at, write_bytes)| ObservedArrival {
+        let later = Micros(if clocks_agree { end_of(one) - first_end } else { 0 });
+        let start = one.until.since(later + length);
+        let within = one.arrivals.iter().enumerate().filter(|(_, (at, _))| *at >= start);
+        arrivals.extend(within.map(|(place, &(at, write_bytes))| ObservedArrival {
             at: at.since(start),
             observer,
             write_bytes,
+            exchange: one.exchanges.get(place).copied(),
         }));
     }
     arrivals.sort();

@@ -19,7 +19,7 @@ use laconic_raft::{Index, Member, MemberSet, Micros, Term};
 use crate::balance::Balance;
 use crate::judge::{Judge, PendingCall, Reply};
 use crate::meters::Meters;
-use crate::times::LatencyDistribution;
+use crate::times::{LatencyDistribution, MeasuredDisk};
 use crate::watching::Watch;
 
 /// The disk page size in most runs. It is scaled down so that a few entries fill a log segment.
@@ -94,8 +94,8 @@ pub struct Host {
     pub install_time: Micros,
     /// The extra time of each sync.
     pub sync_delay: Micros,
-    /// Fsync times measured on a real disk. One is drawn for each fsync and added to `sync_delay`.
-    pub sync_times: Option<LatencyDistribution>,
+    /// A real disk. One of its times is drawn for each fsync and added to `sync_delay`.
+    pub measured_disk: Option<MeasuredDisk>,
     /// The bytes of the messages that this host has sent to each member, by the member's rank
     /// (index).
     pub sent_bytes: [u64; RANKS],
@@ -200,6 +200,7 @@ impl Path {
 #[derive(Clone, Copy, Debug)]
 pub struct FinishedRequest {
     pub host: usize,
+    pub id: RequestId,
     /// The kind of request; `None` for a query about a lease.
     pub kind: Option<RequestKind>,
     pub sent_at: Micros,
@@ -234,6 +235,12 @@ pub struct Cluster {
     pub serial: u64,
     /// The limit on the events of a run. Exceeding it counts as a message storm.
     pub max_events: u64,
+    /// Inputs that arrive within this time are handled in the same turn of a node's event loop.
+    pub turn_length: Micros,
+    /// How late a node's timer fires.
+    pub timer_delay: Micros,
+    /// How many real bytes each byte of a write to a measured disk stands for.
+    pub size_factor: u64,
     pub hosts: Vec<Host>,
     /// The network conditions from one host to another. A pair without an entry has no extra delay
     /// or loss.

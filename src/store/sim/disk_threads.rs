@@ -4,7 +4,7 @@ use laconic_mvcc::disk::{SaveJob, SaveResult, SavedSnapshot, WriteJob};
 use laconic_mvcc::frame::DiskCounters;
 use laconic_mvcc::values::RemovalResult;
 use laconic_raft::{Index, Micros};
-use laconic_wal::{StoreError, Written};
+use laconic_wal::{PAGE_BYTES, StoreError, Written};
 
 use crate::cluster::{Cluster, Host, LogEnd};
 
@@ -14,11 +14,12 @@ const REMOVAL_PAUSE: Micros = Micros::from_millis(300);
 const REMOVAL_ATTEMPTS: u32 = 10;
 
 impl Cluster {
-    /// Queues a job on the log's thread, and returns when it begins and ends.
-    fn log_job(&mut self, host: usize) -> (Micros, Micros) {
+    /// Queues a job that writes `bytes` on the log's thread, and returns when it begins and ends.
+    fn log_job(&mut self, host: usize, bytes: usize) -> (Micros, Micros) {
         let begin = self.now.max(self.process(host).log_free_at);
         let Host { stalled_until, sync_delay, .. } = self.hosts[host];
-        let measured = self.hosts[host].sync_times.as_ref().map(|it| it.draw(&mut self.random));
+        let disk = self.hosts[host].measured_disk.as_ref();
+        let measured = disk.map(|it| it.draw(bytes as u64 * self.size_factor, &mut self.random));
         let delay = sync_delay + measured.unwrap_or_default();
         let end = begin.max(stalled_until) + delay + self.random_time_up_to_double(self.setup.sync);
         self.process(host).log_free_at = end;
@@ -27,7 +28,9 @@ impl Cluster {
 
     /// A write takes whole pages, and one more for the parity.
     fn count_log_bytes(&mut self, host: usize, bytes: usize) {
-        let page = self.setup.page_bytes;
+        let is_measured = self.hosts[host].measured_disk.is_some();
+        let page = if is_measured { PAGE_BYTES } else { self.setup.page_bytes };
+        let bytes = bytes * self.size_factor as usize;
         let process = self.process(host);
         process.log_bytes += (bytes.next_multiple_of(page) + page) as u64;
         process.node.on_disk_counted(DiskCounters {
@@ -44,9 +47,10 @@ impl Cluster {
         }
         if job.unstored.term > self.process(host).synced_log_end.term {
             // The term file is synced first.
-            self.log_job(host);
+            self.log_job(host, 0);
         }
-        let (begin, end) = self.log_job(host);
+        let bytes = job.unstored.entries.iter().map(|entry| entry.command.len()).sum();
+        let (begin, end) = self.log_job(host, bytes);
         let index = job.unstored.after + job.unstored.entries.len() as Index;
         let synced = LogEnd { term: job.unstored.term, index };
         self.highest_written_index = self.highest_written_index.max(synced.index);
@@ -87,7 +91,7 @@ impl Cluster {
                 host,
                 format_args!("saves state {}: {saved:?}", job.snapshot.state.index),
             );
-            let (_, end) = cluster.log_job(host);
+            let (_, end) = cluster.log_job(host, 0);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;
                 let log_snapshot =
@@ -116,7 +120,7 @@ impl Cluster {
         job: SaveJob,
         saved: Result<SavedSnapshot, StoreError>,
     ) {
-        let (_, end) = self.log_job(host);
+        let (_, end) = self.log_job(host, 0);
         self.at_host(host, end, move |cluster| {
             let disk = &mut cluster.process(host).disk;
             let retired = saved.and_then(|saved| disk.retire(&job.snapshot, &saved));

@@ -7,6 +7,7 @@ use laconic_raft::Micros;
 
 use crate::cluster::{Cluster, Event, Setup};
 use crate::judge::Judge;
+use crate::process::TURN_LENGTH;
 
 impl Cluster {
     pub fn new(seed: u64, setup: Setup) -> Cluster {
@@ -21,6 +22,9 @@ impl Cluster {
             events: Default::default(),
             serial: 0,
             max_events: 300_000,
+            turn_length: TURN_LENGTH,
+            timer_delay: Micros(0),
+            size_factor: 1,
             hosts: Vec::new(),
             paths: Default::default(),
             round_trips: Default::default(),

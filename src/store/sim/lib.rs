@@ -65,5 +65,7 @@ mod workload;
 pub use case::{Case, Violation};
 pub use cluster::Counts;
 pub use diagnosis::{DiagnosisCase, Grade, GradedRun};
-pub use replay::{Arrival, Machine, Replay, ReplayResult, Request};
-pub use times::LatencyDistribution;
+pub use replay::{
+    Arrival, Load, Machine, MeasuredLink, Replay, ReplayResult, Request, WaitingClient,
+};
+pub use times::{LatencyDistribution, MeasuredDisk};

@@ -42,7 +42,7 @@ impl Cluster {
                 extra_network_delay: Micros(0),
                 install_time: Micros(0),
                 sync_delay: Micros(0),
-                sync_times: None,
+                measured_disk: None,
                 sent_bytes: Default::default(),
                 was_rolled_back: false,
                 starts: 0,

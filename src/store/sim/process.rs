@@ -27,8 +27,8 @@ pub const SEGMENT_BYTES: usize = 4_096;
 /// `SEGMENT_BYTES`.
 const MIN_SEGMENT_PAGES: usize = 16;
 pub const RESTART_AFTER: Micros = Micros::from_millis(300);
-/// Inputs that arrive within this time are handled in the same turn of the node's event loop.
-const TURN_LENGTH: Micros = Micros(20);
+/// The usual [`Cluster::turn_length`].
+pub const TURN_LENGTH: Micros = Micros(20);
 /// How long a reader waits for a damaged value's repair before it retries. It makes
 /// `REPAIR_ATTEMPTS` attempts.
 pub const REPAIR_PAUSE: Micros = Micros::from_millis(200);
@@ -161,7 +161,7 @@ impl Cluster {
     /// loop.
     pub fn input<T>(&mut self, host: usize, call: impl FnOnce(&mut Node, Micros) -> T) -> T {
         let clock = self.clock(host);
-        let soon = self.now + TURN_LENGTH;
+        let soon = self.now + self.turn_length;
         let uses = self.hosts[host].files.uses();
         let process = self.process(host);
         process.turn_at = process.turn_at.min(soon);
@@ -228,7 +228,8 @@ impl Cluster {
         let actions = process.turn(clock);
         assert_eq!(files.uses(), uses, "{CORE_BLOCKED_MESSAGE}");
         let wait = process.node.deadline().since(clock).min(Micros::from_seconds(60));
-        process.turn_at = self.now + Micros((wait.0 * 1_000).div_ceil(*clock_rate));
+        let late = if wait.0 == 0 { Micros(0) } else { self.timer_delay };
+        process.turn_at = self.now + Micros((wait.0 * 1_000).div_ceil(*clock_rate)) + late;
         process.busy_turns = if wait.0 == 0 { process.busy_turns + 1 } else { 0 };
         assert!(process.busy_turns < MAX_BUSY_TURNS, "a member never sleeps");
         let raft = process.node.raft();
@@ -477,6 +478,7 @@ impl Cluster {
             let kind = asked.call.kind();
             served.push(FinishedRequest {
                 host,
+                id,
                 kind,
                 sent_at: asked.sent_at,
                 latency: self.now.since(asked.sent_at),

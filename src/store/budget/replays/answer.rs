@@ -6,6 +6,7 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use super::choice::{Baseline, Chooser};
+use super::clients::{Sample, describe};
 use super::curves::{BatchWaitPoint, failover_curve, frontier};
 use super::figures::Figures;
 use super::measure::Accuracy;
@@ -26,6 +27,12 @@ pub struct ReplayOptions {
 /// What the replays have shown.
 #[derive(Clone, Debug, Serialize)]
 pub struct Replays {
+    /// The load in one sentence.
+    pub load: String,
+    /// What the members have recorded about single requests.
+    pub sample: Sample,
+    /// How many clients wait for their answers.
+    pub waiting_clients: usize,
     /// What the cluster has really done.
     pub observed: Figures,
     /// The replay of the unchanged cluster.
@@ -80,7 +87,10 @@ impl Replays {
         let failover_curve = failover_curve(replayer, choice.advised.setup);
         let minimum = baseline.min_messages as f64 / baseline.seconds;
         let replays = Replays {
-            observed: replayer.observed.figures.clone(),
+            load: describe(&replayer.observed.replay.load, replayer.observed.sample),
+            sample: replayer.observed.sample,
+            waiting_clients: replayer.observed.replay.load.clients.len(),
+            observed: Figures::observed(&replayer.observed),
             unchanged: replayer.figures(&replayer.present),
             accuracy: replayer.accuracy,
             advised: (!choice.findings.is_empty()).then(|| replayer.figures(&choice.advised)),

@@ -3,16 +3,17 @@
 
 use std::sync::Arc;
 
-use laconic_advice::Search;
+use laconic_advice::{Measure, Price, Search};
 use laconic_history::counts::part;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
-use laconic_store_sim::Request;
 use laconic_util::percentile::of_sorted;
-use laconic_util::words::{count, number, percent, rough};
+use laconic_util::words::{count, percent, rough};
 
+use super::clients::Sample;
 use super::figures::{FAILING_SHARE, median_range};
+use super::observed::ObservedCluster;
 use super::replayer::{Replayer, Setup, Trial};
 use crate::findings::{Finding, MIN_SAVING_SHARE, ReplayedCosts};
 use crate::price::Settings;
@@ -27,8 +28,8 @@ const MIN_FURTHER_SAVING: f64 = 0.05;
 /// The fewest observed requests from which advice is derived. Fewer say too little about their
 /// arrival pattern.
 const MIN_REQUESTS: usize = 50;
-/// Above this many writes per second, a busy leader is assumed to have clients that write as fast
-/// as they can.
+/// If the sample does not show who waits, a busy leader with this many writes per second is assumed
+/// to have clients that write as fast as they can.
 const SATURATED_WRITE_RATE: f64 = 200.0;
 /// The fewest election messages that count as an election storm. A single election takes fewer.
 const MIN_STORM_MESSAGES: u64 = 30;
@@ -58,6 +59,18 @@ impl Trial {
 
     fn syncs(&self) -> f64 {
         self.figures.syncs_per_second
+    }
+
+    /// The factor that takes this trial's rates to as many requests as `other` has. Clients that
+    /// wait send fewer requests to a slower cluster, which is no saving.
+    fn at_pace_of(&self, other: &Trial) -> f64 {
+        let [own, other] = [self, other].map(|it| it.figures.answers_per_second);
+        if self.result.waiting_requests > 0 && own > 0.0 { other / own } else { 1.0 }
+    }
+
+    /// The throughput of the waiting clients, here and in `after`.
+    fn throughputs(&self, after: &Trial) -> Option<(f64, f64)> {
+        self.figures.waiting_answers_per_second.zip(after.figures.waiting_answers_per_second)
     }
 
     fn latency(&self, share: f64) -> Micros {
@@ -125,13 +138,15 @@ impl Chooser<'_> {
     /// for the report's period.
     fn step(&self, finding: Finding, change: String, before: &Trial, after: &Arc<Trial>) -> Step {
         let (next, after) = (after.clone(), &**after);
-        let both = |of: fn(&Trial) -> f64| [before, after].map(|it| of(it) * self.baseline.seconds);
+        let present = &self.replayer.present;
+        let both = |of: fn(&Trial) -> f64| {
+            [before, after].map(|it| of(it) * it.at_pace_of(present) * self.baseline.seconds)
+        };
         let (messages, syncs) = (both(Trial::messages), both(Trial::syncs));
         let mean_us = |trial: &Trial| {
             let times = &trial.result.latencies;
             let mean = times.iter().map(|it| it.0).sum::<u64>().checked_div(times.len() as u64);
-            let promised = mean.filter(|_| self.replayer.accuracy.has_true_latency);
-            promised.map_or(0, |mean| mean + self.replayer.observed.request_overhead.0)
+            mean.map_or(0, |it| it.saturating_add_signed(self.replayer.accuracy.usual_extra_us))
         };
 
         // Scale the saving down if the replay has higher costs than the real cluster, so that it
@@ -225,10 +240,10 @@ impl Chooser<'_> {
     fn leader(&self, present: &Arc<Trial>) -> Result<Option<Step>, String> {
         let (share, least) = MIN_LEADER_GAIN;
         let observed = &self.replayer.observed;
-        let links = observed.replay.round_trips.values();
-        let has_far_link = links.map(|trips| trips.median()).any(|trip| trip >= least);
+        let links = observed.replay.links.values();
+        let has_far_link = links.map(|link| link.round_trips.median()).any(|trip| trip >= least);
         let is_known = observed.has_all_links && !observed.totals.lacks_voter;
-        if !has_far_link || !is_known || observed.replay.arrivals.len() < MIN_REQUESTS {
+        if !has_far_link || !is_known || observed.replay.load.requests().count() < MIN_REQUESTS {
             return Ok(None);
         }
 
@@ -267,11 +282,10 @@ impl Chooser<'_> {
     /// The replays with each batch wait, if the requests say enough about that.
     fn batch_waits(&self, present: &Trial) -> Result<Vec<Arc<Trial>>, String> {
         let goals = present.goals();
-        let arrivals = self.replayer.observed.replay.arrivals.iter();
-        let writes = arrivals.filter(|it| matches!(it.request, Request::Write { .. })).count();
+        let observed = &self.replayer.observed;
+        let writes = observed.replay.load.write_sizes().count();
         // Under a budget, the leader chooses the wait itself.
-        if writes < MIN_REQUESTS || !self.replayer.observed.has_arrivals || !goals.budget.is_empty()
-        {
+        if writes < MIN_REQUESTS || observed.sample == Sample::Rates || !goals.budget.is_empty() {
             return Ok(Vec::new());
         }
 
@@ -282,23 +296,12 @@ impl Chooser<'_> {
         self.replayer.trials(waits.into_iter().map(|wait| present.setup.with_batch_wait(wait)))
     }
 
-    /// The mean time of an observed write, if its clients do not wait for each other's answers. A
-    /// replay sends each request at its observed time, which only such clients would do.
-    fn time_of_independent_write(&self) -> Option<f64> {
-        let totals = &self.replayer.observed.totals;
-        let spent = &totals.spent;
-        let writes = totals.operations.values().filter(|row| row.commits > 0 && row.reads == 0);
-        let busy_us: u64 = writes.map(|row| row.busy_us).sum();
-
-        // Independent writes overlap about as often as one is in progress, while a single serial
-        // client's writes never overlap. Clients that saturate the leader are excluded too, because
-        // a batching delay would only slow them down.
-        let busy = busy_us as f64 / 1e6 / totals.seconds;
-        let is_saturated =
-            busy > 0.5 && spent.commits as f64 > SATURATED_WRITE_RATE * totals.seconds;
-        let are_independent =
-            spent.overlaps >= 3 && part(spent.overlaps, spent.commits) >= busy.min(1.0) / 5.0;
-        (are_independent && !is_saturated).then(|| part(busy_us.max(1), spent.commits))
+    /// Whether a batch wait may slow down clients that the replay takes for independent ones.
+    fn may_hide_waiting_clients(&self) -> bool {
+        let ObservedCluster { totals, sample, .. } = &self.replayer.observed;
+        let busy_share = totals.write_time_us() as f64 / 1e6 / totals.seconds;
+        let write_rate = totals.spent.commits as f64 / totals.seconds;
+        *sample != Sample::Full && busy_share > 0.5 && write_rate > SATURATED_WRITE_RATE
     }
 
     /// The cheapest of `waits` with which the writes meet `goal`.
@@ -310,9 +313,8 @@ impl Chooser<'_> {
     ) -> Option<&'a Arc<Trial>> {
         // The part of the observed p99 latency that the replay does not reproduce would remain with
         // any batching delay, so add it to each result.
-        let observed = self.replayer.observed.figures.p99_us.unwrap_or_default();
-        let unexplained =
-            observed.since(present.latency(0.99)).max(self.replayer.observed.request_overhead);
+        let accuracy = &self.replayer.accuracy;
+        let unexplained = Micros(accuracy.p99_extra_us.max(accuracy.usual_extra_us).max(0) as u64);
         // A wait must also fit into the latency goal by itself, or the server would raise the goal
         // to allow for it.
         let meets_goal = |trial: &&Arc<Trial>| {
@@ -320,10 +322,16 @@ impl Chooser<'_> {
             least_goal <= goal && trial.write_p99() + unexplained <= goal
         };
 
-        let margin = MIN_FURTHER_SAVING * waits.first()?.syncs();
-        let mut fitting = waits.iter().filter(meets_goal);
+        let keeps_throughput = |trial: &&Arc<Trial>| {
+            let price = |(before, after)| Price::of(Measure::AnswersPerSecond, before, after);
+            self.may_relax_goals || present.throughputs(trial).and_then(price).is_none()
+        };
+
+        let syncs = |trial: &Trial| trial.syncs() * trial.at_pace_of(present);
+        let margin = MIN_FURTHER_SAVING * syncs(waits.first()?);
+        let mut fitting = waits.iter().filter(meets_goal).filter(keeps_throughput);
         let shortest = fitting.next()?;
-        Some(Search::best_of(shortest, fitting, |best, next| next.syncs() + margin < best.syncs()))
+        Some(Search::best_of(shortest, fitting, |best, next| syncs(next) + margin < syncs(best)))
     }
 
     /// The step to another batch wait, and the latency goal that this wait meets.
@@ -333,7 +341,10 @@ impl Chooser<'_> {
             return self.shorter_wait(present, waits);
         }
 
-        let each_us = self.time_of_independent_write()?;
+        if self.may_hide_waiting_clients() {
+            return None;
+        }
+
         let within_goal = self.cheapest_batch_wait(present, waits, stated);
         let doubled = self
             .cheapest_batch_wait(present, waits, stated + stated)
@@ -344,7 +355,7 @@ impl Chooser<'_> {
         } else {
             (within_goal?, stated)
         };
-        let saved = present.syncs() - best.syncs();
+        let saved = present.syncs() - best.syncs() * best.at_pace_of(present);
         if saved < MIN_SAVED_SYNCS.max(MIN_SAVING_SHARE * present.syncs()) {
             return None;
         }
@@ -352,17 +363,20 @@ impl Chooser<'_> {
         let wait = best.goals().batch_wait;
         let within = if goal == stated { "the" } else { "twice the" };
         let change = format!("--batch-wait={}ms", wait.0 / 1_000);
-        let words = format!(
+        let mut words = format!(
             "Few writes share a sync. With {change} the members would sync {} less, \
              within {within} latency goal of {}. A write would wait up to {}, unless its client is \
-             alone. A client that writes one after the other beside the others would go from {} to \
-             {} writes a second.",
+             alone.",
             percent(saved / present.syncs()),
             shown(stated),
             shown(wait),
-            number(1e6 / each_us, 0),
-            number(1e6 / (each_us + wait.0 as f64), 0),
         );
+        if let Some((before, after)) = present.throughputs(best) {
+            let [before, after] = [before, after].map(|it| Measure::AnswersPerSecond.format(it));
+            words += &format!(
+                " The clients that wait would go from {before} to {after} answers a second."
+            );
+        }
         Some((self.step(Finding::new("batching", words), change, present, best), goal))
     }
 

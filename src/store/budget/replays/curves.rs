@@ -11,10 +11,11 @@ use super::replayer::{BATCH_WAIT, FAILOVER_GOAL, Idle, Replayer, Setup};
 
 /// The failover goals that are tried, in milliseconds.
 const FAILOVER_GOALS_MS: [u64; 6] = [500, 1_000, 2_000, 3_000, 6_000, 10_000];
-const FIGURES: [Measure; 6] = [
+const FIGURES: [Measure; 7] = [
     Measure::MessagesPerSecond,
     Measure::SyncsPerSecond,
     Measure::IdleMessagesPerSecond,
+    Measure::AnswersPerSecond,
     Measure::P50LatencyUs,
     Measure::P99LatencyUs,
     Measure::SilentFailoverUs,
@@ -52,9 +53,12 @@ pub fn frontier(
     let advised = choice.advised.setup;
     let goals = goals.iter().filter_map(|idle| idle.failover_goal_us);
     let timers = replayer.trials(goals.map(|goal| advised.with_failover_goal(goal)))?;
-    let latencies = vec![Measure::P50LatencyUs, Measure::P99LatencyUs];
+    let mut prices = vec![Measure::P50LatencyUs, Measure::P99LatencyUs];
+    if !replayer.observed.replay.load.clients.is_empty() {
+        prices.push(Measure::AnswersPerSecond);
+    }
     let curves = [
-        (BATCH_WAIT, "batch wait", latencies, &choice.waits),
+        (BATCH_WAIT, "batch wait", prices, &choice.waits),
         (FAILOVER_GOAL, "failover goal", vec![Measure::SilentFailoverUs], &timers),
     ];
     let curves = curves.into_iter().filter(|(.., trials)| !trials.is_empty());

@@ -1,8 +1,10 @@
 //! The results of the replays as sentences and tables.
 
 use laconic_advice::scorecard_table;
+use laconic_history::budget_words::compliance_words;
+use laconic_raft::Micros;
 use laconic_util::blocks::{Block, heading, table};
-use laconic_util::words::{number, percent, rough, size};
+use laconic_util::words::{capital, number, percent, rough, size};
 
 use super::answer::Replays;
 use super::figures::{FAILING_SHARE, Figures};
@@ -27,10 +29,20 @@ impl Accuracy {
         });
         let known = Vec::from_iter(known);
 
-        let mut sentences = Vec::new();
-        if !known.is_empty() {
-            sentences
-                .push(format!("A replay of the unchanged cluster is off by {}.", known.join(", ")));
+        if known.is_empty() {
+            return None;
+        }
+
+        let mut sentences =
+            vec![format!("A replay of the unchanged cluster is off by {}.", known.join(", "))];
+        if !self.has_true_counts || !self.has_true_latency {
+            sentences.push(match self.reason {
+                Some(reason) => format!("A measured reason is that {reason}."),
+                None => "The reason is unknown.".to_owned(),
+            });
+        }
+        if !self.has_true_latency {
+            sentences.push("The predicted times allow for that difference.".to_owned());
         }
         if let Some((low, high)) = self.unsteady_median_us {
             let [low, high] = [low, high].map(|time| rough(time.0 as f64));
@@ -39,17 +51,58 @@ impl Accuracy {
                  {high}."
             ));
         }
-        if !self.has_arrivals {
-            sentences.push("Only the rates of the requests are known, not their times.".to_owned());
+        Some(sentences.join(" "))
+    }
+}
+
+/// The relative change from `before` to `after`, if it is notable.
+fn notable_change(before: f64, after: f64) -> Option<f64> {
+    Some(after / before - 1.0)
+        .filter(|change| change.is_finite() && change.abs() > MIN_NOTABLE_CHANGE)
+}
+
+impl Figures {
+    /// What happens to the clients that wait for their answers, if that is notable.
+    fn throughput_words(&self, after: &Figures) -> Option<String> {
+        let (before, after) =
+            self.waiting_answers_per_second.zip(after.waiting_answers_per_second)?;
+        let change = notable_change(before, after)?;
+        let direction = if change < 0.0 { "fewer" } else { "more" };
+        Some(format!(
+            "The clients that wait would get {} {direction} answers.",
+            percent(change.abs())
+        ))
+    }
+
+    /// The ranges of the predicted times.
+    fn range_words(&self) -> Option<String> {
+        let range = |range: [Micros; 2]| match range.map(|time| rough(time.0 as f64)) {
+            [low, high] if low == high => low,
+            [low, high] => format!("{low} to {high}"),
+        };
+        let (median, tail) = (range(self.p50_range_us?), range(self.p99_range_us?));
+        Some(format!("After the change, expect a median of {median}, and a p99 of {tail}."))
+    }
+}
+
+impl WhatIf {
+    /// What the changes would do to a cluster that has the figures `before`.
+    fn verdict(&self, before: &Figures) -> String {
+        let (changes, figures) = (self.changes.join(", "), &self.figures);
+        if figures.failed_share >= FAILING_SHARE {
+            let share = percent(figures.failed_share);
+            return format!("With {changes}, {share} of the requests would fail.");
         }
-        if !self.has_true_latency {
-            let rough = if self.has_true_counts { "" } else { ", and its counts are rough" };
-            sentences.push(format!(
-                "That is too far, as on a machine without spare CPU, so it promises no \
-                 latency{rough}."
-            ));
-        }
-        (!sentences.is_empty()).then(|| sentences.join(" "))
+
+        let mut sentences = vec![format!(
+            "With {changes}, the cluster would send {} messages and make {} syncs a second.",
+            number(figures.messages_per_second, 0),
+            number(figures.syncs_per_second, 0),
+        )];
+        sentences.extend(before.throughput_words(figures));
+        let unmet = self.budget.iter().filter(|limit| limit.shortfall.is_some());
+        sentences.extend(unmet.map(|limit| capital(&compliance_words(limit)) + "."));
+        sentences.join(" ")
     }
 }
 
@@ -57,17 +110,8 @@ impl Replays {
     /// What the what-if or else the advice does, in one sentence. The report has that many
     /// `findings`.
     pub(crate) fn gain(&self, findings: usize) -> String {
-        if let Some(WhatIf { changes, figures, .. }) = &self.what_if {
-            let changes = changes.join(", ");
-            if figures.failed_share >= FAILING_SHARE {
-                let share = percent(figures.failed_share);
-                return format!("With {changes}, {share} of the requests would fail.");
-            }
-            return format!(
-                "With {changes}, the cluster would send {} messages and make {} syncs a second.",
-                number(figures.messages_per_second, 0),
-                number(figures.syncs_per_second, 0),
-            );
+        if let Some(what_if) = &self.what_if {
+            return what_if.verdict(&self.unchanged);
         }
         let Some(advised) = &self.advised else {
             return match findings {
@@ -81,26 +125,38 @@ impl Replays {
         // overstates a gain nor understates a loss.
         let median = self.accuracy.unsteady_median_us.map(|(low, _)| low).or(before.p50_us);
         let medians = median.zip(advised.p50_us).unwrap_or_default();
+        let medians = [medians.0, medians.1];
+        // Clients that are slowed down send fewer requests, which is no saving.
+        let pace = match before.waiting_answers_per_second {
+            Some(_) => before.answers_per_second / advised.answers_per_second,
+            None => 1.0,
+        };
         let costs = [
-            (before.messages_per_second, advised.messages_per_second, "the messages"),
-            (before.syncs_per_second, advised.syncs_per_second, "the syncs"),
-            (medians.0.0 as f64, medians.1.0 as f64, "the median time"),
+            ([before.messages_per_second, advised.messages_per_second * pace], "the messages"),
+            ([before.syncs_per_second, advised.syncs_per_second * pace], "the syncs"),
+            (medians.map(|time| time.0 as f64), "the median time"),
         ];
-        let savings = costs
-            .into_iter()
-            .filter(|(before, after, _)| *after < before * (1.0 - MIN_NOTABLE_CHANGE));
-        let savings = savings
-            .map(|(before, after, name)| format!("{} of {name}", percent(1.0 - after / before)));
-        match Vec::from_iter(savings).join(" and ") {
+        let changes = costs.map(|([before, after], name)| (notable_change(before, after), name));
+        let savings = changes.iter().filter_map(|(change, name)| {
+            Some(format!("{} of {name}", percent(-change.filter(|it| *it < 0.0)?)))
+        });
+
+        let gain = match Vec::from_iter(savings).join(" and ") {
             savings if savings.is_empty() => {
                 "Other settings would serve the clients better.".to_owned()
             }
-            savings if medians.1.0 as f64 > medians.0.0 as f64 * (1.0 + MIN_NOTABLE_CHANGE) => {
-                let delay = rough(medians.1.since(medians.0).0 as f64);
+            savings if changes[2].0 > Some(0.0) => {
+                let delay = rough(medians[1].since(medians[0]).0 as f64);
                 format!("The advised changes would save {savings}, and add {delay} to the median.")
             }
             savings => format!("The advised changes would save {savings}."),
-        }
+        };
+        Vec::from_iter([gain].into_iter().chain(before.throughput_words(advised))).join(" ")
+    }
+
+    /// The load, and how far its replay is from the observation.
+    pub(crate) fn basis(&self) -> String {
+        Vec::from_iter([self.load.clone()].into_iter().chain(self.accuracy.words())).join(" ")
     }
 
     /// The heading of their figures.
@@ -128,13 +184,16 @@ pub fn price(replays: &Replays) -> Vec<Block> {
         Vec::from_iter(all.into_iter().chain(replays.after()).map(|it| (it.0, it.1.scorecard())));
     let columns = Vec::from_iter(all.iter().map(|(name, figures)| (*name, figures)));
 
-    let mut words = replays.accuracy.words().unwrap_or_default();
-    if let Some((_, after)) = replays.after().filter(|(_, it)| it.failed_share > 0.0) {
-        words +=
-            &format!(" After the change, {} of the requests fail.", percent(after.failed_share));
+    let mut sentences = Vec::new();
+    if let Some((_, after)) = replays.after() {
+        sentences.extend(after.range_words());
+        let failing = format!("{} of the requests would fail.", percent(after.failed_share));
+        sentences.extend((after.failed_share > 0.0).then_some(failing));
     }
+    sentences.push(replays.basis());
+
     let mut blocks = vec![heading(&replays.title()), scorecard_table(&columns)];
-    blocks.extend((!words.is_empty()).then_some(Block::Paragraph(words)));
+    blocks.push(Block::Paragraph(sentences.join(" ")));
     if let Some(what_if) = &replays.what_if {
         let spots = what_if.blind_spots.iter().map(|spot| (*spot).to_owned());
         blocks.extend([heading("What the replay cannot predict"), Block::List(spots.collect())]);

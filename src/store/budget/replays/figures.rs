@@ -9,7 +9,7 @@ use laconic_store_sim::{Replay, ReplayResult};
 use laconic_util::percentile::of_sorted;
 use serde::Serialize;
 
-use crate::totals::Totals;
+use super::observed::ObservedCluster;
 
 /// A cluster fails its clients if this share of their requests times out.
 pub const FAILING_SHARE: f64 = 0.01;
@@ -36,15 +36,22 @@ pub struct Figures {
     pub messages_per_second: f64,
     /// The syncs of their logs.
     pub syncs_per_second: f64,
+    /// The writes and the confirmed reads that succeed.
+    pub answers_per_second: f64,
+    /// The same for the clients that wait for their answers. Only a replay of such clients has it.
+    pub waiting_answers_per_second: Option<f64>,
     /// The bytes of the messages.
     pub bytes_per_second: f64,
     /// The same for each link. Only a replay has them.
     pub links: Vec<LinkBytes>,
-    /// The median time of the writes and the confirmed reads; `None` if there are none, or if no
-    /// latency can be promised.
+    /// The median time of the writes and the confirmed reads; `None` if there are none.
     pub p50_us: Option<Micros>,
     /// Their 99th percentile.
     pub p99_us: Option<Micros>,
+    /// The times between which a predicted median lies.
+    pub p50_range_us: Option<[Micros; 2]>,
+    /// The same for the 99th percentile.
+    pub p99_range_us: Option<[Micros; 2]>,
     /// The share of the requests that fail.
     pub failed_share: f64,
     /// The longest time until a silent leader is replaced; `None` if it was not replayed, or if no
@@ -65,17 +72,18 @@ impl Figures {
         Scorecard::from([
             (Measure::MessagesPerSecond, Some(self.messages_per_second)),
             (Measure::SyncsPerSecond, Some(self.syncs_per_second)),
+            (Measure::AnswersPerSecond, Some(self.answers_per_second)),
             (Measure::P50LatencyUs, us(self.p50_us)),
             (Measure::P99LatencyUs, us(self.p99_us)),
             (Measure::SilentFailoverUs, us(self.failover_us)),
         ])
     }
 
-    /// The figures of `replayed`, which is the result of `replay`, without the failover. Each
-    /// request takes the `overhead` besides its time in the replay.
-    pub(super) fn replayed(replay: &Replay, replayed: &ReplayResult, overhead: Micros) -> Figures {
+    /// The figures of `replayed`, which is the result of `replay`, without the failover.
+    pub(super) fn replayed(replay: &Replay, replayed: &ReplayResult) -> Figures {
         let rate = |count: u64| count as f64 / replayed.length.as_seconds();
-        let latency = |share| of_sorted(&replayed.latencies, share).map(|time| time + overhead);
+        let latency = |share| of_sorted(&replayed.latencies, share);
+        let has_waiting_clients = !replay.load.clients.is_empty();
         let link = |(&(from, to), bytes): (&(usize, usize), &u64)| LinkBytes {
             from: replay.machines[from].name.clone(),
             to: replay.machines[to].name.clone(),
@@ -84,32 +92,29 @@ impl Figures {
         Figures {
             messages_per_second: rate(replayed.messages),
             syncs_per_second: rate(replayed.syncs),
+            answers_per_second: rate(replayed.latencies.len() as u64 - replayed.failed),
+            waiting_answers_per_second: has_waiting_clients
+                .then(|| rate(replayed.waiting_requests)),
             bytes_per_second: rate(replayed.bytes.values().sum()),
             links: replayed.bytes.iter().map(link).collect(),
             p50_us: latency(0.5),
             p99_us: latency(0.99),
             failed_share: part(replayed.failed, replayed.latencies.len() as u64),
-            failover_us: None,
+            ..Figures::default()
         }
     }
 
     /// What the members have counted.
-    pub(super) fn observed(totals: &Totals) -> Figures {
-        // Only writes and linearizable reads are replayed. The other requests need no other member,
-        // so assume that they are the fastest ones, and leave them out of the quantiles.
-        let Totals { tally, latencies, .. } = totals;
-        let replayed = part(tally.commits.saturating_add(tally.reads), latencies.count()).min(1.0);
-        let quantile = |share: f64| {
-            latencies.quantile(1.0 - replayed * (1.0 - share)).filter(|_| replayed > 0.0)
-        };
-
+    pub(super) fn observed(ObservedCluster { totals, latencies, .. }: &ObservedCluster) -> Figures {
+        let tally = &totals.tally;
         let rate = |count: u64| count as f64 / totals.seconds;
         Figures {
             messages_per_second: rate(totals.sent.iter().map(|row| row.messages).sum()),
             syncs_per_second: rate(totals.spent.log_syncs),
+            answers_per_second: rate(tally.commits.saturating_add(tally.reads)),
             bytes_per_second: rate(totals.sent.iter().map(|row| row.bytes).sum()),
-            p50_us: quantile(0.5),
-            p99_us: quantile(0.99),
+            p50_us: of_sorted(latencies, 0.5),
+            p99_us: of_sorted(latencies, 0.99),
             failed_share: part(tally.failed, tally.requests),
             ..Figures::default()
         }

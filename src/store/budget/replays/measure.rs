@@ -1,21 +1,29 @@
-//! Compares a replay with the observation, which decides what the other replays may promise.
+//! Compares the replay of the unchanged cluster with the observation. Each prediction allows for
+//! their difference.
 
+use laconic_history::counts::part;
+use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 use laconic_store_sim::{Replay, ReplayResult};
+use laconic_util::percentile::of_sorted;
 use serde::Serialize;
 
+use super::clients::{Sample, sends_much_at_once};
 use super::figures::{Figures, median_range};
 use super::observed::ObservedCluster;
+use crate::price::SlowestRequests;
 
+/// TCP needs at most this many more round trips to send a burst or a large value.
+const MAX_EXTRA_ROUND_TRIPS: f64 = 4.0;
 /// A replay counts as accurate if its numbers of messages and fsyncs are within this share of the
 /// observed ones.
-const COUNT_ERROR: f64 = 0.2;
+const COUNT_ERROR: f64 = 0.1;
 /// The edges of a period can add or hide this many messages or syncs.
 const BOUNDARY_COUNT_ERROR: f64 = 12.0;
 /// A replay's latency counts as accurate if its median is within this factor or this time of the
 /// observed one. The next constant is the same for the p99.
 const MEDIAN_ERROR: (f64, Micros) = (1.25, Micros::from_millis(1));
-const P99_ERROR: (f64, Micros) = (2.0, Micros::from_millis(5));
+const P99_ERROR: (f64, Micros) = (1.5, Micros::from_millis(3));
 
 /// How far the replay of the unchanged cluster is from the observation. Each error is the replayed
 /// figure divided by the observed one, less 1. It is `None` if nothing was observed.
@@ -31,8 +39,19 @@ pub struct Accuracy {
     pub p99: Option<f64>,
     /// Whether the errors of the messages and the syncs are small.
     pub has_true_counts: bool,
-    /// Whether all errors are small. Otherwise no replay states a latency.
+    /// Whether the errors of the median and the p99 are small.
     pub has_true_latency: bool,
+    /// The measured reason for a large error; `None` if there is no such error, or if its reason is
+    /// unknown.
+    pub reason: Option<&'static str>,
+    /// The time that a usual request took beyond its replay. It is negative if the replay is
+    /// slower.
+    pub usual_extra_us: i64,
+    /// The same at the 99th percentile.
+    pub p99_extra_us: i64,
+    /// The observed round trip, if the load sends enough at once to wait for TCP's window.
+    #[serde(skip)]
+    limiting_round_trip_us: Option<f64>,
     /// The two times between which a few requests would move the median, if those are far apart.
     /// The median of a true replay can then be either.
     pub unsteady_median_us: Option<(Micros, Micros)>,
@@ -52,12 +71,59 @@ fn is_near(times: Option<(Micros, Micros)>, (factor, slack): (f64, Micros)) -> b
     })
 }
 
+/// The longest usual round trip of the leader, in microseconds.
+fn round_trip_us(replay: &Replay) -> f64 {
+    let own =
+        replay.links.iter().filter(|((one, other), _)| [*one, *other].contains(&replay.leader));
+    own.map(|(_, link)| link.round_trips.median().0).max().unwrap_or(0) as f64
+}
+
+/// By how much the `real` times exceed `ours` at this percentile, in microseconds.
+fn extra_us(real: &[Micros], ours: &[Micros], share: f64) -> i64 {
+    let times = of_sorted(real, share).zip(of_sorted(ours, share));
+    times.map_or(0, |(real, ours)| real.0 as i64 - ours.0 as i64)
+}
+
+fn plus(time: Micros, extra_us: i64) -> Micros {
+    Micros(time.0.saturating_add_signed(extra_us))
+}
+
+/// A measurement that explains why the replay of `observed` is off.
+fn reason(observed: &ObservedCluster, accuracy: &Accuracy) -> Option<&'static str> {
+    let ObservedCluster { totals, replay, .. } = observed;
+    let messages = totals.sent.iter().map(|row| row.messages).sum();
+    let is_notable =
+        |count| !accuracy.has_true_counts && part(count, messages) >= COUNT_ERROR / 2.0;
+    let real_rate = (totals.tally.commits + totals.tally.reads) as f64 / totals.seconds;
+    let rate = replay.load.requests().count() as f64 / replay.load.span.as_seconds();
+    let slowest = SlowestRequests::of(totals).filter(|_| accuracy.p99_extra_us > 0);
+
+    let reasons = [
+        (totals.lacks_voter, "a voter was not observed"),
+        (is_notable(totals.messages(&[Purpose::Election])), "the cluster held elections"),
+        (
+            (rate - real_rate).abs() > COUNT_ERROR * real_rate,
+            "it has only the last requests, and their rate differs from that of the whole period",
+        ),
+        (
+            is_notable(totals.spent.spare_messages),
+            "late answers made the leader ask spare followers",
+        ),
+        (
+            !accuracy.has_true_latency && slowest.is_some_and(|it| it.share_outside_node() >= 0.25),
+            "the slowest requests spent at least a quarter of their time on work that it lacks, \
+             such as reading keys or waiting for a CPU",
+        ),
+    ];
+    let is_off = !accuracy.has_true_counts || !accuracy.has_true_latency;
+    reasons.into_iter().find_map(|(applies, reason)| (is_off && applies).then_some(reason))
+}
+
 impl Accuracy {
-    /// Compares a cluster with the replay of it, which decides what other replays may promise.
+    /// Compares a cluster with the replay of it.
     pub(super) fn of(observed: &ObservedCluster, replayed: &ReplayResult) -> Accuracy {
-        let overhead = observed.request_overhead;
-        let real = &observed.figures;
-        let ours = Figures::replayed(&observed.replay, replayed, overhead);
+        let real = Figures::observed(observed);
+        let ours = Figures::replayed(&observed.replay, replayed);
 
         let counts = [
             (real.messages_per_second, ours.messages_per_second),
@@ -67,41 +133,70 @@ impl Accuracy {
         let has_true_counts =
             counts.iter().all(|(real, ours)| (real - ours).abs() <= edge.max(COUNT_ERROR * real));
 
+        // One percentile can lie between two kinds of requests, so take the middle of several.
+        let extra = |share| extra_us(&observed.latencies, &replayed.latencies, share);
+        let mut extras = [0.3, 0.4, 0.5, 0.6, 0.7].map(extra);
+        extras.sort_unstable();
+
         let (medians, tails) = (real.p50_us.zip(ours.p50_us), real.p99_us.zip(ours.p99_us));
-        let range = median_range(&replayed.latencies);
-        let range = range.map(|it| (*it.start() + overhead, *it.end() + overhead));
+        let range = median_range(&replayed.latencies).map(|it| it.into_inner());
         let nearest =
             real.p50_us.zip(range).map(|(real, (low, high))| (real, real.clamp(low, high)));
-        let has_true_latency =
-            has_true_counts && is_near(nearest, MEDIAN_ERROR) && is_near(tails, P99_ERROR);
 
         let of_times =
             |(real, ours): (Micros, Micros)| relative_error(real.0 as f64, ours.0 as f64);
         let [messages, syncs] = counts.map(|(real, ours)| relative_error(real, ours));
-        Accuracy {
+        let accuracy = Accuracy {
             messages,
             syncs,
             p50: medians.and_then(of_times),
             p99: tails.and_then(of_times),
             has_true_counts,
-            has_true_latency,
-            unsteady_median_us: range.filter(|_| has_true_latency && !is_near(range, MEDIAN_ERROR)),
-            has_arrivals: observed.has_arrivals,
-        }
+            has_true_latency: is_near(nearest, MEDIAN_ERROR) && is_near(tails, P99_ERROR),
+            reason: None,
+            usual_extra_us: extras[2],
+            p99_extra_us: extra(0.99),
+            limiting_round_trip_us: Some(round_trip_us(&observed.replay))
+                .filter(|time| *time > 0.0 && sends_much_at_once(&observed.replay.load)),
+            unsteady_median_us: range
+                .map(|(low, high)| (plus(low, extras[2]), plus(high, extras[2])))
+                .filter(|range| !is_near(Some(*range), MEDIAN_ERROR)),
+            has_arrivals: observed.sample != Sample::Rates,
+        };
+        Accuracy { reason: reason(observed, &accuracy), ..accuracy }
     }
 
-    /// The figures of a replay of the `observed` cluster, without the times that it cannot promise.
-    pub(super) fn promised(
-        self,
-        observed: &ObservedCluster,
-        replay: &Replay,
-        replayed: &ReplayResult,
-    ) -> Figures {
-        let figures = Figures::replayed(replay, replayed, observed.request_overhead);
-        if self.has_true_latency {
-            figures
-        } else {
-            Figures { p50_us: None, p99_us: None, ..figures }
+    /// The figures of a replay, with the time that the replay of the unchanged cluster lacked.
+    ///
+    /// The range of a median allows for chance. That of a p99 reaches from a machine that is as
+    /// quiet as the replay, to one that is as noisy as the observed one.
+    pub(super) fn predicted(&self, replay: &Replay, replayed: &ReplayResult) -> Figures {
+        let figures = Figures::replayed(replay, replayed);
+        let Some(((median, tail), range)) =
+            figures.p50_us.zip(figures.p99_us).zip(median_range(&replayed.latencies))
+        else {
+            return figures;
+        };
+
+        let usual = |time| plus(time, self.usual_extra_us);
+        let noisy = plus(tail, self.p99_extra_us).max(usual(median));
+
+        // The slowest requests of such a load may have waited for further round trips, as after a
+        // pause in which TCP has forgotten its window. That time would grow with the distance.
+        let farther_us = self.limiting_round_trip_us.map_or(0.0, |before| {
+            let trips = (self.p99_extra_us - self.usual_extra_us) as f64 / before;
+            trips.clamp(0.0, MAX_EXTRA_ROUND_TRIPS) * (round_trip_us(replay) - before)
+        });
+        let farther = plus(noisy, farther_us as i64).max(usual(median));
+
+        let mut tails = [usual(tail), noisy, farther];
+        tails.sort_unstable();
+        Figures {
+            p50_us: Some(usual(median)),
+            p99_us: Some(Micros((noisy.0 as f64 * farther.0 as f64).sqrt().round() as u64)),
+            p50_range_us: Some([*range.start(), *range.end()].map(usual)),
+            p99_range_us: Some([tails[0], tails[2]]),
+            ..figures
         }
     }
 }

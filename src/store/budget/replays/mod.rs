@@ -1,14 +1,17 @@
 //! Tunes a cluster by replaying its observed requests in the store's simulator.
 //!
-//! `observed` turns the observations into a replay, and `measure` compares its `figures` with them.
+//! `observed` turns the observations into a replay, with the `clients` of their sample. `fit`
+//! adjusts that replay to them, and `measure` compares its `figures` with them.
 //! The `replayer` tries other settings, `choice` picks among them, and `curves` draws them.
 //! `what_if` tries another cluster. `answer` runs all of those, and `document` shows the results.
 
 mod answer;
 mod choice;
+mod clients;
 mod curves;
 mod document;
 mod figures;
+mod fit;
 mod measure;
 mod observed;
 mod replayer;

@@ -6,12 +6,13 @@ use laconic_advice::{Evaluator, Measure};
 use laconic_history::counts::Observation;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
-use laconic_store_sim::{Replay, ReplayResult};
+use laconic_store_sim::{Load, Replay, ReplayResult};
 use laconic_util::words::percent;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::figures::{FAILING_SHARE, Figures};
+use super::fit::fit;
 use super::measure::Accuracy;
 use super::observed::{ObservedCluster, with_goals};
 
@@ -77,12 +78,12 @@ impl Replayer {
     /// Replays the unchanged cluster of the members in `all`.
     pub fn of(all: &[Observation], latency_goal: Micros) -> Result<Replayer, String> {
         let observed = ObservedCluster::of(all, latency_goal);
-        let observed = observed.ok_or("no member knows the cluster's voters")?;
-        let result = observed.replay.run()?;
+        let mut observed = observed.ok_or("no member knows the cluster's voters")?;
+        let result = fit(&mut observed)?;
         let accuracy = Accuracy::of(&observed, &result);
 
         let setup = Setup { goals: observed.replay.settings.goals, leader: observed.replay.leader };
-        let figures = accuracy.promised(&observed, &observed.replay, &result);
+        let figures = accuracy.predicted(&observed.replay, &result);
         let present = Arc::new(Trial { setup, result, figures });
         let trials = Mutex::new(vec![present.clone()]);
         Ok(Replayer { observed, present, accuracy, trials, idle: Mutex::default() })
@@ -100,7 +101,7 @@ impl Replayer {
         }
         let replay = self.replay(setup);
         let result = replay.run()?;
-        let figures = self.accuracy.promised(&self.observed, &replay, &result);
+        let figures = self.accuracy.predicted(&replay, &result);
         let trial = Arc::new(Trial { setup, result, figures });
         locked(&self.trials).push(trial.clone());
         Ok(trial)
@@ -122,7 +123,7 @@ impl Replayer {
         }
 
         let span = setup.goals.failover.unwrap_or(Goals::FAILOVER);
-        let replay = Replay { arrivals: Vec::new(), span, ..self.replay(setup) };
+        let replay = Replay { load: Load::independent(Vec::new(), span), ..self.replay(setup) };
         let idle = replay.run().ok().map(|result| Idle {
             failover_goal_us: setup.goals.failover,
             heartbeat_us: result.heartbeat,

@@ -2,14 +2,16 @@
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_history::counts::table::Row;
-use laconic_history::counts::{Observation, Peer, Tally};
+use laconic_history::counts::{Exchange, Observation, Peer, StageTimes, Tally};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
+use super::clients::describe;
 use super::figures::Figures;
 use super::observed::ObservedCluster;
-use super::what_if::with_changes;
+use super::replayer::Replayer;
+use super::what_if::{WhatIf, with_changes};
 use super::{ReplayOptions, Replays};
 use crate::tests::{report_of, sent};
 use crate::{Report, advised_profile};
@@ -86,6 +88,18 @@ fn report(all: &[Observation]) -> Report {
     asked(all, false)
 }
 
+fn asked_about(all: &[Observation], change: &str) -> Report {
+    let question = ReplayOptions { may_relax_goals: false, changes: vec![change.parse().unwrap()] };
+    let mut report = report_of(all);
+    report.replay(all, &question).unwrap();
+    report
+}
+
+fn predicted(all: &[Observation], change: &str) -> WhatIf {
+    let replayer = Replayer::of(all, Goals::LATENCY).unwrap();
+    WhatIf::of(&[change.parse().unwrap()], &replayer).unwrap()
+}
+
 fn names(report: &Report) -> Vec<&str> {
     report.findings.iter().map(|finding| finding.name).collect()
 }
@@ -93,7 +107,7 @@ fn names(report: &Report) -> Vec<&str> {
 fn what_if(all: &[Observation], changes: &str) -> Result<Figures, String> {
     let changes = changes.split(' ').map(str::parse).collect::<Result<Vec<_>, _>>()?;
     let replay = with_changes(&ObservedCluster::of(all, Goals::LATENCY).unwrap().replay, &changes)?;
-    Ok(Figures::replayed(&replay, &replay.run()?, Micros(0)))
+    Ok(Figures::replayed(&replay, &replay.run()?))
 }
 
 #[test]
@@ -123,15 +137,91 @@ fn slow_clients_that_are_already_too_slow_get_no_batch_wait() {
 
 #[test]
 #[ignore = "slow"]
-fn slow_a_replay_that_is_far_from_the_observation_promises_no_latency() {
+fn slow_a_replay_that_is_far_from_the_observation_still_predicts_the_change_of_latency() {
     let mut all = with_true_counts(cluster([1, 1, 1], 0));
-    all[0].latencies = [(150_000, WRITES)].into();
+    all[0].latencies = [(4_096, WRITES - 10), (155_648, 10)].into();
+    let words = |all: &[Observation]| report(all).replays.unwrap().accuracy.words().unwrap();
+    assert!(words(&all).contains("The reason is unknown."), "{}", words(&all));
+    assert_eq!(names(&report(&all)), [""; 0]);
 
-    let report = report(&all);
-    let Replays { accuracy, unchanged, .. } = report.replays.clone().unwrap();
-    assert!(accuracy.has_true_counts && !accuracy.has_true_latency);
-    assert_eq!((unchanged.p50_us, names(&report)), (None, vec![]));
-    assert!(accuracy.words().unwrap().contains("promises no latency"));
+    let farther = predicted(&all, "round-trip=41ms").figures;
+    let [quiet, noisy] = farther.p99_range_us.unwrap();
+    assert!((ms(43)..ms(45)).contains(&farther.p50_us.unwrap()), "{farther:?}");
+    assert!(quiet < ms(50) && (ms(180)..ms(200)).contains(&noisy), "{farther:?}");
+
+    let waited = StageTimes { requests: 10, other_us: 1_400_000, ..StageTimes::default() };
+    all[0].stage_times.insert(131_072, waited);
+    assert!(words(&all).contains("waiting for a CPU"), "{}", words(&all));
+}
+
+/// A cluster whose load is that of this many clients at the leader, which pause for 5 ms after each
+/// answer.
+fn with_waiting_clients(clients: u32) -> Vec<Observation> {
+    let mut all = cluster([1, 1, 1], 0);
+    let mut random = RandomStream::new(1, "answers", 0);
+    all[0].arrivals.clear();
+    for connection in 0..clients {
+        let mut at = Micros(random.below(8_000));
+        while at < LENGTH {
+            let took_us = 3_000 + random.below(2_000) as u32;
+            all[0].arrivals.push((at, Some(100)));
+            all[0].exchanges.push(Exchange { took_us, connection, ..Exchange::default() });
+            at += Micros(u64::from(took_us) + 5_000 + random.below(500));
+        }
+    }
+    all[0].total.commits = all[0].arrivals.len() as u64;
+    with_true_counts(all)
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_lone_client_is_slowed_down_by_distance_and_not_by_a_budget() {
+    let all = with_waiting_clients(1);
+    let replays = report(&all).replays.unwrap();
+    assert_eq!(replays.load, "The load is one client that waits for its answers.");
+    assert!(replays.advised.is_none());
+
+    let share = |changes| {
+        predicted(&all, changes).figures.answers_per_second / replays.observed.answers_per_second
+    };
+    assert!((0.47..0.53).contains(&share("round-trip=10ms")), "{}", share("round-trip=10ms"));
+    assert!((1.6..2.1).contains(&share("load=2")), "{}", share("load=2"));
+    assert!(share("budget-syncs-per-second=50") > 0.95);
+
+    let verdict = |changes| asked_about(&all, changes).replays.unwrap().gain(0);
+    assert!(verdict("round-trip=10ms").contains("% fewer answers"));
+    let words = verdict("budget-syncs-per-second=50");
+    assert!(words.contains("cannot be met, because the writes hardly ever overlap"), "{words}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_batch_wait_that_costs_throughput_needs_its_price_accepted() {
+    let all = with_waiting_clients(3);
+    let share = |report: Report| {
+        let Replays { advised, unchanged, .. } = report.replays.unwrap();
+        advised.map_or(1.0, |it| it.answers_per_second / unchanged.answers_per_second)
+    };
+    assert!(share(report(&all)) >= 0.8);
+
+    let accepted = asked(&all, true);
+    assert!(accepted.findings[0].words.contains("The clients that wait would go from"));
+    assert!(share(accepted) < 0.8);
+}
+
+#[test]
+fn without_senders_a_writer_whose_writes_never_overlap_is_assumed_to_wait() {
+    let mut all = cluster([1, 1, 1], 0);
+    let words = |all: &[Observation]| {
+        let observed = ObservedCluster::of(all, Goals::LATENCY).unwrap();
+        describe(&observed.replay.load, observed.sample)
+    };
+    all[0].latencies = [(4_096, WRITES)].into();
+    assert!(words(&all).starts_with("The load is assumed to be independent requests, because"));
+
+    all[0].arrivals =
+        (0..WRITES).map(|it| (Micros(9_000 * it + it * it % 7 * 500), Some(100))).collect();
+    assert!(words(&all).starts_with("The load is assumed to be one client that waits"));
 }
 
 #[test]
@@ -213,6 +303,8 @@ fn slow_each_change_moves_the_figure_that_it_should() {
     // A quorum does without one distant follower.
     assert_eq!(median_ms("m2.round-trip=80ms"), median_ms("load=1"));
     assert!(median_ms("sync=20ms") >= 29);
+    assert!(median_ms("bandwidth=100kbit") > median_ms("load=1") + 10);
+    assert!((45.0..66.0).contains(&changed("budget-syncs-per-second=60").syncs_per_second));
 }
 
 #[test]
@@ -231,6 +323,9 @@ fn a_change_that_cannot_be_built_is_refused() {
         ("sync=25", "with its unit"),
         ("m7.sync=25ms", "the voters are m0, m1, m2"),
         ("m1.load=2", "the keys are"),
+        ("bandwidth=100", "with its unit"),
+        ("budget-syncs-per-second=0", "above 0"),
+        ("budget-bytes-per-day=much", "such as 20GB"),
         ("heartbeat-interval=2s", "at most 65 %"),
     ] {
         assert!(what_if(&all, changes).unwrap_err().contains(cause), "{changes}");

@@ -2,19 +2,24 @@
 
 use std::str::FromStr;
 
+use bytesize::ByteSize;
 use laconic_model::shared_settings::{SharedSetting, load_factor};
-use laconic_mvcc::control::Goals;
+use laconic_mvcc::control::{Goals, LimitCompliance, Resource};
 use laconic_raft::Micros;
-use laconic_store_sim::{LatencyDistribution, Machine, Replay};
+use laconic_store_sim::{LatencyDistribution, Machine, MeasuredLink, Replay};
+use laconic_util::bandwidth::Bandwidth;
 use laconic_util::times::{Unit, with_unit};
 use serde::Serialize;
 
+use super::clients::sends_much_at_once;
 use super::figures::Figures;
 use super::observed::with_goals;
 use super::replayer::Replayer;
 
-const KEYS: &str = "members, load, leader, sync, round-trip, MEMBER.sync, MEMBER.round-trip, \
-                    batch-wait, failover-goal, election-timeout and heartbeat-interval";
+const KEYS: &str = "members, load, leader, sync, round-trip, bandwidth, MEMBER.sync, \
+                    MEMBER.round-trip, MEMBER.bandwidth, batch-wait, failover-goal, latency-goal, \
+                    election-timeout, heartbeat-interval, budget-messages-per-second, \
+                    budget-syncs-per-second and budget-bytes-per-day";
 const MAX_MEMBERS: usize = 9;
 const LONGEST_DELAY: Micros = Micros::from_seconds(1);
 
@@ -28,13 +33,16 @@ pub struct Change {
 #[derive(Clone, Debug)]
 enum Edit {
     Members(usize),
-    /// The factor on the rate of requests.
+    /// The factor on the number of clients.
     Load(f64),
     Leader(String),
     /// The median time at the named member, or else at all of them.
     Sync(Option<String>, Micros),
     RoundTrip(Option<String>, Micros),
+    Bandwidth(Option<String>, Bandwidth),
     BatchWait(Micros),
+    Budget(Resource, u64),
+    LatencyGoal(Micros),
     FailoverGoal(Micros),
     ElectionTimeout(Micros),
     HeartbeatInterval(Micros),
@@ -51,6 +59,20 @@ fn time_in(key: &str, value: &str, least: Micros, most: Micros) -> Result<Micros
     })
 }
 
+/// The limit of a budget whose flag is called `name`.
+fn budget_limit(name: &str, value: &str) -> Result<Edit, String> {
+    let has_name = |it: &Resource| name == format!("budget-{}", it.name().replace('_', "-"));
+    let resource =
+        Resource::ALL.into_iter().find(has_name).ok_or(format!("the keys are {KEYS}"))?;
+
+    let (limit, rule) = match resource {
+        Resource::Bytes => (value.parse().ok().map(|ByteSize(it)| it), "a size, such as 20GB,"),
+        Resource::Messages | Resource::Syncs => (value.parse().ok(), "a whole number"),
+    };
+    let limit = limit.filter(|limit| *limit > 0).ok_or(format!("must be {rule} above 0"))?;
+    Ok(Edit::Budget(resource, limit))
+}
+
 impl FromStr for Change {
     type Err = String;
 
@@ -65,6 +87,7 @@ impl FromStr for Change {
         let edit = match (SharedSetting::called(key), &member) {
             (Some(SharedSetting::Sync), _) => Edit::Sync(member, delay()?),
             (Some(SharedSetting::RoundTrip), _) => Edit::RoundTrip(member, delay()?),
+            (Some(SharedSetting::Bandwidth), _) => Edit::Bandwidth(member, value.parse()?),
             (Some(SharedSetting::Members), None) => {
                 let count = value.parse().ok().filter(|count| (1..=MAX_MEMBERS).contains(count));
                 Edit::Members(count.ok_or(format!("must be from 1 to {MAX_MEMBERS}"))?)
@@ -73,10 +96,12 @@ impl FromStr for Change {
             (Some(SharedSetting::BatchWait), None) => Edit::BatchWait(delay()?),
             (Some(SharedSetting::ElectionTimeout), None) => Edit::ElectionTimeout(timer(50)?),
             (Some(SharedSetting::HeartbeatInterval), None) => Edit::HeartbeatInterval(timer(5)?),
-            (None, None) if key == "leader" => Edit::Leader(value.to_owned()),
-            (None, None) if key.replace('_', "-") == "failover-goal" => {
-                Edit::FailoverGoal(timer(200)?)
-            }
+            (None, None) => match key.replace('_', "-").as_str() {
+                "leader" => Edit::Leader(value.to_owned()),
+                "failover-goal" => Edit::FailoverGoal(timer(200)?),
+                "latency-goal" => Edit::LatencyGoal(timer(10)?),
+                name => budget_limit(name, value)?,
+            },
             _ => return Err(format!("the keys are {KEYS}")),
         };
         Ok(Change { text: text.to_owned(), edit })
@@ -99,18 +124,19 @@ fn remove_member(replay: &mut Replay) {
 
     replay.machines.remove(gone);
     replay.leader = moved(replay.leader);
-    replay.arrivals.iter_mut().for_each(|arrival| arrival.member = moved(arrival.member));
-    let links = std::mem::take(&mut replay.round_trips).into_iter();
+    replay.load.move_requests(moved);
+    let links = std::mem::take(&mut replay.links).into_iter();
     let kept = links.filter(|((one, other), _)| *one != gone && *other != gone);
-    replay.round_trips = kept.map(|((one, other), it)| ((moved(one), moved(other)), it)).collect();
+    replay.links = kept.map(|((one, other), it)| ((moved(one), moved(other)), it)).collect();
 }
 
-/// The middle one of `all`, by their medians.
-fn median_distribution<'a>(
-    all: impl Iterator<Item = &'a LatencyDistribution>,
-) -> Option<LatencyDistribution> {
+/// The middle one of `all`, by the median of their `times`.
+fn typical<'a, T: Clone + 'a>(
+    all: impl Iterator<Item = &'a T>,
+    times: fn(&T) -> &LatencyDistribution,
+) -> Option<T> {
     let mut all = Vec::from_iter(all);
-    all.sort_by_key(|times| times.median());
+    all.sort_by_key(|one| times(one).median());
     all.get(all.len() / 2).copied().cloned()
 }
 
@@ -120,14 +146,23 @@ fn resize(replay: &mut Replay, count: usize) {
         remove_member(replay);
     }
 
-    let syncs =
-        median_distribution(replay.machines.iter().map(|it| &it.syncs)).expect("a voter remains");
-    let trips = median_distribution(replay.round_trips.values())
-        .unwrap_or(LatencyDistribution::exactly(Micros(200)));
+    let machine = typical(replay.machines.iter(), |it| &it.disk.syncs).expect("a voter remains");
+    let link = typical(replay.links.values(), |it| &it.round_trips).unwrap_or(MeasuredLink {
+        round_trips: LatencyDistribution::exactly(Micros(200)),
+        bandwidth: None,
+    });
     for (number, place) in (1..).zip(replay.machines.len()..count) {
-        replay.machines.push(Machine { name: format!("new{number}"), syncs: syncs.clone() });
-        replay.round_trips.extend((0..place).map(|other| ((other, place), trips.clone())));
+        replay.machines.push(Machine { name: format!("new{number}"), ..machine.clone() });
+        replay.links.extend((0..place).map(|other| ((other, place), link.clone())));
     }
+}
+
+/// The links of the member at the place `only`, or else all links.
+fn links_of(replay: &mut Replay, only: Option<usize>) -> impl Iterator<Item = &mut MeasuredLink> {
+    let links = replay.links.iter_mut();
+    let own =
+        links.filter(move |((one, other), _)| only.is_none_or(|it| it == *one || it == *other));
+    own.map(|(_, link)| link)
 }
 
 impl Edit {
@@ -140,27 +175,31 @@ impl Edit {
         match self {
             Edit::Members(count) => resize(replay, *count),
             Edit::Leader(name) => replay.leader = place_of(replay, name)?,
-            Edit::Load(factor) => {
-                let faster = |time: Micros| Micros((time.0 as f64 / factor) as u64);
-                replay.span = faster(replay.span).max(Micros(1));
-                replay.arrivals.iter_mut().for_each(|arrival| arrival.at = faster(arrival.at));
-            }
+            Edit::Load(factor) => replay.load = replay.load.multiplied(*factor),
             Edit::Sync(name, median) => {
                 let only = place(name)?;
                 for (place, machine) in replay.machines.iter_mut().enumerate() {
                     if only.is_none_or(|only| only == place) {
-                        machine.syncs = machine.syncs.with_median(*median);
+                        machine.disk.syncs = machine.disk.syncs.with_median(*median);
                     }
                 }
             }
             Edit::RoundTrip(name, median) => {
                 let only = place(name)?;
-                for ((one, other), trips) in &mut replay.round_trips {
-                    if only.is_none_or(|only| only == *one || only == *other) {
-                        *trips = trips.with_median(*median);
-                    }
+                for link in links_of(replay, only) {
+                    link.round_trips = link.round_trips.with_median(*median);
                 }
             }
+            Edit::Bandwidth(name, bandwidth) => {
+                let only = place(name)?;
+                links_of(replay, only).for_each(|link| link.bandwidth = Some(*bandwidth));
+            }
+            Edit::Budget(Resource::Messages, limit) => {
+                goals.budget.messages_per_second = Some(*limit)
+            }
+            Edit::Budget(Resource::Syncs, limit) => goals.budget.syncs_per_second = Some(*limit),
+            Edit::Budget(Resource::Bytes, limit) => goals.budget.bytes_per_day = Some(*limit),
+            Edit::LatencyGoal(goal) => replay.settings.latency_goal = *goal,
             Edit::BatchWait(wait) => goals.batch_wait = *wait,
             Edit::FailoverGoal(goal) => (goals.failover, goals.heartbeat) = (Some(*goal), None),
             Edit::ElectionTimeout(pinned) => (goals.failover, timeout) = (None, *pinned),
@@ -176,7 +215,13 @@ impl Edit {
             Edit::Members(_) => Some(
                 "A new member has the typical disk and links of the present ones, and no clients.",
             ),
-            Edit::Load(_) => Some("The bandwidth of links and disks has no limit."),
+            Edit::Load(_) => Some(
+                "More load means more clients like the present ones. No member measures the \
+                 bandwidth of its links, so state it with `--set bandwidth`.",
+            ),
+            Edit::Budget(Resource::Bytes, _) => {
+                Some("Only the bytes of the log count, and not those of snapshots and the history.")
+            }
             Edit::RoundTrip(..) => Some("The times lack the way from a client to its member."),
             _ => None,
         }
@@ -207,6 +252,8 @@ pub struct WhatIf {
     pub changes: Vec<String>,
     /// Its replay.
     pub figures: Figures,
+    /// How it would keep each limit of its budget.
+    pub budget: Vec<LimitCompliance>,
     /// What that replay cannot predict.
     pub blind_spots: Vec<&'static str>,
 }
@@ -215,13 +262,16 @@ impl WhatIf {
     /// Replays the observed cluster after `changes`.
     pub(super) fn of(changes: &[Change], replayer: &Replayer) -> Result<WhatIf, String> {
         let replay = with_changes(&replayer.observed.replay, changes)?;
-        let figures = replayer.accuracy.promised(&replayer.observed, &replay, &replay.run()?);
+        let result = replay.run()?;
+        let figures = replayer.accuracy.predicted(&replay, &result);
 
-        let mut blind_spots = vec![
-            "A replay has no CPU that could be saturated.",
-            "Its clients keep their pace, while those that wait for each answer would follow the \
-             latency.",
-        ];
+        let mut blind_spots = vec!["A replay has no CPU that could be saturated."];
+        if result.is_unsettled {
+            blind_spots.push("The load is too heavy to replay until the leader has settled.");
+        }
+        if sends_much_at_once(&replay.load) {
+            blind_spots.push("TCP can delay bursts and large values by further round trips.");
+        }
         if !replayer.observed.has_all_links {
             blind_spots.push("Some links were not measured, and are estimated from the leader's.");
         }
@@ -234,6 +284,7 @@ impl WhatIf {
         Ok(WhatIf {
             changes: changes.iter().map(|change| change.text.clone()).collect(),
             figures: Figures { failover_us: replay.failover(), ..figures },
+            budget: result.compliance,
             blind_spots,
         })
     }

@@ -14,10 +14,6 @@ use crate::error::Error;
 use crate::frame::Body;
 use crate::state::RANKS;
 
-/// A follower never delays the fsync of this many bytes, because its next acknowledgement would
-/// then be slow.
-const MAX_DELAYED_BYTES: u64 = 1 << 20;
-
 impl Node {
     /// Sends a message of the core, or holds it until the state that it reveals is synced.
     pub(super) fn send_when_safe(&mut self, to: Member, message: Message) {
@@ -106,7 +102,7 @@ impl Node {
 
         let Some(synced) = self.raft.synced_through() else { return false };
         let log = self.raft.log();
-        log.encoded_bytes(synced + 1, log.last_index()) < MAX_DELAYED_BYTES
+        log.encoded_bytes(synced + 1, log.last_index()) < self.settings.delayed_sync_bytes
     }
 
     /// Whether this member neither leads nor is about to stop.

@@ -30,6 +30,9 @@ pub struct Settings {
     pub retained_log_bytes: u64,
     /// The size of the unsynced or unapplied entries at which a member stops taking more.
     pub backlog_bytes: u64,
+    /// A follower never delays the fsync of this many bytes, because its next acknowledgement would
+    /// then be slow.
+    pub delayed_sync_bytes: u64,
     /// How long a member can be silent because of process pauses like the recent ones. The
     /// controller sets this value.
     pub tolerated_silence: Micros,
@@ -100,6 +103,7 @@ impl Settings {
             retained_log_entries: 5_000,
             retained_log_bytes: 8 << 20,
             backlog_bytes: 32 << 20,
+            delayed_sync_bytes: 1 << 20,
             tolerated_silence: Micros(0),
             scrub_period: Micros::from_seconds(7 * 24 * 3_600),
             has_leader_placement: false,

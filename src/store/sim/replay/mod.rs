@@ -1,77 +1,72 @@
 //! Runs the requests of a real cluster on its measured disks and links, to see what they would cost
 //! with other settings or on another cluster.
+//!
+//! A [`Load`] has the requests, and `waiting` finds the clients in a sample of them. The `player`
+//! sends the requests, after `sizes` has shrunk large values.
+
+mod load;
+mod player;
+mod sizes;
+#[cfg(test)]
+mod tests;
+mod waiting;
 
 use std::collections::BTreeMap;
 
 use laconic_campaign::panics::catch;
-use laconic_mvcc::api::{self, LeaseGrantRequest, PutRequest};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::control::RequestKind;
+use laconic_mvcc::control::{LimitCompliance, RequestKind};
 use laconic_mvcc::node::Settings;
 use laconic_mvcc::watch::Subscription;
 use laconic_raft::{MemberSet, Micros};
+use laconic_util::bandwidth::Bandwidth;
+
+pub use load::{Arrival, Load, Request, WaitingClient};
+use player::{Played, Player};
+use sizes::{LEASE, Scale, key_for};
 
 use crate::cluster::{Cluster, FinishedRequest, Path, Setup};
 use crate::judge::Call;
-use crate::times::LatencyDistribution;
-use crate::workload::{get, put, renewal};
+use crate::times::{LatencyDistribution, MeasuredDisk};
+use crate::workload::put;
 
-/// Longer values are shortened to this size, because the simulator keeps every write in memory. The
-/// reported traffic still counts their full size.
-const MAX_VALUE_BYTES: u64 = 512;
-/// The size of a put without its key and value, plus the size of the key that a replay uses.
-const PUT_OVERHEAD_BYTES: u64 = 12;
-/// The lease that all renewals are for. It outlasts any replay.
-const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 1_000_000 };
 /// The time that the leader's controller needs to settle on its timers, in addition to twice the
 /// failover goal.
 const SETTLING_TIME: Micros = Micros::from_seconds(10);
 /// A replay repeats its requests until it has made this many, so that its p99 is meaningful. It
 /// also stops after `ENOUGH_TIMEOUTS` election timeouts, which give it enough heartbeats.
-const ENOUGH_REQUESTS: usize = 1_500;
+const ENOUGH_REQUESTS: u64 = 1_500;
 const ENOUGH_TIMEOUTS: u64 = 30;
+/// A leader decides once in 4 s whether writes wait for each other. It needs several such decisions
+/// to approach a budget. A replay gives it these times before it counts.
+const BATCHING_TIME: Micros = Micros::from_seconds(5);
+const BUDGET_TIME: Micros = Micros::from_seconds(20);
+/// The most requests of a usual size that a replay counts, or sends while its leader approaches a
+/// budget. Waiting clients could otherwise send any number.
+const MAX_COUNTED_WORK: u64 = 8_000;
+const MAX_BUDGET_WORK: u64 = 40_000;
+/// The server's timers count whole milliseconds, and fire about that late.
+const TIMER_RESOLUTION: Micros = Micros::from_millis(1);
 /// How many leader crashes are simulated to find the longest failover.
 const LEADER_CRASHES: u64 = 5;
 const LONGEST_WAIT: Micros = Micros::from_seconds(300);
-
-/// What a client asks for.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Request {
-    /// A write.
-    Write {
-        /// The size of the write.
-        bytes: u64,
-        /// The members that have a watcher for the written key.
-        watchers: MemberSet,
-    },
-    /// A linearizable read.
-    Read,
-    /// The renewal of a lease.
-    Renewal {
-        /// Whether authentication is on, so that the member first makes a linearizable read of the
-        /// users.
-        has_users: bool,
-    },
-}
-
-/// One request.
-#[derive(Clone, Copy, Debug)]
-pub struct Arrival {
-    /// When it arrives, counted from the start.
-    pub at: Micros,
-    /// The member that receives the request, as an index into [`Replay::machines`].
-    pub member: usize,
-    /// What it asks for.
-    pub request: Request,
-}
 
 /// The machine of one voter.
 #[derive(Clone, Debug)]
 pub struct Machine {
     /// The member's name.
     pub name: String,
-    /// The measured fsync times of the member's disk.
-    pub syncs: LatencyDistribution,
+    /// The member's disk.
+    pub disk: MeasuredDisk,
+}
+
+/// The link between two voters. Both directions are equal.
+#[derive(Clone, Debug)]
+pub struct MeasuredLink {
+    /// Its round trips.
+    pub round_trips: LatencyDistribution,
+    /// Its bandwidth; `None` if that has no limit.
+    pub bandwidth: Option<Bandwidth>,
 }
 
 /// A cluster and its requests.
@@ -79,17 +74,19 @@ pub struct Machine {
 pub struct Replay {
     /// The voters.
     pub machines: Vec<Machine>,
-    /// The measured round trips between each pair of machines, keyed by their indices in
-    /// `machines`, the lower one first.
-    pub round_trips: BTreeMap<(usize, usize), LatencyDistribution>,
+    /// The link between each pair of machines, keyed by their indices in `machines`, the lower one
+    /// first.
+    pub links: BTreeMap<(usize, usize), MeasuredLink>,
     /// The index of the leader in `machines`.
     pub leader: usize,
     /// The members' settings.
     pub settings: Settings,
-    /// The requests, in the order of their times.
-    pub arrivals: Vec<Arrival>,
-    /// The length of the period in which the requests arrive.
-    pub span: Micros,
+    /// The requests.
+    pub load: Load,
+    /// The time from a member's first input until it acts. It handles all inputs of that time
+    /// together, so a longer time gives larger batches. [`Replay::SHORTEST_TURN`] suits a fast and
+    /// idle machine.
+    pub turn: Micros,
 }
 
 /// What a [`Replay`] has cost.
@@ -109,29 +106,14 @@ pub struct ReplayResult {
     pub write_latencies: Vec<Micros>,
     /// The requests that have failed.
     pub failed: u64,
+    /// The requests of the clients that wait for their answers.
+    pub waiting_requests: u64,
+    /// What the leader says at the end about each limit of its budget.
+    pub compliance: Vec<LimitCompliance>,
+    /// Whether the load was too heavy to let the leader settle on its budget.
+    pub is_unsettled: bool,
     /// The leader's heartbeat interval at the end.
     pub heartbeat: Micros,
-}
-
-/// A key below a prefix that only these `watchers` watch.
-fn key_for(watchers: MemberSet) -> String {
-    let bits: u32 = watchers.iter().map(|member| 1 << member.rank()).sum();
-    format!("{bits}/k")
-}
-
-impl Request {
-    fn call(self) -> Call {
-        match self {
-            Request::Write { bytes, watchers } => {
-                let length = bytes.saturating_sub(PUT_OVERHEAD_BYTES).min(MAX_VALUE_BYTES);
-                let (key, value) = (key_for(watchers).into(), vec![b'v'; length as usize].into());
-                let put = PutRequest { key, value, ..PutRequest::default() };
-                Call::Write(Write::Keys(api::Request::Put(put).into()))
-            }
-            Request::Read => get(),
-            Request::Renewal { has_users } => renewal(LEASE.id, has_users),
-        }
-    }
 }
 
 fn sorted_times<'a>(requests: impl Iterator<Item = &'a FinishedRequest>) -> Vec<Micros> {
@@ -146,16 +128,23 @@ fn has_answered_all(cluster: &Cluster) -> bool {
 }
 
 impl Replay {
+    /// The shortest [`Replay::turn`].
+    pub const SHORTEST_TURN: Micros = crate::process::TURN_LENGTH;
+
     /// A cluster whose leader and timers have settled.
     fn cluster(&self, seed: u64) -> Cluster {
+        let scale = Scale::of(&self.load);
         let setup = Setup {
             latency: Micros(10),
             sync: Micros(10),
             page_bytes: 512,
-            ..Setup::calm(self.machines.len() as u64, self.settings.clone())
+            ..Setup::calm(self.machines.len() as u64, scale.settings(&self.settings))
         };
         let mut cluster = Cluster::new(seed, setup);
         cluster.max_events = u64::MAX;
+        cluster.turn_length = self.turn;
+        cluster.timer_delay = TIMER_RESOLUTION + self.turn;
+        cluster.size_factor = scale.0;
 
         // Elect a leader before the network delays are applied, because the initial timers may be
         // too short for an election with those delays.
@@ -170,13 +159,17 @@ impl Replay {
         }
 
         for (host, machine) in cluster.hosts.iter_mut().zip(&self.machines) {
-            host.sync_times = Some(machine.syncs.clone());
+            host.measured_disk = Some(machine.disk.clone());
+            // The log's thread needs as long to act as the node's.
+            host.sync_delay = self.turn;
         }
-        for (&(one, other), trips) in &self.round_trips {
+        for (&(one, other), MeasuredLink { round_trips, bandwidth }) in &self.links {
+            // A measured round trip includes a turn of each member.
+            let delay = Micros(round_trips.median().0 / 2).since(self.turn);
+            let bytes_per_second = bandwidth.map_or(u64::MAX, |it| it.bytes_per_second() / scale.0);
             for link in [(one, other), (other, one)] {
-                let delay = Micros(trips.median().0 / 2);
-                cluster.paths.insert(link, Path { delay, ..Path::IDEAL });
-                cluster.round_trips.insert(link, trips.clone());
+                cluster.paths.insert(link, Path { delay, bytes_per_second, ..Path::IDEAL });
+                cluster.round_trips.insert(link, round_trips.clone());
             }
         }
         let settling = self.settings.goals.failover.map(|goal| SETTLING_TIME + goal + goal);
@@ -187,7 +180,7 @@ impl Replay {
     /// Creates the watchers, which last until the result is dropped.
     fn watch(&self, cluster: &mut Cluster) -> Vec<Subscription> {
         let mut audiences = Vec::new();
-        for arrival in &self.arrivals {
+        for arrival in self.load.requests() {
             if let Request::Write { watchers, .. } = arrival.request
                 && !audiences.contains(&watchers)
             {
@@ -205,42 +198,40 @@ impl Replay {
         subscriptions
     }
 
-    /// Sends the recorded requests that arrive from the time `from` on, and runs until the end of
-    /// the recorded period.
-    fn send_recorded_requests(&self, cluster: &mut Cluster, from: Micros) {
-        let start = cluster.now;
-        for &Arrival { at, member, request } in self.arrivals.iter().filter(|it| it.at >= from) {
-            cluster.at(start + at.since(from), move |cluster| cluster.ask(member, request.call()));
+    /// Plays until the leader knows the load, as it would in the real cluster. Returns whether it
+    /// has had enough time to settle on its budget.
+    fn warm_up(&self, player: &mut Player<'_>, cluster: &mut Cluster) -> bool {
+        let (goals, quarter) = (self.settings.goals, Micros(self.load.span.0 / 4));
+        if !goals.budget.is_empty() {
+            return !player.play(cluster, BUDGET_TIME, MAX_BUDGET_WORK).was_cut_short;
         }
-        cluster.run_for(self.span.since(from));
+
+        let least = if goals.batch_wait > Micros(0) { BATCHING_TIME } else { Micros(0) };
+        player.play(cluster, quarter.max(least), MAX_COUNTED_WORK / 2);
+        true
     }
 
-    fn repetition_count(&self) -> u64 {
-        let for_requests = ENOUGH_REQUESTS / self.arrivals.len().max(1);
+    /// For how long a replay counts: a whole number of the load's periods.
+    fn length(&self, scale: Scale) -> Micros {
+        let work: u64 = self.load.requests().map(|it| scale.work(it.request)).sum();
         let enough_time = ENOUGH_TIMEOUTS * self.settings.tuning.election_timeout_min_us;
-        (for_requests as u64).min(enough_time / self.span.0.max(1)).max(1)
+        let periods = (ENOUGH_REQUESTS / work.max(1)).min(enough_time / self.load.span.0.max(1));
+        Micros(self.load.span.0 * periods.max(1))
     }
 
-    /// The bytes that each link has carried, including the bytes that were cut from long values.
-    fn bytes(&self, cluster: &Cluster, passes: u64) -> BTreeMap<(usize, usize), u64> {
-        let places = 0..self.machines.len();
-        let mut bytes = BTreeMap::new();
-        for from in places.clone() {
-            for to in places.clone().filter(|to| *to != from) {
-                bytes.insert((from, to), cluster.hosts[from].sent_bytes[to]);
+    /// The bytes that each link has carried, including the bytes that were cut from large values.
+    fn bytes(&self, cluster: &Cluster, played: &Played) -> BTreeMap<(usize, usize), u64> {
+        let lacking = |from, to| {
+            if from == self.leader {
+                return played.lacking_bytes.values().sum();
             }
-        }
+            played.lacking_bytes.get(&from).copied().filter(|_| to == self.leader).unwrap_or(0)
+        };
 
-        for arrival in &self.arrivals {
-            let Request::Write { bytes: size, .. } = arrival.request else { continue };
-            let lacking = passes * size.saturating_sub(PUT_OVERHEAD_BYTES + MAX_VALUE_BYTES);
-            for (&(from, to), sum) in &mut bytes {
-                if from == self.leader || (from, to) == (arrival.member, self.leader) {
-                    *sum += lacking;
-                }
-            }
-        }
-        bytes
+        let links = self.links.keys().flat_map(|&(one, other)| [(one, other), (other, one)]);
+        let bytes =
+            |(from, to): (usize, usize)| cluster.hosts[from].sent_bytes[to] + lacking(from, to);
+        links.map(|link| (link, bytes(link))).collect()
     }
 
     /// Runs the requests.
@@ -251,23 +242,27 @@ impl Replay {
         catch(|| {
             let mut cluster = self.cluster(0);
             let _watchers = self.watch(&mut cluster);
-            // Warm up with the last quarter of the requests, so that the controller knows the
-            // arrival pattern, as it would in the real cluster.
-            self.send_recorded_requests(&mut cluster, Micros(self.span.0 / 4 * 3));
+            let scale = Scale::of(&self.load);
+            cluster.finished_requests = Some(Vec::new());
+            let mut player = Player::new(&self.load, scale, cluster.now);
+            let has_settled = self.warm_up(&mut player, &mut cluster);
 
             cluster.counts.clear();
-            cluster.finished_requests = Some(Vec::new());
             cluster.hosts.iter_mut().for_each(|host| host.sent_bytes = Default::default());
-            let (start, passes) = (cluster.now, self.repetition_count());
-            (0..passes).for_each(|_| self.send_recorded_requests(&mut cluster, Micros(0)));
+            let start = cluster.now;
+            let played = player.play(&mut cluster, self.length(scale), MAX_COUNTED_WORK);
 
-            let leader = cluster.leader().unwrap_or(self.leader);
+            let leader = cluster.node(cluster.leader().unwrap_or(self.leader));
+            let controller = leader.budget_controller();
             let spent = ReplayResult {
-                length: Micros(self.span.0 * passes),
+                length: played.length.max(Micros(1)),
                 messages: cluster.count_of("messages"),
                 syncs: cluster.count_of("syncs"),
-                bytes: self.bytes(&cluster, passes),
-                heartbeat: cluster.node(leader).raft().tuning().heartbeat_interval(),
+                bytes: self.bytes(&cluster, &played),
+                waiting_requests: played.waiting_requests,
+                heartbeat: leader.raft().tuning().heartbeat_interval(),
+                compliance: controller.into_iter().flat_map(|it| it.compliance()).collect(),
+                is_unsettled: !has_settled,
                 ..ReplayResult::default()
             };
 
