@@ -36,14 +36,15 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
         return diff::run(arguments);
     }
     check_outputs(arguments)?;
-    let is_live = arguments.endpoints.is_chosen(!arguments.runs.is_empty())?;
+    let is_live = arguments.runs.is_empty() || arguments.history.prometheus.is_some();
     #[cfg(feature = "serve")]
     if is_live || arguments.runs.iter().any(|run| served::is_stored(run)) {
         return served::run(arguments);
     }
-    if is_live {
+    if arguments.endpoints.is_chosen(!is_live)? {
         return Err(super::serve::not_built());
     }
+    arguments.refuse_observing()?;
     if arguments.past.is_given() {
         return Err(Failure::input(
             "--since and --until are for a served cluster, and its directories",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::endpoints::{Endpoints, MetricsUrls, parse_period};
+use super::endpoints::{Endpoints, MetricsUrls, PrometheusFlags, parse_period};
 use super::failure::{ExitStatus, Failure};
 use super::period::PeriodFlags;
 
@@ -26,6 +26,7 @@ etcd is sampled with a few cheap reads. Its sources can be given together:
   laconic doctor --endpoints localhost:2379             a running cluster
   laconic doctor snapshot.db                            what fills the store
   laconic doctor etcd-*.log                             what happened
+  laconic doctor --prometheus http://localhost:9090     its last 30 days
   laconic doctor must-gather.tar.gz                     logs in an archive
   laconic doctor                                        on kubeadm, k3s or RKE2
 
@@ -33,8 +34,8 @@ Exit status: 0 healthy, 1 clients were hurt in the period, 3 only warnings,
 2 bad input or too little is known of the period, 4 no member answers, lets
 it in, or --out cannot be written.")]
 pub struct DoctorArguments {
-    /// Data directories, the directory of `laconic cluster`, a file of --out, or etcd's snapshot
-    /// and logs
+    /// Data directories, the directory of `laconic cluster`, a file of --out, or etcd's snapshot,
+    /// logs and metrics
     #[arg(value_name = "PATH")]
     pub(super) paths: Vec<PathBuf>,
     #[command(flatten)]
@@ -70,6 +71,8 @@ pub struct DoctorArguments {
     /// Also take a snapshot of etcd into a temporary file, to see what fills the store
     #[arg(long)]
     pub(super) take_snapshot: bool,
+    #[command(flatten)]
+    pub(super) history: PrometheusFlags,
 }
 
 #[cfg(not(feature = "serve"))]
@@ -82,9 +85,10 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     use laconic_doctor::{Diagnosis, ExpectedTrouble, Status, prometheus};
     use laconic_history::directory;
     use laconic_history::unix_now;
+    use laconic_sources::Purpose;
     use laconic_store_budget::{Report, doctor, doctor_json};
 
-    use super::live::{EtcdSampling, Source};
+    use super::live::Reading;
     use super::output::{check_files, complain, print, print_styled};
 
     let DoctorArguments { paths, period, out, endpoints, .. } = arguments;
@@ -93,13 +97,17 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     let expected = expected.collect::<Result<Vec<ExpectedTrouble>, _>>();
     let mut expected = expected.map_err(|cause| Failure::input(format!("--expect: {cause}")))?;
     let is_for_prometheus = arguments.format.as_deref() == Some("prometheus");
-    let sampling = EtcdSampling {
+    let reading = Reading {
+        paths,
+        endpoints,
         metrics_urls: &arguments.metrics.metrics_urls,
+        prometheus: &arguments.history,
+        past: *period,
         length: arguments.length,
+        purpose: Purpose::Diagnosis,
         takes_snapshot: arguments.take_snapshot,
     };
-    let loaded = Source::open_for_doctor(endpoints, &sampling, paths)
-        .and_then(|source| source.load(*period));
+    let loaded = reading.load();
     if let Some(failure) = loaded.as_ref().err().filter(|_| is_for_prometheus) {
         // Otherwise the worst outage would raise no alert.
         print(&prometheus(None, unix_now()))?;

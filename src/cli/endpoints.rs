@@ -70,6 +70,34 @@ pub struct MetricsUrls {
     pub metrics_urls: Vec<String>,
 }
 
+/// Where Prometheus keeps the history of etcd's metrics.
+#[derive(Args, Clone)]
+#[command(next_help_heading = "etcd's history in Prometheus")]
+pub struct PrometheusFlags {
+    /// Read etcd's series from this server, by default those of 30 days; the URL may have
+    /// USER:PASSWORD@
+    #[arg(long, value_name = "URL")]
+    pub prometheus: Option<String>,
+    /// The labels of one cluster's series, such as 'job="etcd",cluster="prod"'
+    #[arg(long, value_name = "LABELS", requires = "prometheus")]
+    pub selector: Option<String>,
+    /// A file with a bearer token
+    #[arg(long, value_name = "FILE", requires = "prometheus")]
+    pub prometheus_token_file: Option<PathBuf>,
+    /// A further header, such as 'X-Scope-OrgID: team'; can be repeated
+    #[arg(long, value_name = "HEADER", requires = "prometheus")]
+    pub prometheus_header: Vec<String>,
+    /// The authorities that sign its certificate, if not the system's
+    #[arg(long, value_name = "FILE", requires = "prometheus")]
+    pub prometheus_cacert: Option<PathBuf>,
+    /// A client certificate
+    #[arg(long, value_name = "FILE", requires_all = ["prometheus", "prometheus_key"])]
+    pub prometheus_cert: Option<PathBuf>,
+    /// The key of that certificate
+    #[arg(long, value_name = "FILE", requires = "prometheus_cert")]
+    pub prometheus_key: Option<PathBuf>,
+}
+
 impl Endpoints {
     /// Whether the endpoints come from the flag, and not from etcdctl's variable.
     pub fn is_typed(&self) -> bool {

@@ -29,7 +29,8 @@ pub enum NoPage {
     Address(#[from] hyper::http::Error),
 }
 
-/// The page at `path` of the server at the other end of `stream`. `host` includes the port.
+/// The page at `path` of the server at the other end of `stream`. `host` includes the port, and
+/// the request has these further `headers`.
 ///
 /// # Errors
 /// See [`NoPage`].
@@ -37,8 +38,13 @@ pub async fn get(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     host: &str,
     path: &str,
+    headers: &[(String, String)],
 ) -> Result<String, NoPage> {
-    let request = Request::get(path).header(header::HOST, host).body(Empty::<Bytes>::new())?;
+    let mut request = Request::get(path).header(header::HOST, host);
+    for (name, value) in headers {
+        request = request.header(name, value);
+    }
+    let request = request.body(Empty::<Bytes>::new())?;
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     // Dropping this closes the connection, also if the caller stops waiting.
@@ -75,7 +81,7 @@ fn only_a_whole_response_with_status_200_has_a_page() {
             stream.write_all(response.as_bytes()).unwrap();
         });
         let stream = runtime.block_on(tokio::net::TcpStream::connect(address)).unwrap();
-        let page = runtime.block_on(get(stream, "localhost", "/metrics"));
+        let page = runtime.block_on(get(stream, "localhost", "/metrics", &[]));
         let told = page.unwrap_or_else(|cause| cause.to_string());
         assert_eq!(told.split(':').next(), Some(expected), "{response}");
     }

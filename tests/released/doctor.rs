@@ -43,6 +43,10 @@ fn a_saved_file_about_a_full_etcd_has_the_same_diagnosis() {
         let file = of(commit, "doctor-for-etcd/evidence.gz");
         let sources = [file.to_str().unwrap()];
         assert_same_diagnosis(commit, &sources, "doctor-for-etcd/evidence.json", &["quota_full"]);
+
+        let budget = laconic(&["budget", sources[0], "--format=json"]);
+        let report: Value = serde_json::from_slice(&budget.stdout).unwrap();
+        assert!(report[0]["members"][0]["seconds"].as_f64().unwrap() > 1.0, "{commit}");
     }
 }
 

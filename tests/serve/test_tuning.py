@@ -136,7 +136,7 @@ def test_distance_alone_neither_shortens_the_timers_of_etcd_nor_moves_its_leader
     (advice,) = (
         it["advice"] for it in json.loads(output)["troubles"] if it["name"] == "distant_member"
     )
-    assert "Keep etcd's default timers" in advice and "move-leader" not in advice
+    assert "No change of the timers is advised" in advice and "move-leader" not in advice
 
 
 @pytest.mark.parametrize("store", ["etcd", pytest.param("etcd-3.4", marks=pytest.mark.extended)])
@@ -165,7 +165,9 @@ def test_stalls_of_etcd_are_found_in_running_members_and_in_saved_pages(
     saved = budget(*pages)["timers"]
     assert (saved["verdict"], saved["measured"]["voters"]) == ("lengthen", 3)
     assert "cannot be read, so 1 s is assumed" in text("budget", *pages)
-    assert "Keep the present timers" in text("budget", *pages, "--election-timeout=20000")
+    # With that timeout, the stall cannot explain the election.
+    stated = budget(*pages, "--election-timeout=20000")["timers"]
+    assert (stated["verdict"], stated["present"]["election_timeout_us"]) == ("unknown", 20_000_000)
     assert "recommended: " in text("budget", *pages, "--format=svg", "--chart=timers")
     assert "need Laconic's counters" in text("budget", *pages, "--set=members=5", status=2)
 

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use laconic_util::times::Unit;
 use serde_json::Value;
 
-use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
+use crate::cli::endpoints::{Endpoints, MetricsUrls, PrometheusFlags, parse_period};
 use crate::cli::failure::Failure;
 use crate::cli::overrides::{check_distinct, parse_override};
 use crate::cli::period::PeriodFlags;
@@ -37,8 +37,11 @@ Examples for a served cluster:
   laconic budget data                       what `laconic cluster data` spent
   laconic budget saved --set members=5      what if it had five members?
 
-For etcd, it advises --heartbeat-interval and --election-timeout, from running
-members or from saved pages of /metrics. It also shows etcd's syncs and calls.
+Examples for etcd, whose sources can be given together:
+  laconic budget --prometheus URL           timers, tested on the last 30 days
+  laconic budget etcd-*.log pages/          the same from logs or saved metrics
+  laconic budget --endpoints URL --watch-writes --out today
+                                            who causes the messages
 
 This command only reports. To make a served cluster keep a limit, give
 `laconic serve` a flag such as --budget-syncs-per-second.
@@ -57,8 +60,8 @@ pub struct BudgetArguments {
     #[command(subcommand)]
     pub command: Option<BudgetCommand>,
     /// Scenarios, or directories as written with `--out` or LACONIC_OUT, by a member, or by
-    /// `laconic cluster`
-    #[arg(required_unless_present = "endpoints", value_name = "RUN")]
+    /// `laconic cluster`, or etcd's logs and metrics
+    #[arg(required_unless_present_any = ["endpoints", "prometheus"], value_name = "RUN")]
     pub runs: Vec<PathBuf>,
     /// Measure each suggested change on more seeds, and compare it with its estimate
     #[arg(long)]
@@ -99,24 +102,29 @@ pub struct BudgetArguments {
     pub endpoints: Endpoints,
     #[command(flatten)]
     pub metrics: MetricsUrls,
-    /// Observe it for this time; Ctrl-C ends that early
-    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_period)]
-    #[arg(conflicts_with_all = ["runs", "since", "until"])]
-    pub period: Duration,
+    /// Observe it for this time; Ctrl-C ends that early [default: 30s]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_period)]
+    pub period: Option<Duration>,
     /// Keep what was observed in this directory, for `laconic budget diff`
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["runs", "since", "until"])]
+    #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
+    /// Watch etcd's writes, to name their controllers and resources. One member then sends each
+    /// value once more; none is kept
+    #[arg(long)]
+    pub watch_writes: bool,
     /// Report on a changed cluster: members=5, load=2, or a time for sync, round-trip, batch-wait,
     /// election-timeout or heartbeat-interval. A served one also takes failover-goal, leader=m2 and
     /// m3.sync=25ms, and a simulated one all keys of `laconic sim --set`
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub changes: Vec<String>,
-    /// etcd's present heartbeat interval, if its command line does not show it
+    /// etcd's present heartbeat interval, if no source shows it
     #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(1..=10_000))]
     pub heartbeat_interval: Option<u64>,
-    /// etcd's present election timeout, if its command line does not show it
+    /// etcd's present election timeout, if no source shows it
     #[arg(long, value_name = "MS", value_parser = Unit::Milliseconds.flag(5..=50_000))]
     pub election_timeout: Option<u64>,
+    #[command(flatten)]
+    pub history: PrometheusFlags,
 }
 
 #[derive(Subcommand)]
@@ -206,6 +214,21 @@ impl BudgetArguments {
         let all = self.changes.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         check_distinct(&all)?;
         Ok(all)
+    }
+
+    /// Refuses the flags that observe a cluster, for a report that observes none.
+    pub fn refuse_observing(&self) -> Result<(), Failure> {
+        let flags = [
+            ("--for", self.period.is_some()),
+            ("--out", self.out.is_some()),
+            ("--watch-writes", self.watch_writes),
+        ];
+        match flags.iter().find(|(_, is_given)| *is_given) {
+            Some((flag, _)) => Err(Failure::input(format!(
+                "{flag} observes a running cluster, so it cannot be used with RUN or a past period"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// A given flag that is of no use without reruns or replays.

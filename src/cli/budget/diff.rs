@@ -56,11 +56,13 @@ impl Side {
         #[cfg(feature = "serve")]
         if crate::cli::live::is_stored(path) {
             let budget = crate::cli::live::stored(path)?;
-            if budget.report.etcd.is_some() {
-                let words = "etcd's metrics have no messages to compare; import a capture instead";
-                return Err(Failure::input_at(path, words));
-            }
-            let side = Side { observation: budget.report.observation(), report: None };
+            let words =
+                "has no messages to compare; observe the running etcd with `laconic budget --out`";
+            let observation = match &budget.report.etcd {
+                Some(costs) => costs.observation().ok_or_else(|| Failure::input_at(path, words))?,
+                None => budget.report.observation(),
+            };
+            let side = Side { observation, report: None };
             return Ok((side, budget.status()));
         }
 

@@ -1,13 +1,17 @@
 //! The budget of a served cluster.
 
+use std::time::Duration;
+
 use laconic_advice::Frontier;
 use laconic_budget::Chart;
-use laconic_doctor::timer_advice;
 use laconic_history::TimerFlags;
 use laconic_history::counts::Observation;
 use laconic_raft::Micros;
+use laconic_sources::Purpose;
 use laconic_store_budget::console::report_page;
-use laconic_store_budget::{CHARTS, ReplayOptions, advised_profile, brief, chart, document};
+use laconic_store_budget::{
+    CHARTS, EtcdCosts, ReplayOptions, advised_profile, brief, chart, document,
+};
 use laconic_util::blocks::Block;
 use serde::Serialize;
 
@@ -15,8 +19,10 @@ use super::arguments::BudgetArguments;
 use super::show::{Budget, chart_of, show, status};
 use crate::cli::failure::{ExitStatus, Failure};
 pub use crate::cli::live::is_stored;
-use crate::cli::live::{self, Source, is_metrics_page, observed, remembered, stored};
+use crate::cli::live::{self, Reading, Source, is_of_etcd, observed, read, remembered, stored};
 use crate::cli::output::complain;
+
+const DEFAULT_LENGTH: Duration = Duration::from_secs(30);
 
 impl Budget for live::Budget {
     fn json(&self) -> serde_json::Result<String> {
@@ -121,7 +127,7 @@ impl<'a> Request<'a> {
         Ok(Request {
             arguments,
             question: ReplayOptions { may_relax_goals: arguments.accept_price, changes },
-            etcd_timers: TimerFlags { heartbeat, timeout, has_pre_vote: None },
+            etcd_timers: TimerFlags { heartbeat, timeout, ..TimerFlags::default() },
         })
     }
 
@@ -133,8 +139,8 @@ impl<'a> Request<'a> {
     /// Checks that the request fits the cluster with these `members`, which are `None` for etcd.
     fn check(&self, members: Option<&[Observation]>) -> Result<(), Failure> {
         match members {
-            None if self.needs_replays() || self.arguments.out.is_some() => Err(Failure::input(
-                "the cluster is etcd, and --set, --verify and --out need Laconic's counters",
+            None if self.needs_replays() => Err(Failure::input(
+                "the cluster is etcd, and --set and --verify need Laconic's counters",
             )),
             None => Ok(()),
             Some(_) if self.etcd_timers != TimerFlags::default() => Err(Failure::input(
@@ -149,17 +155,18 @@ impl<'a> Request<'a> {
 
     /// Adds the advice on settings to `budget`.
     fn answer(&self, budget: &mut live::Budget) -> Result<(), Failure> {
-        let live::Budget { report, evidence, observations } = budget;
+        let live::Budget { report, evidence, observations, period } = budget;
         self.check(report.etcd.is_none().then_some(observations))?;
-        if let Some(costs) = &mut report.etcd {
-            costs.timers = timer_advice(evidence, self.etcd_timers);
-            return Ok(());
-        }
+        report.etcd = EtcdCosts::of(evidence, *period, self.etcd_timers);
         if self.arguments.seeds == Some(0) {
             return Ok(());
         }
 
-        if let Err(cause) = report.replay(observations, &self.question) {
+        if let Some(costs) = &mut report.etcd {
+            if let Err(cause) = costs.replay_on_laconic(evidence) {
+                complain(format!("the replay on Laconic has failed: {cause}"));
+            }
+        } else if let Err(cause) = report.replay(observations, &self.question) {
             if self.needs_replays() {
                 return Err(Failure::environment(format!("the replay has failed: {cause}")));
             }
@@ -170,21 +177,39 @@ impl<'a> Request<'a> {
 }
 
 pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
-    let BudgetArguments { runs, endpoints, period, past, out, .. } = arguments;
+    let BudgetArguments { runs, endpoints, past, .. } = arguments;
     let metrics_urls = &arguments.metrics.metrics_urls;
     if arguments.model {
         return Err(Failure::input("--model is for imported runs: use --verify"));
     }
     let request = Request::of(arguments)?;
 
-    // Each member of etcd has a page of its own, and all of them make one report.
-    let is_one_cluster = past.is_given() || runs.iter().any(|run| is_metrics_page(run));
-    let chart = chart_of(arguments, &CHARTS, if is_one_cluster { 1 } else { runs.len() })?;
-    let mut budgets = if is_one_cluster {
+    let out = arguments.out.as_deref();
+    let reading = Reading {
+        paths: runs,
+        endpoints,
+        metrics_urls,
+        prometheus: &arguments.history,
+        past: *past,
+        length: arguments.period.unwrap_or(DEFAULT_LENGTH),
+        purpose: if arguments.watch_writes { Purpose::CostsByWriter } else { Purpose::Costs },
+        takes_snapshot: false,
+    };
+
+    // All sources of etcd make one report.
+    let is_etcd = arguments.history.prometheus.is_some() || runs.iter().any(|run| is_of_etcd(run));
+    let reports = if is_etcd || past.is_given() { 1 } else { runs.len() };
+    let chart = chart_of(arguments, &CHARTS, reports)?;
+    let mut budgets = if is_etcd {
+        request.check(None)?;
+        vec![read(&reading, out)?]
+    } else if past.is_given() {
+        arguments.refuse_observing()?;
         vec![remembered(&Source::open(endpoints, metrics_urls, runs)?, *past)?]
-    } else if runs.is_empty() {
-        vec![observed(endpoints, metrics_urls, *period, out.as_deref(), |it| request.check(it))?]
+    } else if endpoints.is_chosen(!runs.is_empty())? {
+        vec![observed(&reading, out, |it| request.check(it))?]
     } else {
+        arguments.refuse_observing()?;
         runs.iter().map(|run| stored(run)).collect::<Result<_, _>>()?
     };
 

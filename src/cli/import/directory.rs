@@ -176,6 +176,7 @@ pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
         unknown.insert(Unknown::ElectionTimeout);
     }
     Program {
+        others_by_link: Vec::new(),
         command,
         names: Vec::new(),
         grounds: learnt.tally.grounds.clone(),

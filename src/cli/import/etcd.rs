@@ -1,5 +1,6 @@
 //! `laconic import etcd`: the members' messages from a packet capture.
 
+use std::collections::BTreeMap;
 use std::mem::replace;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use std::sync::mpsc::sync_channel;
 
 use clap::Args;
 use laconic_import::Unknown;
-use laconic_import::etcd::advice::{Traffic, advise};
+use laconic_import::etcd::advice::{Probes, Traffic, advise};
 use laconic_import::etcd::gaps::{Gaps, nobody};
 use laconic_import::etcd::sealed::SealedSurvey;
 use laconic_import::etcd::tap::{Overview, Sealed, Sighting, Tap};
@@ -16,6 +17,7 @@ use laconic_import::etcd::{Members, MembersError, Requests, Survey, Translator, 
 use laconic_import::import::{Learnt, Tally};
 use laconic_import::infer::Timing;
 use laconic_raft::Micros;
+use laconic_records::archive::LinkCount;
 use laconic_sim::directory::begin;
 use laconic_util::text_file::shell_word;
 use laconic_util::words::counted;
@@ -185,6 +187,9 @@ struct Imported {
     gaps: Gaps,
     /// As in [`Traffic`].
     writes: (u64, u64),
+    probes: Probes,
+    /// The messages that are not part of Raft.
+    others: Vec<LinkCount>,
 }
 
 /// Writes the run's records into `out`. Returns `None` if `members` covers only the start of the
@@ -202,6 +207,8 @@ fn write(
     let mut timers = Timers::new(replicas);
     let mut translator = Translator::in_term(replicas, members.began_in);
     let mut requests = Requests::new(replicas);
+    let mut probes = Probes::default();
+    let mut others = BTreeMap::<_, LinkCount>::new();
     let mut is_known = true;
     let mut unplaced = 0;
     let read = read(inputs, sealed.clone(), |sighting| {
@@ -225,6 +232,15 @@ fn write(
         };
         timers.take_in(at, from, to, &sighting.found);
         let message = translator.translate(at, from, to, &sighting.found);
+        if message.called.as_deref() == Some("MsgReadIndex") {
+            probes.on_read(at, from);
+        }
+        if message.kind.is_none() {
+            let link = (from.0, to.0);
+            let sum = others.entry(link).or_insert(LinkCount { link, messages: 0, bytes: 0 });
+            sum.messages += 1;
+            sum.bytes += u64::from(sighting.found.bytes);
+        }
         requests.take_in(message, &sighting.found).try_for_each(|line| writer.take_in(line))
     });
     let (overview, cut_off) = read.inspect_err(|_| give_up(out))?;
@@ -232,7 +248,17 @@ fn write(
     requests.finish().try_for_each(|line| writer.take_in(line))?;
     let (learnt, live) = writer.finish()?;
     let gaps = Gaps::of(&overview, unplaced, cut_off);
-    Ok(is_known.then_some(Imported { learnt, live, timers, overview, gaps, writes }))
+    let others = others.into_values().collect();
+    Ok(is_known.then_some(Imported {
+        learnt,
+        live,
+        timers,
+        overview,
+        gaps,
+        writes,
+        probes,
+        others,
+    }))
 }
 
 /// Writes the run except `run.json`. Returns the content for that file, and the analysis.
@@ -273,7 +299,9 @@ pub fn import(arguments: &EtcdArguments) -> Result<(Value, Option<Live>), Failur
 /// The content of `run.json`: what was learned, and what to do about it.
 fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Result<Value, Failure> {
     let Imported { learnt, timers, overview, gaps, writes, .. } = imported;
-    let doubts = doubts(members, overview);
+    let is_probed = imported.probes.are_most_reads();
+    let mut doubts = doubts(members, overview);
+    doubts.extend(is_probed.then(|| Probes::DOUBT.to_owned()));
     let shown = inputs[0].display();
     gaps.told.iter().chain(&doubts).for_each(|doubt| complain(format!("{shown}: {doubt}")));
     let replicas = members.count();
@@ -281,8 +309,9 @@ fn describe(inputs: &[PathBuf], members: &Members, imported: &Imported) -> Resul
     let mut program = program(learnt, format!("laconic import etcd {} -o RUN", files.join(" ")));
     program.names = members.names().to_vec();
     program.doubts = doubts;
+    program.others_by_link.clone_from(&imported.others);
     let Tally { others, counted: messages, .. } = &learnt.tally;
-    let traffic = Traffic { others, messages: *messages, writes: *writes };
+    let traffic = Traffic { others, messages: *messages, writes: *writes, is_probed };
     program.symptoms.retain_mut(|symptom| gaps.allow(symptom.disease) && advise(symptom, traffic));
     for example in program.symptoms.iter_mut().flat_map(|symptom| &mut symptom.example) {
         *example = members.named(example);

@@ -1,7 +1,7 @@
 //! The budget of a running cluster, or of a directory that one has written.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use std::io::BufReader;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -11,56 +11,80 @@ use laconic_history::counts::Observation;
 use laconic_history::{Evidence, Period, StatsDetailLevel, directory, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::has_store;
+use laconic_sim::directory::files_of_a_run;
+use laconic_sources::{Purpose, has_text_of_etcd};
 use laconic_store_budget::Report;
 use laconic_util::interrupt;
-use laconic_util::text_file::open_text;
 
 use super::endpoints::{Running, find_either};
 use super::etcd::sample;
-use super::source::{self, Source, data_directories, fetch};
-use crate::cli::endpoints::Endpoints;
+use super::source::{self, Reading, Source, data_directories, fetch};
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
 use crate::cli::period::PeriodFlags;
-
-/// A page of etcd's metrics has one of etcd's own within this many bytes.
-const MAX_PAGE_BYTES: u64 = 1 << 20;
 
 /// A report, and what it was made of.
 pub struct Budget {
     pub report: Report,
     pub evidence: Evidence,
     pub observations: Vec<Observation>,
+    pub period: Period,
 }
 
-/// Whether `path` is a saved page of etcd's metrics.
-pub fn is_metrics_page(path: &Path) -> bool {
-    // A pipe can be read only once.
-    let Some(text) = path.is_file().then(|| open_text(path).ok()).flatten() else { return false };
-    let mut lines = text.take(MAX_PAGE_BYTES).split(b'\n').map_while(Result::ok);
-    lines.any(|line| line.starts_with(b"etcd_"))
-}
-
-/// Whether a served cluster or `laconic doctor --out` has written `path`, or it has etcd's metrics.
-pub fn is_stored(path: &Path) -> bool {
+/// Whether a served cluster, or `--out` of the doctor or the budget, has written `path`.
+fn is_saved(path: &Path) -> bool {
     let is_evidence =
         || File::open(path).is_ok_and(|it| Evidence::decode(BufReader::new(it)).is_ok());
     // A data directory of an earlier version has no history, and its user must learn that.
     let is_data_directory = has_store(path) || !data_directories(path).is_empty();
-    directory::find(path).is_some()
-        || is_data_directory
-        || (path.is_file() && is_evidence())
-        || is_metrics_page(path)
+    directory::find(path).is_some() || is_data_directory || (path.is_file() && is_evidence())
+}
+
+/// Whether `path` has logs, metrics or a snapshot of etcd.
+pub fn is_of_etcd(path: &Path) -> bool {
+    let is_run = path.is_dir() && files_of_a_run(path).is_ok_and(|files| !files.is_empty());
+    !is_run && !is_saved(path) && has_text_of_etcd(path)
+}
+
+/// Whether `path` is about a served cluster, which may be etcd.
+pub fn is_stored(path: &Path) -> bool {
+    is_saved(path) || is_of_etcd(path)
 }
 
 fn budget(observations: Vec<Observation>, evidence: Evidence, period: Period) -> Budget {
     evidence.problems.iter().for_each(complain);
-    Budget { report: Report::new(&observations, &evidence, period), evidence, observations }
+    Budget { report: Report::new(&observations, &evidence, period), evidence, observations, period }
 }
 
 /// The budget of a period that the members remember, or have stored.
 pub fn remembered(source: &Source, flags: PeriodFlags) -> Result<Budget, Failure> {
     let (evidence, period) = source.load(flags)?;
+    of_period(evidence, period)
+}
+
+/// The budget of etcd, from all sources of `reading`. `out` is a directory that keeps the result.
+pub fn read(reading: &Reading, out: Option<&Path>) -> Result<Budget, Failure> {
+    check_unused(out)?;
+    let (evidence, period) = reading.load()?;
+    keep(&evidence, out)?;
+    of_period(evidence, period)
+}
+
+fn check_unused(out: Option<&Path>) -> Result<(), Failure> {
+    match out.filter(|out| directory::find(out).is_some()) {
+        Some(out) => {
+            Err(Failure::input_at(out, "already holds a budget; choose another directory"))
+        }
+        None => Ok(()),
+    }
+}
+
+fn keep(evidence: &Evidence, out: Option<&Path>) -> Result<(), Failure> {
+    let Some(out) = out else { return Ok(()) };
+    directory::save_evidence(out, evidence).map_err(|error| Failure::io(out, error))
+}
+
+fn of_period(evidence: Evidence, period: Period) -> Result<Budget, Failure> {
     let all = evidence.observations(period);
     if all.is_empty() {
         return Err(Failure::input("no member remembers this period"));
@@ -70,11 +94,16 @@ pub fn remembered(source: &Source, flags: PeriodFlags) -> Result<Budget, Failure
 
 /// The budget of all starts that are stored in `path`.
 pub fn stored(path: &Path) -> Result<Budget, Failure> {
-    let Some(observations) = directory::find(path) else {
+    let whole = || {
         let source = Source::Stored(source::stored(&[path.to_owned()])?.into());
-        return remembered(&source, PeriodFlags::default());
+        remembered(&source, PeriodFlags::default())
     };
+    let Some(observations) = directory::find(path) else { return whole() };
     let (all, problems) = directory::load(&observations);
+    // The members of etcd have no observations of their own.
+    if all.is_empty() && directory::find_evidence(&observations).is_some() {
+        return whole();
+    }
     if all.is_empty() {
         let nothing = || Failure::input_at(path, "no member of a served cluster has written here");
         return Err(problems.first().map_or_else(nothing, Failure::input));
@@ -89,27 +118,23 @@ pub fn stored(path: &Path) -> Result<Budget, Failure> {
     Ok(budget(all, evidence, period))
 }
 
-/// Observes a cluster for `period`, or until Ctrl-C. `out` is a directory that keeps the result.
+/// Observes the cluster of `reading`; Ctrl-C ends that early. The directory `out` keeps the result.
 /// `check` gets to refuse the cluster before that wait; its argument is `None` for etcd.
 pub fn observed(
-    endpoints: &Endpoints,
-    metrics_urls: &[String],
-    period: Duration,
+    reading: &Reading,
     out: Option<&Path>,
     check: impl Fn(Option<&[Observation]>) -> Result<(), Failure>,
 ) -> Result<Budget, Failure> {
-    if let Some(out) = out.filter(|out| directory::find(out).is_some()) {
-        return Err(Failure::input_at(out, "already holds a budget; choose another directory"));
-    }
-    match find_either(endpoints, metrics_urls)? {
-        Running::Laconic(remote) => observe(&remote.of_one_cluster()?, period, out, check),
+    check_unused(out)?;
+    match find_either(reading.endpoints, reading.metrics_urls)? {
+        Running::Laconic(_) if reading.purpose == Purpose::CostsByWriter => Err(Failure::input(
+            "--watch-writes is for etcd; Laconic always counts its writes by controller",
+        )),
+        Running::Laconic(remote) => observe(&remote.of_one_cluster()?, reading.length, out, check),
         Running::Etcd(cluster) => {
             check(None)?;
-            complain(format!(
-                "sampling etcd for {}; Ctrl-C ends this early",
-                format_duration(period)
-            ));
-            let evidence = sample(*cluster, period)?;
+            let evidence = sample(*cluster, reading.length, reading.purpose)?;
+            keep(&evidence, out)?;
             Ok(budget(evidence.observations(Period::ALWAYS), evidence, Period::ALWAYS))
         }
     }
@@ -161,8 +186,8 @@ fn observe(
     evidence.asked = Some(diagnosed);
     if let Some(out) = out {
         let saved = all.iter().try_for_each(|one| directory::save(out, one));
-        let saved = saved.and_then(|()| directory::save_evidence(out, &evidence));
         saved.map_err(|error| Failure::io(out, error))?;
     }
+    keep(&evidence, out)?;
     Ok(budget(all, evidence, diagnosed))
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use laconic_admin::Remote;
 use laconic_history::Evidence;
-use laconic_sources::Sampler;
+use laconic_sources::{Purpose, Sampler};
 use laconic_store_budget::console::{LiveEvidence, StorageCount};
 
 use super::endpoints::find;
@@ -49,7 +49,7 @@ pub fn console_source(
         }
         Source::Stored(evidence) => laconic_store_budget::console::Source::Saved(*evidence),
         Source::Etcd(cluster) => {
-            let sampler = Sampler::start(*cluster)?;
+            let sampler = Sampler::start(*cluster, Purpose::Diagnosis)?;
             laconic_store_budget::console::Source::Live(LiveEvidence::new(Box::new(
                 move |since, _| {
                     if sampler.length().is_zero() {

@@ -10,11 +10,11 @@ mod source;
 mod top;
 mod trace;
 
-pub use budget::{Budget, is_metrics_page, is_stored, observed, remembered, stored};
+pub use budget::{Budget, is_of_etcd, is_stored, observed, read, remembered, stored};
 pub use console::console_source;
 pub use endpoints::credentials;
 pub use postmortem::postmortem;
-pub use source::{EtcdSampling, Source};
+pub use source::{Reading, Source};
 #[cfg(feature = "top")]
 pub use top::Busiest;
 pub use trace::{MemberFiles, Recent, trace};

@@ -13,16 +13,19 @@ use laconic_history::{
 };
 use laconic_raft::Micros;
 use laconic_server::for_admin::{files_in, has_store};
-use laconic_sources::{Cluster, Input, LogSource, find_outage};
+use laconic_sources::{Cluster, Input, LogSource, Purpose, find_outage};
 
 use super::endpoints::{NoCluster, Running, credentials, find_either};
-use super::etcd::{Files, sample};
-use crate::cli::endpoints::Endpoints;
+use super::etcd::{Files, prometheus, sample};
+use crate::cli::endpoints::{Endpoints, PrometheusFlags};
 use crate::cli::failure::Failure;
 use crate::cli::period::{Moment, PeriodFlags};
 
 /// How far back a running cluster is looked at by default.
 pub const DEFAULT_AGE: Micros = Micros::from_seconds(3_600);
+
+/// How far back Prometheus is asked by default.
+const DEFAULT_HISTORY: Micros = Micros::from_seconds(30 * 86_400);
 
 /// Where the evidence comes from.
 pub enum Source {
@@ -32,10 +35,16 @@ pub enum Source {
     Etcd(Box<Cluster>),
 }
 
-/// How the doctor samples a running etcd.
-pub struct EtcdSampling<'a> {
+/// What the doctor or the budget is to read.
+pub struct Reading<'a> {
+    pub paths: &'a [PathBuf],
+    pub endpoints: &'a Endpoints,
     pub metrics_urls: &'a [String],
+    pub prometheus: &'a PrometheusFlags,
+    pub past: PeriodFlags,
+    /// For how long a running etcd is sampled, and what for.
     pub length: Duration,
+    pub purpose: Purpose,
     pub takes_snapshot: bool,
 }
 
@@ -134,19 +143,22 @@ impl Source {
         })
     }
 
-    /// Like [`Source::open`], but it samples etcd at once, and adds etcd's files among the `paths`.
-    pub fn open_for_doctor(
-        endpoints: &Endpoints,
-        sampling: &EtcdSampling,
-        paths: &[PathBuf],
-    ) -> Result<Source, Failure> {
+    /// Like [`Source::open`], but it samples etcd at once, and adds etcd's files among the paths.
+    fn open_whole(reading: &Reading) -> Result<Source, Failure> {
+        let Reading { endpoints, paths, .. } = *reading;
         let inputs = Inputs::of(paths)?;
-        let is_live = if inputs.etcd.is_empty() {
+        let has_prometheus = reading.prometheus.prometheus.is_some();
+        if let Some((path, _)) = inputs.stored.first().filter(|_| has_prometheus) {
+            return Err(Failure::input_at(path, "cannot be read together with --prometheus"));
+        }
+        let is_live = if inputs.etcd.is_empty() && !has_prometheus {
             endpoints.is_chosen(!paths.is_empty())?
         } else {
-            endpoints.is_typed() || sampling.takes_snapshot
+            endpoints.is_typed()
+                || reading.takes_snapshot
+                || reading.purpose == Purpose::CostsByWriter
         };
-        if sampling.takes_snapshot && !(is_live && inputs.etcd.snapshots.is_empty()) {
+        if reading.takes_snapshot && !(is_live && inputs.etcd.snapshots.is_empty()) {
             return Err(Failure::input(
                 "--take-snapshot needs a running etcd, and no other snapshot",
             ));
@@ -154,14 +166,18 @@ impl Source {
         if !is_live {
             return Ok(Source::Stored(inputs.into_evidence()?.into()));
         }
-        let evidence = match find_either(endpoints, sampling.metrics_urls) {
-            Ok(Running::Laconic(remote)) if paths.is_empty() => return Ok(Source::Running(remote)),
+
+        let has_more = has_prometheus || !paths.is_empty();
+        let evidence = match find_either(endpoints, reading.metrics_urls) {
+            Ok(Running::Laconic(remote)) if !has_more => return Ok(Source::Running(remote)),
             Ok(Running::Laconic(_)) => {
-                return Err(Failure::input("--endpoints is Laconic, so give it without files"));
+                return Err(Failure::input(
+                    "--endpoints is Laconic, so give it without files and --prometheus",
+                ));
             }
-            Ok(Running::Etcd(cluster)) => sample_with_files(*cluster, sampling, inputs.etcd)?,
-            // The files still give an answer.
-            Err(NoCluster { failure, .. }) if !paths.is_empty() => {
+            Ok(Running::Etcd(cluster)) => sample_with_files(*cluster, reading, inputs.etcd)?,
+            // The other sources still give an answer.
+            Err(NoCluster { failure, .. }) if has_more => {
                 let mut evidence = inputs.into_evidence()?;
                 evidence.problems.push(failure.message);
                 evidence
@@ -170,7 +186,7 @@ impl Source {
             Err(failure) => {
                 let Ok(access) = credentials(endpoints) else { return Err(failure.into()) };
                 let urls = &endpoints.endpoints;
-                let of_etcd = || find_outage(urls, sampling.metrics_urls, &access);
+                let of_etcd = || find_outage(urls, reading.metrics_urls, &access);
                 Remote::find_outage(urls, &access)
                     .or_else(of_etcd)
                     .ok_or_else(|| explain_silence(failure))?
@@ -197,19 +213,37 @@ impl Source {
     }
 }
 
+impl Reading<'_> {
+    /// The evidence of all sources about the period that was asked for, and that period.
+    pub fn load(&self) -> Result<(Evidence, Period), Failure> {
+        let Some(prometheus) = prometheus(self.prometheus)? else {
+            return Source::open_whole(self)?.load(self.past);
+        };
+        let period = period(self.past, unix_now(), DEFAULT_HISTORY)?;
+        let (mut evidence, _) = Source::open_whole(self)?.load(PeriodFlags::default())?;
+
+        let past = Period::new(period.from, period.until.min(unix_now()));
+        if past.from >= past.until {
+            return Err(Failure::input("--since must be in the past"));
+        }
+        prometheus.add_to(&mut evidence, past)?;
+        Ok((Evidence { asked: Some(period), ..evidence }, period))
+    }
+}
+
 fn sample_with_files(
     cluster: Cluster,
-    sampling: &EtcdSampling,
+    reading: &Reading,
     files: Files,
 ) -> Result<Evidence, Failure> {
     let mut snapshot = files.read_snapshot()?;
     let mut problems = Vec::new();
     // It comes first, so that its cost is not among the samples.
-    if sampling.takes_snapshot {
+    if reading.takes_snapshot {
         let taken = cluster.take_snapshot();
         snapshot = taken.map_err(|it| problems.push(format!("--take-snapshot: {it}"))).ok();
     }
-    let mut evidence = sample(cluster, sampling.length)?;
+    let mut evidence = sample(cluster, reading.length, reading.purpose)?;
     evidence.problems.extend(problems);
     files.add_to(evidence, snapshot)
 }

@@ -192,6 +192,7 @@ impl Analysis {
         let a_batch = figures::messages_per_batch(&ledger, &led);
         let noticed = Noticed::of(&self.info.tuning, self.program.as_ref());
         let fastest_way = self.evidence.fastest_way.unwrap_or_default();
+        let begins_with_leader = self.evidence.begins_with_leader;
         let run = RunData {
             minimum: Minimum::of(&self.info, &led, requests, self.clients, fastest_way, noticed),
             linger: figures::linger(&self.info.tuning, &led, a_batch),
@@ -244,7 +245,7 @@ impl Analysis {
         };
         outages::note_pauses(&mut report, requests);
         match self.program {
-            Some(program) => foreign::report(report, program),
+            Some(program) => foreign::report(report, program, begins_with_leader),
             None if external::is_external(&report.run) => external::report(report),
             None => report,
         }

@@ -53,7 +53,7 @@ fn conditions(sides: [&Observation; 2]) -> Vec<ValueChange> {
 fn settings(sides: [&Observation; 2]) -> Vec<ValueChange> {
     let mut changes = ValueChange::between(sides.map(|side| &side.settings));
     // An operator knows these settings by the flags of `laconic serve`.
-    if sides.iter().any(|side| side.source == Source::Served) {
+    if sides.iter().any(|side| matches!(side.source, Source::Served | Source::Etcd)) {
         for change in &mut changes {
             let key = change.setting.as_str();
             let flag = SharedSetting::called(key).map_or(key, |shared| shared.name());
@@ -82,8 +82,11 @@ fn figures(sides: [&Observation; 2]) -> Vec<DifferenceRow> {
 }
 
 fn rates([before, after]: [&Observation; 2]) -> BTreeMap<&'static str, Vec<DifferenceRow>> {
-    let tables = before.rates.iter().zip(&after.rates);
-    tables.map(|((heading, old), (_, new))| (*heading, paired([old, new], Some(0.0)))).collect()
+    let table = |(heading, old): &(&'static str, _)| {
+        let (_, new) = after.rates.iter().find(|(other, _)| other == heading)?;
+        Some((*heading, paired([old, new], Some(0.0))))
+    };
+    before.rates.iter().filter_map(table).collect()
 }
 
 /// A row for each name in either map. A map that lacks the name has the value `absent`.

@@ -49,7 +49,8 @@ pub(super) fn parts(report: &BudgetReport, whole: bool) -> Vec<Part> {
         ("latency", &["latency"], latency(report)),
         ("story", &["story"], story(report)),
     ];
-    parts.into_iter().filter(|(_, _, blocks)| !blocks.is_empty()).collect()
+    let is_shown = |(id, _, blocks): &Part| !blocks.is_empty() && foreign::can_show(report, id);
+    parts.into_iter().filter(is_shown).collect()
 }
 
 /// What a capture of another program's messages lacks.
@@ -164,7 +165,7 @@ pub fn summary(report: &BudgetReport) -> Vec<Block> {
     blocks.push(heading("Message budget"));
     blocks.extend(foreign::silences(report));
     blocks.push(figures(report));
-    blocks.push(references(report));
+    blocks.extend(foreign::can_show(report, "references").then(|| references(report)));
     blocks.extend(limits(report));
 
     if report.program.is_some() {

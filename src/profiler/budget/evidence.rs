@@ -74,6 +74,8 @@ pub struct Evidence {
     pub candidacies: u64,
     /// Elections won.
     pub elections: u64,
+    /// Whether the first of those had no candidacy before it.
+    pub begins_with_leader: bool,
     /// Leaders deposed by a higher term while there was no other leader.
     pub disrupted: u64,
     /// Entries sent again to a receiver that had been sent them before, in the same term.
@@ -150,6 +152,7 @@ impl Evidence {
             Event::BecamePreCandidate { .. } => self.pre_candidacies += 1,
             Event::BecameCandidate { .. } => self.candidacies += 1,
             Event::BecameLeader { .. } => {
+                self.begins_with_leader |= self.elections == 0 && self.candidacies == 0;
                 self.elections += 1;
                 self.answered[source.rank()].fill(Micros(0));
             }

@@ -9,8 +9,13 @@ use serde_json::Value;
 use super::figures::drop_impossible_floors;
 use super::report::{BudgetReport, EventRow, Finding, Model, ModelRow, TableRow};
 
-/// The report of a run whose replicas are `program`.
-pub(super) fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
+/// The report of a run whose replicas are `program`. If it `begins_with_leader`, no candidacy came
+/// before its first leader.
+pub(super) fn report(
+    mut report: BudgetReport,
+    program: Program,
+    begins_with_leader: bool,
+) -> BudgetReport {
     let symptoms = program.symptoms.iter().map(finding);
     report.findings.splice(0..0, symptoms);
     if !is_complete(&report) {
@@ -41,11 +46,46 @@ pub(super) fn report(mut report: BudgetReport, program: Program) -> BudgetReport
         share: *count as f64 / all,
         per_put: (report.run.puts > 0).then(|| *count as f64 / report.run.puts as f64),
     }));
+    for others in &program.others_by_link {
+        for row in report.links.iter_mut().filter(|row| (row.from, row.to) == others.link) {
+            row.sent += others.messages;
+            row.received += others.messages;
+            row.bytes += others.bytes;
+        }
+    }
+
+    if program.is_captured() {
+        report.linger.clear();
+        report.story = None;
+        if begins_with_leader {
+            drop_first_election(&mut report);
+        }
+    }
     report.program = Some(program);
     if is_unknown(&report, Unknown::Batches) {
         drop_batches(&mut report);
     }
     report
+}
+
+/// The first leader was elected before the capture began.
+fn drop_first_election(report: &mut BudgetReport) {
+    let Some(first) = report.events.iter().position(|event| event.kind == "leader") else { return };
+    let seen_at_us = report.events.remove(first).at_us;
+    report.run.elections -= 1;
+    report.run.leaderless_us = report.run.leaderless_us.saturating_sub(seen_at_us);
+}
+
+/// Whether the input of the run can show the report's part with this `id`.
+pub(super) fn can_show(report: &BudgetReport, id: &str) -> bool {
+    match id {
+        // No simulator has counted the messages of an import, so only a damaged run fails this.
+        "books" if report.run.engine == "imported" => !report.books.faults.is_empty(),
+        "references" | "fates" | "trade_off" | "latency" => {
+            !report.program.as_ref().is_some_and(Program::is_captured)
+        }
+        _ => true,
+    }
 }
 
 /// Whether the input of an imported run has left `what` unknown.
@@ -90,8 +130,13 @@ fn is_complete(report: &BudgetReport) -> bool {
     report.books.sent * 10 >= report.books.counted * 9
 }
 
-/// Adds the messages that are not part of Raft to the messages per commit.
+/// Adds the messages that are not part of Raft to the messages per commit, and to the ratios.
 fn count_per_commit(report: &mut BudgetReport, others: u64) {
+    let all = report.run.messages as f64;
+    for reference in &mut report.references {
+        reference.ratio = reference.ratio.map(|_| all / reference.messages);
+    }
+
     let per_commit = others as f64 / report.run.puts.max(1) as f64;
     let figure = &mut report.figures[0];
     if let Some(value) = &mut figure.value {

@@ -6,9 +6,11 @@
 //! - [`tuning_file`] reads a profile, and [`limits`] has what a profile or a scenario allows.
 //! - [`run_info`] says how a run was done, and [`faults`] what the simulator has done to it.
 //! - [`shared_settings`] names what `--set` changes in simulated and served clusters alike.
+//! - [`etcd`] has the terms that the readers of etcd share with the model of its timers.
 //! - [`message_times`] adds up the spans of messages.
 
 pub mod bounds;
+pub mod etcd;
 pub mod faults;
 pub mod limits;
 pub mod message_times;

@@ -17,6 +17,8 @@ pub enum Source {
     Capture,
     /// The counters of a served cluster.
     Served,
+    /// The metrics of a running etcd, which counts no messages.
+    Etcd,
 }
 
 impl Source {
@@ -27,6 +29,7 @@ impl Source {
             Source::ExternalRun => "a run of another simulator",
             Source::Capture => "the messages of another program",
             Source::Served => "a served cluster",
+            Source::Etcd => "etcd, whose messages are estimated",
         }
     }
 

@@ -6,11 +6,13 @@ use laconic_raft::Micros;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::model::{Conditions, Prediction, Timers};
+use crate::forecast::Prediction;
+use crate::model::{Conditions, Timers};
 
 /// One needless election a week is tolerated. Above that, each is worth a second of failover.
 pub(crate) const TOLERATED_PER_DAY: f64 = 1.0 / 7.0;
-/// With a longer timeout, a failover outlasts the 15 s leases of Kubernetes' controllers.
+/// With a longer timeout, even the fastest failover outlasts the time in which Kubernetes'
+/// controllers must renew their leases.
 pub(crate) const LONGEST_USEFUL: Micros = Micros::from_seconds(10);
 /// The advised timeout is a multiple of this.
 const STEP: Micros = Micros::from_millis(100);
@@ -28,12 +30,14 @@ const FIGURES: [Measure; 3] =
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The present timers are good.
+    /// The present timers cause too few elections to pay for a change.
     Keep,
     /// The timeout is too short.
     Lengthen,
     /// The stalls are too long for any useful timeout.
     NoTimeoutHelps,
+    /// There are too many elections, but nothing has measured the silences behind them.
+    Unknown,
 }
 
 /// The timers that suit a cluster of etcd.
@@ -45,17 +49,20 @@ pub struct TimerAdvice {
     pub present: Prediction,
     /// The advised timers. They are the present ones unless the verdict is to lengthen them.
     pub advised: Prediction,
+    /// The advised timers as the members' configuration must have them. The list is empty if they
+    /// stay, or if the form of that configuration is not known.
+    pub settings: Vec<String>,
     /// These two and other timeouts, from the shortest to the longest.
     pub curve: Vec<Prediction>,
     /// What the advice is based on.
     pub measured: Conditions,
 }
 
-/// The elections and the failover as one figure, in elections a day.
-fn cost(prediction: &Prediction) -> f64 {
-    let is_tolerated = prediction.elections_per_day <= TOLERATED_PER_DAY;
-    let elections = if is_tolerated { 0.0 } else { prediction.elections_per_day };
-    elections + TOLERATED_PER_DAY * prediction.failover.as_seconds()
+/// The elections that `timers` could prevent and their failover as one figure, in elections a day.
+fn cost(measured: &Conditions, timers: Timers) -> f64 {
+    let per_day = measured.per_day(measured.caused_elections(timers));
+    let elections = if per_day <= TOLERATED_PER_DAY { 0.0 } else { per_day };
+    elections + TOLERATED_PER_DAY * measured.failover_seconds(timers)
 }
 
 /// The timers that have room for a vote: the present ones, and those with a longer timeout. A new
@@ -70,17 +77,17 @@ fn candidates(measured: &Conditions) -> impl Iterator<Item = Timers> {
 }
 
 /// The candidate with the lowest cost; `None` if even the longest one leaves too many elections.
-fn best(measured: &Conditions) -> Option<Prediction> {
+fn best(measured: &Conditions) -> Option<Timers> {
     // If some stalls are too long for any timeout, it is still worth outlasting most others.
     let longest = candidates(measured).last()?;
-    let [before, after] = [measured.timers, longest].map(|it| measured.fatal_stalls_per_day(it));
-    if after > before / 10.0 && measured.predict(longest).elections_per_day > TOLERATED_PER_DAY {
+    let left_per_day = measured.per_day(measured.caused_elections(longest));
+    if measured.fatal_share(longest) > 0.1 && left_per_day > TOLERATED_PER_DAY {
         return None;
     }
 
-    let mut predictions = candidates(measured).map(|timers| measured.predict(timers));
-    let first = predictions.next()?;
-    Some(Search::best_of(first, predictions, |best, next| cost(next) < cost(best)))
+    let mut costs = candidates(measured).map(|timers| (timers, cost(measured, timers)));
+    let first = costs.next()?;
+    Some(Search::best_of(first, costs, |best, next| next.1 < best.1).0)
 }
 
 impl Evaluator for Conditions {
@@ -94,7 +101,7 @@ impl Evaluator for Conditions {
     fn value(&self, timers: &Timers, figure: Measure) -> Option<f64> {
         let prediction = self.predict(*timers);
         match figure {
-            Measure::NeedlessElectionsPerDay => Some(prediction.elections_per_day),
+            Measure::NeedlessElectionsPerDay => prediction.elections_per_day,
             Measure::FailoverUs => Some(prediction.failover.0 as f64),
             Measure::IdleMessagesPerSecond => Some(prediction.idle_messages_per_second),
             _ => None,
@@ -110,11 +117,15 @@ impl TimerAdvice {
         }
 
         let present = measured.predict(measured.timers);
+        let unexplained_per_day = measured.per_day(measured.unexplained_elections() as f64);
         let (verdict, advised) = match best(&measured) {
-            Some(best) if best == present => (Verdict::Keep, present),
-            Some(best) => (Verdict::Lengthen, best),
+            Some(best) if best != present.timers => (Verdict::Lengthen, measured.predict(best)),
+            Some(_) if unexplained_per_day > TOLERATED_PER_DAY => (Verdict::Unknown, present),
+            Some(_) => (Verdict::Keep, present),
             None => (Verdict::NoTimeoutHelps, present),
         };
+        let places = measured.places.filter(|_| verdict == Verdict::Lengthen);
+        let settings = places.into_iter().flat_map(|it| advised.timers.settings(it)).collect();
 
         let others = CURVE_MS.map(|millis| Timers::with_timeout(Micros::from_millis(millis)));
         let others = others.into_iter().filter(|it| it.timeout >= measured.shortest_timeout());
@@ -122,7 +133,7 @@ impl TimerAdvice {
         curve.extend(others.map(|timers| measured.predict(timers)));
         curve.sort_by_key(|point| point.timers.timeout);
         curve.dedup_by_key(|point| point.timers.timeout);
-        Some(TimerAdvice { verdict, present, advised, curve, measured })
+        Some(TimerAdvice { verdict, present, advised, settings, curve, measured })
     }
 
     /// The needless elections against the failover, for each timeout.
@@ -140,7 +151,7 @@ impl TimerAdvice {
             prices: curve.prices.clone(),
             present: Some(point(&self.present)),
             recommended: advised.map(point),
-            changes: Vec::from_iter(advised.map(|it| it.timers.flags())),
+            changes: Vec::from_iter(advised.map(|it| it.timers.words())),
             minimum: None,
             curves: vec![curve],
         }

@@ -11,6 +11,7 @@
 //! term with high numbers lasts longer, and stalls of just over the timeout soon cause no more
 //! elections.
 
+use laconic_model::etcd::{ElectionCause, Place};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -19,10 +20,6 @@ const SECONDS_PER_DAY: f64 = 86_400.0;
 const DRAWS: u32 = 64;
 /// A term is taken to end after this many days in any case, as by a restart or an unseen stall.
 const LONGEST_TERM_DAYS: f64 = 1.0;
-/// A commit of the database begins up to this long after its disk has stalled.
-const COMMIT_INTERVAL: Micros = Micros::from_millis(100);
-/// Fewer changes of leader may be crashes or partitions, which are reasons for an election.
-const MIN_UNEXPLAINED: u64 = 3;
 
 /// A pair of etcd's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -75,12 +72,24 @@ impl Timers {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
-    /// From the members' command lines, or from the user.
+    /// From the members' logs or command lines, or from the user.
     Known,
     /// The command lines lack the timeout, but a variable or a file may set it.
     NotOnCommandLine,
     /// The source does not show the timeout.
     Assumed,
+}
+
+/// What is known to have followed some stalls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// Each has cost its member the leadership.
+    Election,
+    /// None has.
+    NoElection,
+    /// The source has no times, so only the counts can be compared.
+    Unknown,
 }
 
 /// Times in which a leader would have sent nothing. Their lengths are spread evenly.
@@ -98,6 +107,10 @@ pub struct Stalls {
     pub up_to: Micros,
     /// How many of them hit a leader in a day, if every member leads equally long.
     pub per_day: f64,
+    /// Whether the member waited for its disk.
+    pub is_of_disk: bool,
+    /// What has followed them.
+    pub outcome: Outcome,
 }
 
 impl Stalls {
@@ -111,6 +124,21 @@ impl Stalls {
     pub fn daily(count: u64, period: Micros) -> f64 {
         count as f64 * SECONDS_PER_DAY / period.as_seconds().max(1.0)
     }
+}
+
+/// A change of leader whose time is known.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Election {
+    /// Its Unix time, which is as exact as the source is.
+    #[serde(rename = "at_us")]
+    pub at: Micros,
+    /// The former leader; empty if that is not known.
+    pub former: String,
+    /// Its cause.
+    pub cause: ElectionCause,
+    /// For about how long the former leader was silent, if that was measured.
+    #[serde(rename = "silence_us")]
+    pub silence: Option<Micros>,
 }
 
 /// What was measured of a cluster.
@@ -129,14 +157,21 @@ pub struct Conditions {
     /// The usual time of a sync.
     #[serde(rename = "sync_us")]
     pub sync: Micros,
-    /// The long syncs, or the long gaps between heartbeats.
+    /// The long syncs, and the long gaps between heartbeats.
     pub stalls: Vec<Stalls>,
-    /// The long commits of the database.
+    /// The long commits of the database whose time is not known.
     pub long_commits: Vec<Stalls>,
-    /// The changes of leader in the period that no client has asked for.
+    /// The stalls that several members had at once, and that caused no election. They are not among
+    /// the others, because the followers' timers stood still too.
+    pub shared_stalls: u64,
+    /// The changes of leader in the period that may have replaced a leader which was alive.
     pub elections: u64,
-    /// The heartbeats that left more than an interval late, if those are counted.
-    pub late_heartbeats: Option<u64>,
+    /// The other changes of leader, such as those of a rollout.
+    pub other_changes: u64,
+    /// Those changes of either kind whose time is known, in order.
+    pub history: Vec<Election>,
+    /// The heartbeats that left more than an interval late, if only a counter shows them.
+    pub late_heartbeats: u64,
     /// Whether the members use pre-vote.
     pub has_pre_vote: bool,
     /// The timers in that period.
@@ -145,25 +180,14 @@ pub struct Conditions {
     /// How those timers are known.
     #[serde(rename = "timers_origin")]
     pub origin: Origin,
-}
-
-/// What a cluster would do with some timers.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Prediction {
-    /// Those timers.
-    #[serde(flatten)]
-    pub timers: Timers,
-    /// The elections that replace a leader which is alive.
-    pub elections_per_day: f64,
-    /// The mean time from the death of a leader until the next one commits.
-    #[serde(rename = "failover_us")]
-    pub failover: Micros,
-    /// The heartbeats and their answers.
-    pub idle_messages_per_second: f64,
+    /// Whether the heartbeat interval is known, even if the timeout is not.
+    pub is_heartbeat_known: bool,
+    /// Where the members get the heartbeat interval and the timeout, if that is known.
+    pub places: Option<[Place; 2]>,
 }
 
 impl Conditions {
-    const fn followers(&self) -> u64 {
+    pub(crate) const fn followers(&self) -> u64 {
         self.voters.saturating_sub(1)
     }
 
@@ -193,72 +217,33 @@ impl Conditions {
     }
 
     /// The share of `stalls` that would cause an election, if each met a new term.
-    fn share_of_elections(&self, timers: Timers, stalls: &Stalls) -> f64 {
+    pub(crate) fn share_of_elections(&self, timers: Timers, stalls: &Stalls) -> f64 {
         let shares = self.fatal_silences(timers).map(|seconds| stalls.share_above(seconds));
         shares.sum::<f64>() / f64::from(DRAWS)
     }
 
     /// The terms that end in an election, divided by the days that all terms last.
-    fn elections_per_day(&self, timers: Timers, stalls: &[Stalls]) -> f64 {
+    pub(crate) fn modelled_per_day(&self, timers: Timers, stalls: &[Stalls]) -> f64 {
+        // Each change that has another cause makes the followers draw their timeouts again.
+        let renewals_per_day = Stalls::daily(self.other_changes.saturating_add(1), self.period);
+        let longest_term_days = LONGEST_TERM_DAYS.min(1.0 / renewals_per_day);
+
         let (mut elections, mut days) = (0.0, 0.0);
         for seconds in self.fatal_silences(timers) {
             let per_day: f64 = stalls.iter().map(|it| it.per_day * it.share_above(seconds)).sum();
             if per_day > 0.0 {
-                let chance = -(-per_day * LONGEST_TERM_DAYS).exp_m1();
+                let chance = -(-per_day * longest_term_days).exp_m1();
                 elections += chance;
                 days += chance / per_day;
             } else {
-                days += LONGEST_TERM_DAYS;
+                days += longest_term_days;
             }
         }
         elections / days
     }
 
-    /// Those of `stalls` that can cause an election with the present timers.
-    pub(crate) fn harmful<'a>(&'a self, stalls: &'a [Stalls]) -> impl Iterator<Item = &'a Stalls> {
-        stalls.iter().filter(|it| self.share_of_elections(self.timers, it) > 0.0)
-    }
-
-    /// The elections that the stalls cannot explain, even if each that could cause one did.
-    pub(crate) fn unexplained_elections(&self) -> u64 {
-        self.elections.saturating_sub(self.harmful(&self.stalls).map(|it| it.count).sum())
-    }
-
-    /// The silences behind those elections. They are as long as the long commits, if there are any.
-    /// Otherwise no source shows their length, and it is taken to be up to twice the timeout.
-    pub(crate) fn hidden_stalls(&self) -> Vec<Stalls> {
-        let count = self.unexplained_elections();
-        let from_start = |it: &Stalls| Stalls { up_to: it.up_to + COMMIT_INTERVAL, ..it.clone() };
-        let mut hidden = Vec::from_iter(self.harmful(&self.long_commits).map(from_start));
-        if count == 0 || (hidden.is_empty() && count < MIN_UNEXPLAINED) {
-            return Vec::new();
-        }
-        if hidden.is_empty() {
-            let (above, member) = (self.timers.timeout, String::new());
-            hidden.push(Stalls { member, count, above, up_to: above + above, per_day: 1.0 });
-        }
-
-        // They are as frequent as they must be to cause those elections. With a timeout far below
-        // the round trip, the model has no such election at all.
-        let all: f64 = hidden.iter().map(|stalls| stalls.per_day).sum();
-        let caused = hidden.iter().map(|it| it.per_day * self.share_of_elections(self.timers, it));
-        let caused = caused.sum::<f64>().max(all / 10.0);
-        let factor = Stalls::daily(count, self.period) / caused;
-        hidden.iter_mut().for_each(|stalls| stalls.per_day *= factor);
-        hidden
-    }
-
-    fn all_stalls(&self) -> Vec<Stalls> {
-        [self.stalls.clone(), self.hidden_stalls()].concat()
-    }
-
-    /// The stalls of a day that would cause an election, if each met a new term.
-    pub(crate) fn fatal_stalls_per_day(&self, timers: Timers) -> f64 {
-        self.all_stalls().iter().map(|it| it.per_day * self.share_of_elections(timers, it)).sum()
-    }
-
     /// The mean time from the death of a leader until the next one commits, in seconds.
-    fn failover_seconds(&self, timers: Timers) -> f64 {
+    pub(crate) fn failover_seconds(&self, timers: Timers) -> f64 {
         let (trip, sync) = (self.round_trip_seconds(), self.sync.as_seconds());
         let timeout = timers.timeout.as_seconds();
         let followers = self.followers() as f64;
@@ -273,15 +258,5 @@ impl Conditions {
         let split = (1.0 - (1.0 - (unaware / timeout).min(1.0)).powf(followers)).min(0.9);
         let vote_and_commit = 2.0 * trip + 3.0 * sync;
         trip / 2.0 + attempt / (1.0 - split) + vote_and_commit
-    }
-
-    /// What the cluster would do with `timers`.
-    pub fn predict(&self, timers: Timers) -> Prediction {
-        Prediction {
-            timers,
-            elections_per_day: self.elections_per_day(timers, &self.all_stalls()),
-            failover: Micros((self.failover_seconds(timers) * 1e6) as u64),
-            idle_messages_per_second: 2.0 * self.followers() as f64 / timers.heartbeat.as_seconds(),
-        }
     }
 }

@@ -5,58 +5,62 @@ use laconic_raft::Micros;
 use laconic_util::words::{counted, in_unit, rough};
 
 use crate::advice::{LONGEST_USEFUL, TOLERATED_PER_DAY, TimerAdvice, Verdict};
+use crate::forecast::Prediction;
 use crate::model::{Origin, Stalls, Timers};
 
 const PERIOD_UNITS: [(&str, f64); 4] =
     [("s", 1.0), ("min", 60.0), ("h", 3_600.0), ("days", 86_400.0)];
 /// A rate from fewer events can be wrong by more than a factor of two.
-const MIN_TELLING_STALLS: u64 = 10;
+const MIN_TELLING_ELECTIONS: u64 = 10;
 /// Backups, defragmentations and other causes of stalls recur within this time.
 const TELLING_PERIOD: Micros = Micros::from_seconds(7 * 86_400);
+/// The default of `--leader-elect-renew-deadline`. A controller of Kubernetes exits if it cannot
+/// renew its lease for this long.
+const RENEW_DEADLINE: Micros = Micros::from_seconds(10);
 
 fn shown(length: Micros) -> String {
     rough(length.0 as f64)
 }
 
 impl Timers {
-    /// The flags that set these timers.
-    pub fn flags(self) -> String {
-        let [heartbeat, timeout] = [self.heartbeat, self.timeout].map(|it| it.0 / 1_000);
-        format!("--heartbeat-interval={heartbeat} --election-timeout={timeout}")
+    /// Both timers, as a part of a sentence.
+    pub(crate) fn words(self) -> String {
+        format!("heartbeats every {}, a timeout of {}", shown(self.heartbeat), shown(self.timeout))
     }
 }
 
 impl TimerAdvice {
-    /// The stalls that can cause an election with the present timers, the longest last.
-    fn harmful_stalls(&self) -> Vec<Stalls> {
-        let measured = &self.measured;
-        let mut all = measured.hidden_stalls();
-        all.extend(measured.harmful(&measured.stalls).cloned());
-        all.sort_by_key(|stalls| stalls.up_to);
-        all
+    fn longest_cause(&self) -> Option<Stalls> {
+        self.measured.causes().into_iter().max_by_key(|stalls| stalls.up_to)
     }
 
-    /// What to do, in one or two sentences.
+    /// What to do, in one or two sentences. The doctor quotes only these, so they must be safe by
+    /// themselves.
     pub fn action(&self) -> String {
-        let flags = self.advised.timers.flags();
+        let (measured, timers) = (&self.measured, self.advised.timers);
+        let is_known = measured.origin == Origin::Known;
         let step = match self.verdict {
-            Verdict::Keep if self.present.timers == Timers::DEFAULT => {
-                format!("Keep etcd's default timers, {flags}.")
+            Verdict::Keep if !is_known => "No change of the timers is advised.".to_owned(),
+            Verdict::Keep if timers == Timers::DEFAULT => {
+                format!("Keep etcd's default timers: {}.", timers.words())
             }
-            Verdict::Keep => format!("Keep the present timers, {flags}."),
+            Verdict::Keep => format!("Keep the present timers: {}.", timers.words()),
             Verdict::Lengthen => {
-                // The doctor quotes only these words, which must not shorten an unseen timeout.
-                let is_known = self.measured.origin == Origin::Known;
-                let condition = if is_known { "" } else { " if their timeout is shorter" };
-                format!("Restart the members one at a time with {flags}{condition}.")
+                let condition = if is_known { "" } else { ", if their timeout is shorter" };
+                format!("{}{condition}.", timers.step(measured.places))
             }
             Verdict::NoTimeoutHelps => {
                 let (longest, remedy) = (shown(LONGEST_USEFUL), self.remedy());
-                return format!("No --election-timeout up to {longest} helps, so {remedy}.");
+                return format!("No election timeout up to {longest} helps, so {remedy}.");
+            }
+            Verdict::Unknown => {
+                return "Whether other timers would help is unknown, because nothing has measured \
+                        for how long the leaders were silent."
+                    .to_owned();
             }
         };
 
-        if self.advised.elections_per_day <= TOLERATED_PER_DAY {
+        if measured.per_day(measured.caused_elections(timers)) <= TOLERATED_PER_DAY {
             return step;
         }
         format!(
@@ -68,85 +72,107 @@ impl TimerAdvice {
 
     /// What would end the longest stalls.
     fn remedy(&self) -> String {
-        match self.harmful_stalls().last() {
-            Some(stalls) if !stalls.member.is_empty() => {
-                format!("fix the disk of {}", stalls.member)
-            }
-            _ => "fix the disks, the CPUs or the network".to_owned(),
+        match self.longest_cause().filter(|stalls| !stalls.member.is_empty()) {
+            Some(stalls) if stalls.is_of_disk => format!("fix the disk of {}", stalls.member),
+            Some(stalls) => format!("find what pauses {}", stalls.member),
+            None => "fix the disks, the CPUs or the network".to_owned(),
         }
     }
 
-    fn stall_words(&self) -> String {
-        let harmful = Vec::from_iter(self.measured.harmful(&self.measured.stalls));
-        let count = harmful.iter().map(|stalls| stalls.count).sum();
-        match harmful.iter().max_by_key(|stalls| stalls.up_to) {
-            Some(Stalls { member, up_to, .. }) if member.is_empty() => format!(
-                "The leader fell silent {}, for up to {}.",
-                counted(count, "time", "times"),
-                shown(*up_to),
+    fn round_trip_words(&self) -> String {
+        let (timeout, shortest) = (self.present.timers.timeout, self.measured.shortest_timeout());
+        match self.measured.round_trip.map(shown) {
+            Some(trip) if timeout < shortest => format!(
+                "A round trip takes {trip}, and a vote {}, so a timeout of {} is too short.",
+                shown(Micros(shortest.0 / 2)),
+                shown(timeout),
             ),
-            Some(Stalls { member, up_to, .. }) => format!(
-                "A leader sends no heartbeat while it syncs its WAL, and {} may have outlasted \
-                 the timeout. The longest, at {member}, took about {}.",
-                counted(count, "sync", "syncs"),
-                shown(*up_to),
-            ),
-            None => "No sync is known to have outlasted the timeout.".to_owned(),
+            Some(trip) => format!("A round trip takes {trip}."),
+            None => "The round trip is unknown, so the failover may take longer.".to_owned(),
         }
     }
 
-    fn hidden_stall_words(&self) -> Option<String> {
-        let hidden = self.measured.hidden_stalls();
-        let Stalls { member, up_to, .. } = hidden.iter().max_by_key(|stalls| stalls.up_to)?;
-        let cause = match self.measured.late_heartbeats {
-            _ if !member.is_empty() => format!(
-                "The commits of the database show that a disk stalled for about {}, at {member}.",
-                shown(*up_to)
+    fn election_words(&self) -> String {
+        let measured = &self.measured;
+        let mut words = match (measured.elections, measured.other_changes) {
+            (0, 0) => return "The leader did not change.".to_owned(),
+            (0, _) => return "The leader changed only on request or in a restart.".to_owned(),
+            (count, 0) => format!("The leader changed {}.", counted(count, "time", "times")),
+            (count, _) => format!(
+                "Apart from requests and restarts, the leader changed {}.",
+                counted(count, "time", "times")
             ),
-            Some(0) => "No heartbeat left late, so suspect the network.".to_owned(),
-            Some(_) => "Heartbeats left late, so suspect a lack of CPU.".to_owned(),
-            None => "Suspect the network or a lack of CPU.".to_owned(),
         };
-        Some(format!(
-            "The syncs do not explain {} of these changes. {cause} No metric times such a silence \
-             itself, so measure again after any change.",
-            self.measured.unexplained_elections()
-        ))
+        if let Some(Stalls { member, up_to, is_of_disk, .. }) = self.longest_cause() {
+            let place = if member.is_empty() { member } else { format!(", at {member},") };
+            words += &format!(
+                " Measured silences of a leader explain {} of these changes. The longest{place} \
+                 took about {}{}.",
+                measured.explained_elections(),
+                shown(up_to),
+                if is_of_disk { ", and was a stall of the disk" } else { "" },
+            );
+        }
+        words
+    }
+
+    /// Says why stalls that outlast the timeout have caused few elections or none.
+    fn harmless_stall_words(&self) -> Option<String> {
+        let measured = &self.measured;
+        if measured.shared_stalls > 0 {
+            return Some(format!(
+                "Several members stalled at once {}, as on shared storage. That stops the \
+                 followers' timers too, and caused no election.",
+                counted(measured.shared_stalls, "time", "times")
+            ));
+        }
+        let is_far_fewer = measured.expected_elections() > 2.0 * (measured.elections as f64 + 1.0);
+        let other =
+            if measured.origin == Origin::Known { "" } else { ", or the timeout is longer" };
+        is_far_fewer.then(|| {
+            format!(
+                "The long syncs caused far fewer elections than their lengths suggest. They may \
+                 have hit followers, or all members at once, as on shared storage{other}."
+            )
+        })
     }
 
     /// What was measured that speaks for this advice.
     pub fn reason(&self) -> String {
-        let measured = &self.measured;
-        let mut sentences = Vec::new();
-
-        let timeout = self.present.timers.timeout;
-        match measured.round_trip.map(shown) {
-            Some(trip) if timeout < measured.shortest_timeout() => sentences.push(format!(
-                "A round trip takes {trip}, and a vote {}, so a timeout of {} is too short.",
-                shown(Micros(measured.shortest_timeout().0 / 2)),
-                shown(timeout),
-            )),
-            Some(trip) => sentences.push(format!("A round trip takes {trip}.")),
-            None => sentences.push("No round trip was measured yet.".to_owned()),
-        }
-
-        sentences.push(self.stall_words());
-        let changes = counted(measured.elections, "time", "times");
-        sentences.push(match measured.elections {
-            0 => "The leader did not change.".to_owned(),
-            _ => format!("The leader changed {changes}."),
-        });
-        sentences.extend(self.hidden_stall_words());
+        let mut sentences = vec![self.round_trip_words(), self.election_words()];
+        sentences.extend(self.harmless_stall_words());
         sentences.extend(self.shorter_words());
         sentences.join(" ")
+    }
+
+    /// Why some forecasts are unknown, and what would measure them; `None` if all are known.
+    pub fn unmeasured(&self) -> Option<String> {
+        let what = match self.measured.unexplained_elections() {
+            _ if self.curve.iter().all(|it| it.elections.is_some()) => return None,
+            0 => "Heartbeats left late, and nothing has measured by how much".to_owned(),
+            count => format!(
+                "Nothing has measured the silence before {}, whose cause may be the disk, the CPU \
+                 or the network",
+                counted(count, "election", "elections")
+            ),
+        };
+        Some(format!(
+            "{what}. So the elections with other timeouts are unknown. The logs of all members \
+             mostly show such silences, and the metrics show a disk that stalls in a write."
+        ))
     }
 
     /// What half the present timeout, or less, would gain. That is no advice, because a long
     /// timeout also hides the silences that no metric shows.
     fn shorter_words(&self) -> Option<String> {
+        if self.is_provisional() || self.measured.origin != Origin::Known {
+            return None;
+        }
         let lengths = Timers::DEFAULT.timeout..=Micros(self.present.timers.timeout.0 / 2);
-        let mut shorter = self.curve.iter().filter(|it| lengths.contains(&it.timers.timeout));
-        let enough = shorter.find(|it| it.elections_per_day <= TOLERATED_PER_DAY)?;
+        let is_calm =
+            |it: &&Prediction| it.elections_per_day.is_some_and(|it| it <= TOLERATED_PER_DAY);
+        let enough =
+            self.curve.iter().filter(is_calm).find(|it| lengths.contains(&it.timers.timeout))?;
         Some(format!(
             "For the measured stalls, a timeout of {} is enough. A failover would then take about \
              {}, not {}.",
@@ -156,7 +182,7 @@ impl TimerAdvice {
         ))
     }
 
-    /// What the advised timers gain, and what else they change; `None` if the timers stay.
+    /// What else the advised timers change; `None` if the timers stay.
     pub fn price(&self) -> Option<String> {
         if self.verdict != Verdict::Lengthen {
             return None;
@@ -174,6 +200,27 @@ impl TimerAdvice {
         ))
     }
 
+    /// A warning if a failover with the advised timers can outlast the controllers' leases. A
+    /// follower waits for up to two timeouts.
+    pub fn lease_warning(&self) -> Option<String> {
+        let longest = self.advised.timers.timeout + self.advised.timers.timeout;
+        (longest > RENEW_DEADLINE).then(|| {
+            format!(
+                "A failover can take {}, but Kubernetes' controllers exit if they cannot renew \
+                 their leases for {}. First raise their --leader-elect-renew-deadline above that \
+                 failover, and their --leader-elect-lease-duration above that deadline.",
+                shown(longest),
+                shown(RENEW_DEADLINE),
+            )
+        })
+    }
+
+    /// The forms of the advised timers, if it is not known which of them the members use.
+    pub fn forms(&self) -> Option<String> {
+        let is_open = self.verdict == Verdict::Lengthen && self.measured.places.is_none();
+        is_open.then(|| self.advised.timers.all_forms())
+    }
+
     /// Whether the period is too short to include the causes of stalls that recur only weekly.
     pub fn is_provisional(&self) -> bool {
         self.measured.period < TELLING_PERIOD
@@ -183,17 +230,17 @@ impl TimerAdvice {
     pub fn certainty(&self) -> String {
         let period = self.measured.period;
         let length = in_unit(period.as_seconds(), &PERIOD_UNITS, 1);
-        let harmful: u64 = self.harmful_stalls().iter().map(|stalls| stalls.count).sum();
 
         let mut words = format!("The measurements cover {length}.");
         if self.measured.unmeasured_voters > 0 {
             words += &format!(
-                " They lack {} of the {} members, whose stalls may need a longer timeout.",
+                " They lack {} of the {} members, which may have longer stalls. A learner or a \
+                 removed member can be among those.",
                 self.measured.unmeasured_voters, self.measured.voters,
             );
         }
-        if (1..MIN_TELLING_STALLS).contains(&harmful) {
-            words += " With so few stalls, the number of elections is only a rough guess.";
+        if (1..MIN_TELLING_ELECTIONS).contains(&self.measured.elections) {
+            words += " With so few elections, their number in a day is only a rough guess.";
         }
         if self.is_provisional() {
             // An event that was not seen in a period has, with 95 % confidence, a rate below this.
@@ -210,16 +257,21 @@ impl TimerAdvice {
 
     /// Why the present timers may be other ones; `None` if they are known.
     pub fn doubt(&self) -> Option<String> {
-        let timeout = shown(self.present.timers.timeout);
-        match self.measured.origin {
-            Origin::Known => None,
-            Origin::NotOnCommandLine => Some(format!(
-                "The members' command lines set no election timeout, so {timeout} is assumed. \
-                 etcd's environment and its configuration file cannot be read from outside."
-            )),
-            Origin::Assumed => Some(format!(
-                "The present election timeout cannot be read, so {timeout} is assumed."
-            )),
+        let Timers { heartbeat, timeout } = self.present.timers;
+        let timeout = shown(timeout);
+        let mut words = match self.measured.origin {
+            Origin::Known => return None,
+            Origin::NotOnCommandLine => format!(
+                "The members' command lines do not show the election timeout, so {timeout} is \
+                 assumed."
+            ),
+            Origin::Assumed => {
+                format!("The present election timeout cannot be read, so {timeout} is assumed.")
+            }
+        };
+        if self.measured.is_heartbeat_known {
+            words += &format!(" The heartbeats come every {}.", shown(heartbeat));
         }
+        Some(words)
     }
 }

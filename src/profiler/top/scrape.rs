@@ -113,7 +113,7 @@ fn get(target: &Target, path: &str) -> Result<String, String> {
     for address in address.to_socket_addrs().map_err(|error| reason(&error))? {
         let fetch = async {
             let stream = TcpStream::connect(address).await.map_err(|error| reason(&error))?;
-            http_client::get(stream, host, path).await.map_err(|cause| cause.to_string())
+            http_client::get(stream, host, path, &[]).await.map_err(|cause| cause.to_string())
         };
         let fetched = runtime.block_on(async { timeout(PATIENCE, fetch).await });
         page = fetched.unwrap_or(Err(format!("no answer within {} ms", PATIENCE.as_millis())));

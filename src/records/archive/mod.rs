@@ -20,6 +20,6 @@ pub use directory::RunFiles;
 pub use file::{FileHeader, ReadRecords, RecordFile, RecordFileError, RecordReader, read_records};
 pub use ground::Ground;
 pub use history::{HistoryError, read_history};
-pub use program::{Program, Unknown};
+pub use program::{LinkCount, Program, Unknown};
 pub use run::RunRecords;
 pub use symptom::{Symptom, SymptomKind};

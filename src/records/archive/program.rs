@@ -44,6 +44,9 @@ pub struct Program {
     /// Their bytes, as far as these are known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub others_bytes: BTreeMap<String, u64>,
+    /// The same messages by link, if a packet capture shows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others_by_link: Vec<LinkCount>,
     /// Its bugs and inefficiencies, worst first.
     pub symptoms: Vec<Symptom>,
     /// Gaps in the input, one sentence each. Findings that they could affect are left out.
@@ -55,6 +58,17 @@ pub struct Program {
     /// What the input does not say.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unknown: BTreeSet<Unknown>,
+}
+
+/// Some messages of one replica to another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkCount {
+    /// The ranks of the sender and of the receiver.
+    pub link: (u8, u8),
+    /// How many they are.
+    pub messages: u64,
+    /// Their size.
+    pub bytes: u64,
 }
 
 impl Unknown {
@@ -75,6 +89,11 @@ impl Unknown {
 }
 
 impl Program {
+    /// Whether the messages come from a packet capture, which has neither clients nor their times.
+    pub fn is_captured(&self) -> bool {
+        self.command.starts_with("laconic import etcd ")
+    }
+
     /// Messages that are not part of Raft.
     pub fn others(&self) -> u64 {
         self.others.values().sum()

@@ -42,7 +42,7 @@ pub fn doctor_json(report: &Report) -> Value {
             answer["member_states"][place][name] = Value::Null;
         }
     }
-    if report.etcd.as_ref().is_some_and(|costs| costs.members.is_empty()) {
+    if report.etcd.as_ref().is_some_and(|costs| costs.traffic.is_none()) {
         for name in ["requests", "expired_leases"] {
             answer["verdict"][name] = Value::Null;
         }

@@ -18,24 +18,13 @@ use super::first_screen::{client_impact_sentence, headline, waterfall};
 use super::minimum::SURPLUSES;
 use super::replays::{links, price, setting_chart};
 use super::report::{Cost, Report, TradeOff};
-use super::shares::{HotKey, Share};
+use super::shares::{HotKey, Share, share_table, shorten_name};
 
 /// The names of the charts.
 pub const CHARTS: [&str; 6] =
     ["waterfall", "batch_wait", "timers", "prefixes", "clients", "purposes"];
-/// Longer names lose their middle in tables, so that these fit a terminal.
-const MAX_NAME_CHARS: usize = 34;
 /// The most prefixes in the table of the quota.
 const STORAGE_ROWS: usize = 12;
-
-fn shorten_name(name: &str) -> String {
-    let letters = Vec::from_iter(name.chars());
-    if letters.len() <= MAX_NAME_CHARS {
-        return name.to_owned();
-    }
-    let end = &letters[letters.len() - MAX_NAME_CHARS * 2 / 3..];
-    letters[..MAX_NAME_CHARS / 3 - 1].iter().chain(&['…']).chain(end).collect()
-}
 
 fn cost_table(first: &'static str, rows: &[Cost], commits: u64) -> Block {
     let row = |cost: &Cost| {
@@ -45,21 +34,6 @@ fn cost_table(first: &'static str, rows: &[Cost], commits: u64) -> Block {
     };
     let rows = rows.iter().filter(|cost| cost.spent + cost.minimum > 0).map(row).collect();
     table(&[first, "spent", "minimum", "ratio", "per commit"], 1, rows)
-}
-
-fn share_table(first: &'static str, rows: &[Share]) -> Block {
-    let measures: [fn(&Share) -> f64; 4] =
-        [|it| it.commits as f64, |it| it.bytes_written, |it| it.messages, |it| it.syncs];
-    let row = |share: &Share| {
-        let parts = measures.map(|of| match rows.iter().map(of).sum::<f64>() {
-            all if of(share) / all >= 0.000_5 => percent(of(share) / all),
-            _ => "-".into(),
-        });
-        let counts = [shorten_name(&share.name), count(share.requests), count(share.events)];
-        counts.into_iter().chain(parts).collect()
-    };
-    let head = [first, "reqs", "events", "commits", "bytes", "msgs", "syncs"];
-    table(&head, 1, rows.iter().map(row).collect())
 }
 
 fn hot_keys(keys: &[HotKey]) -> Vec<Block> {

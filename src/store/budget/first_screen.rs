@@ -9,6 +9,7 @@ use laconic_doctor::{Diagnosis, Severity, Status};
 use laconic_timers::{TimerAdvice, Verdict};
 use laconic_util::words::{capital, number, rough, spaced};
 
+use crate::etcd::timers::{notes, present_label};
 use crate::replays::Replays;
 use crate::report::{Cost, Report};
 
@@ -143,7 +144,7 @@ fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
     let big_figure = |(figure, value): (&Measure, &Option<f64>)| {
         let beside = match &frontier.recommended {
             Some(it) => format!("{} with the advised timers", figure.cell(it.figure(*figure))),
-            None => "with the present timers".to_owned(),
+            None => format!("with the {} timers", present_label(advice)),
         };
         BigFigure::new(&capital(figure.title()), figure.cell(*value), beside)
     };
@@ -154,10 +155,7 @@ fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
         pictures: Vec::from_iter(frontier_chart("timers", &frontier)),
         price_title: String::new(),
         prices: Vec::new(),
-        notes: [advice.price(), Some(advice.certainty()), advice.doubt()]
-            .into_iter()
-            .flatten()
-            .collect(),
+        notes: notes(advice),
     }
 }
 

@@ -35,5 +35,6 @@ pub use advice::advised_profile;
 pub use clocks::offsets;
 pub use doctor::{doctor, doctor_json};
 pub use document::{CHARTS, brief, busiest, chart, document};
+pub use etcd::EtcdCosts;
 pub use replays::ReplayOptions;
 pub use report::Report;

@@ -9,7 +9,7 @@ use laconic_history::counts::{
     ExplainedChange, NotableEvent, Observation, Sent, Storage, Tally, adjustment_words,
     leader_changes, part,
 };
-use laconic_history::{ErrorKind, Evidence, Period, Slice};
+use laconic_history::{ErrorKind, Evidence, Period, Slice, TimerFlags};
 use laconic_model::limits::{Spent, StatedBy};
 use laconic_model::message_times::{MessageTime, TimeSamples};
 use laconic_mvcc::control::Goals;
@@ -340,7 +340,7 @@ impl Report {
         let settings = Settings::of(all, evidence);
         let mut found = budget.findings(&clients, &prefixes, &settings);
         found.extend(findings(all, &totals, storage.as_ref()));
-        let etcd = EtcdCosts::of(evidence, period);
+        let etcd = EtcdCosts::of(evidence, period, TimerFlags::default());
         if etcd.is_some() {
             found.clear();
         }

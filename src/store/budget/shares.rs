@@ -10,12 +10,16 @@ use std::cmp::Reverse;
 use laconic_history::UsageRow;
 use laconic_history::counts::{Tally, part, table};
 use laconic_mvcc::measure::Purpose;
+use laconic_util::blocks::{self, Block};
+use laconic_util::words::{count, percent};
 use serde::Serialize;
 
 use super::totals::Totals;
 
 const MAX_ROWS: usize = 12;
 const MAX_KEYS: usize = 6;
+/// Longer names lose their middle in tables, so that these fit a terminal.
+const MAX_NAME_CHARS: usize = 34;
 const OTHERS_LABEL: &str = "(others)";
 const CLUSTER_LABEL: &str = "(the cluster itself)";
 pub const WRITE_PURPOSES: [Purpose; 4] =
@@ -101,6 +105,32 @@ impl HotKey {
         };
         keys.into_iter().map(hot).collect()
     }
+}
+
+/// `name`, without its middle if it is too long for a table.
+pub fn shorten_name(name: &str) -> String {
+    let letters = Vec::from_iter(name.chars());
+    if letters.len() <= MAX_NAME_CHARS {
+        return name.to_owned();
+    }
+    let end = &letters[letters.len() - MAX_NAME_CHARS * 2 / 3..];
+    letters[..MAX_NAME_CHARS / 3 - 1].iter().chain(&['…']).chain(end).collect()
+}
+
+/// Each of the `rows` with its share of the costs. `first` is the heading of their names.
+pub fn share_table(first: &'static str, rows: &[Share]) -> Block {
+    let measures: [fn(&Share) -> f64; 4] =
+        [|it| it.commits as f64, |it| it.bytes_written, |it| it.messages, |it| it.syncs];
+    let row = |share: &Share| {
+        let parts = measures.map(|of| match rows.iter().map(of).sum::<f64>() {
+            all if of(share) / all >= 0.000_5 => percent(of(share) / all),
+            _ => "-".into(),
+        });
+        let counts = [shorten_name(&share.name), count(share.requests), count(share.events)];
+        counts.into_iter().chain(parts).collect()
+    };
+    let head = [first, "reqs", "events", "commits", "bytes", "msgs", "syncs"];
+    blocks::table(&head, 1, rows.iter().map(row).collect())
 }
 
 impl Totals {

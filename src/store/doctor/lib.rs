@@ -37,7 +37,7 @@ pub use changes::{Change, Figure, Unit};
 pub use diagnosis::Diagnosis;
 pub use etcd::messages;
 pub use etcd::remarks::MessageCount;
-pub use etcd::timers::timer_advice;
+pub use etcd::timers::{PresentTimers, timer_advice};
 pub use model::expected::ExpectedTrouble;
 pub use model::kind::Kind;
 pub use model::phrases::about;

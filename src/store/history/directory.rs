@@ -40,10 +40,9 @@ pub fn save(directory: &Path, observation: &Observation) -> io::Result<()> {
 /// # Errors
 /// If it cannot be written.
 pub fn save_evidence(directory: &Path, evidence: &Evidence) -> io::Result<()> {
-    write_private(
-        &directory.join(OBSERVATIONS_SUBDIRECTORY).join(EVIDENCE_FILE),
-        &evidence.encode(),
-    )
+    let directory = directory.join(OBSERVATIONS_SUBDIRECTORY);
+    fs::create_dir_all(&directory)?;
+    write_private(&directory.join(EVIDENCE_FILE), &evidence.encode())
 }
 
 /// Where the evidence is in a directory that [`find`] returned, if it has any.

@@ -4,12 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use laconic_model::etcd::{ElectionCause, Place};
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
 use crate::figures::Work;
 use crate::period::Period;
 use crate::remarks::{LoggedMessage, MemberSetup, StepTime};
+use crate::uses::UsageRow;
 
 /// The sources of evidence about etcd, and what they show beyond the slices.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -17,6 +19,8 @@ use crate::remarks::{LoggedMessage, MemberSetup, StepTime};
 pub struct Etcd {
     /// When the running members were sampled.
     pub sampled: Option<Period>,
+    /// The periods that the series of Prometheus cover, in order.
+    pub scraped: Vec<Period>,
     /// The ranks of the members whose metrics were read.
     pub measured: Vec<u8>,
     /// The ranks of the members whose logs were read.
@@ -52,6 +56,16 @@ pub struct Etcd {
     pub are_members_known: bool,
     /// The figures in each member's latest metrics that matter for its timers, by rank.
     pub lifetimes: BTreeMap<u8, LifetimeMetrics>,
+    /// The elections in the logs and in the series of Prometheus, in order.
+    pub elections: Vec<DatedElection>,
+    /// The stalls and pauses in those sources.
+    pub silences: Vec<Silence>,
+    /// When a member last started with other timers than before, as far as the logs show.
+    pub timers_changed_at: Option<Micros>,
+    /// The heartbeat interval that the traffic of the idle cluster has shown.
+    pub measured_heartbeat: Option<Micros>,
+    /// The writes during the sample, if they were watched.
+    pub writes: Option<WatchedWrites>,
     /// Whether the logs show that the cluster has only one member.
     pub is_single: bool,
     /// Whether the files show too little to call the cluster healthy.
@@ -77,6 +91,20 @@ pub struct MetricTotals {
     pub long_syncs: Work,
     /// The commits of the member's backend database.
     pub commits: Work,
+    /// The entries that were committed. On one page, those before the start count too.
+    pub entries: u64,
+    /// The bytes written to the WAL.
+    pub log_bytes: u64,
+    /// The bytes sent to the other members.
+    pub peer_bytes: u64,
+    /// The committed entries that the member has not applied yet.
+    pub unapplied_entries: u64,
+    /// The proposals and linearizable reads that have failed.
+    pub failed_requests: u64,
+    /// The requests that took over 100 ms to apply.
+    pub slow_requests: u64,
+    /// The IDs of the members to which this member has no connection.
+    pub missing_peers: Vec<u64>,
 }
 
 impl MetricTotals {
@@ -89,6 +117,8 @@ impl MetricTotals {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LifetimeMetrics {
+    /// When the member started; 0 if that is not known.
+    pub from: Micros,
     /// For how long the member has run.
     pub length: Micros,
     /// Whether the member is a learner now.
@@ -104,6 +134,8 @@ pub struct LifetimeMetrics {
     pub commits_above: BTreeMap<u64, u64>,
     /// The samples of the round trip to each other member, by that member's ID.
     pub round_trips: BTreeMap<u64, Work>,
+    /// The time within which the fastest quarter of those samples lies, by the same IDs.
+    pub fast_round_trips: BTreeMap<u64, Micros>,
     /// The heartbeats that the member sent more than one interval late, as the leader.
     pub late_heartbeats: u64,
     /// The changes of leader that the member has seen, not counting its first leader.
@@ -126,6 +158,65 @@ pub struct TimerFlags {
     pub timeout: Option<Micros>,
     /// `--pre-vote`.
     pub has_pre_vote: Option<bool>,
+    /// Where the member gets the heartbeat interval and the timeout, or would get them.
+    pub places: [Option<Place>; 2],
+}
+
+/// A change of leader whose time is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DatedElection {
+    /// The election was within this period.
+    pub period: Period,
+    /// The rank of the former leader.
+    pub former: Option<u8>,
+    /// The cause, as far as the source states it. The [`Silence`]s may explain an unknown one.
+    pub cause: ElectionCause,
+    /// How much later than the others the former leader learned of the election.
+    pub former_delay: Option<Micros>,
+}
+
+/// What has measured a [`Silence`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SilenceKind {
+    /// A sync of the WAL, during which a leader sends nothing.
+    Sync,
+    /// The gap between two heartbeats of a leader.
+    LateHeartbeat,
+    /// A commit of the database. It silences no leader, but shows that the disk has stalled.
+    Commit,
+}
+
+/// Times in which a member has sent no heartbeat, or would have sent none as the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Silence {
+    /// The member's rank.
+    pub rank: u8,
+    /// What has measured them.
+    pub kind: SilenceKind,
+    /// They were within this period.
+    pub period: Period,
+    /// How many there were.
+    pub count: u64,
+    /// Each took at least this long.
+    pub above: Micros,
+    /// The longest took about this long.
+    pub up_to: Micros,
+}
+
+/// The writes that a watch on all keys has seen. No value is kept.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WatchedWrites {
+    /// The rank of the member that has served the watch.
+    pub rank: u8,
+    /// The bytes of the keys and values that this member has sent for the watch.
+    pub bytes: u64,
+    /// The writes by controller and resource.
+    pub rows: Vec<UsageRow>,
+    /// The Unix time and the size of the first writes.
+    pub arrivals: Vec<(Micros, u32)>,
 }
 
 /// The cluster to which one member belongs, if the members are split into several clusters.

@@ -141,6 +141,8 @@ figures! {
         max longest_probe_us: u64,
         /// The bytes sent.
         sum sent_bytes: u64,
+        /// The further bytes that etcd may have sent only to keep the connection open.
+        sum keep_alive_bytes: u64,
         /// The bytes received from the other member.
         sum received_bytes: u64,
         /// The bytes that waited to be sent.

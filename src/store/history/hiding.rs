@@ -121,10 +121,14 @@ impl Aliases {
             }
         }
 
+        for row in etcd.writes.iter_mut().flat_map(|writes| &mut writes.rows) {
+            self.hide_client_and_key(&mut row.who, &mut row.what);
+        }
+
         etcd.remarks.iter_mut().for_each(|remark| hide_text(&mut remark.quote));
         etcd.sides.iter_mut().for_each(|side| self.hide_member(&mut side.name));
         for setup in etcd.setups.values_mut() {
-            *setup = MemberSetup { id: setup.id, ..MemberSetup::default() };
+            *setup = MemberSetup { id: setup.id, timers: setup.timers, ..MemberSetup::default() };
         }
     }
 

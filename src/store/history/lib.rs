@@ -32,6 +32,7 @@ mod remarks;
 mod saving;
 mod served;
 mod slice;
+mod stalls;
 #[cfg(test)]
 mod tests;
 mod usage;
@@ -40,13 +41,14 @@ mod uses;
 pub use error_causes::ErrorCause;
 pub use errors::{ErrorKind, Failures, RequestError, error_without_times, is_same_error};
 pub use etcd::{
-    Divergence, Etcd, LifetimeMetrics, MetricTotals, SnapshotContents, SplitSide, StorageUsage,
-    TimerFlags,
+    DatedElection, Divergence, Etcd, LifetimeMetrics, MetricTotals, Silence, SilenceKind,
+    SnapshotContents, SplitSide, StorageUsage, TimerFlags, WatchedWrites,
 };
 pub use events::{AdminAction, Event, ExitKind, MachineKills, MemoryKills};
 pub use evidence::{AbsentMember, Evidence, MemberHistory};
 pub use figures::{ClusterStatus, Disk, Link, Processor, Work};
 pub use hiding::Aliases;
+pub use laconic_model::etcd::{ElectionCause, Place};
 pub use laconic_mvcc::Operation;
 pub use levels::{HeldLock, Holder, LateStream, Level, PrefixLimit, ResourceKind};
 pub use memory::{CompressedSlice, History};

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::etcd::TimerFlags;
 use crate::period::Period;
 
 /// The severity of a line in etcd's log.
@@ -83,4 +84,6 @@ pub struct MemberSetup {
     pub directory: Option<String>,
     /// The member's first peer URL.
     pub peer_url: Option<String>,
+    /// The member's timers.
+    pub timers: TimerFlags,
 }

@@ -1,22 +1,19 @@
-//! Reads one page of metrics: its levels, and its totals since the member's start.
+//! Adds single pages of metrics to the evidence.
 
 use laconic_doctor::messages::Row;
 use laconic_history::counts::{Observation, Peer};
 use laconic_history::{
-    Evidence, Level, LoggedMessage, MemberHistory, MetricTotals, Period, ResourceKind, Slice,
+    Evidence, Level, LoggedMessage, MemberHistory, Period, ResourceKind, Slice, unix_now,
 };
-use laconic_instruments::metrics::exposition::samples;
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::lifetime::{LAST_GC_METRIC, lifetime};
-use crate::metrics::Metrics;
+use crate::lifetime::{lifetime, totals};
+use crate::logs::{Origin, names};
+use crate::metrics::{HAS_LEADER, Metrics, SYNCS, label};
 use crate::registry::Registry;
+use crate::samples::{Page, Target};
 
-const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
-const HAS_LEADER: &str = "etcd_server_has_leader";
-/// The most bytes of a page that are kept. The relevant lines of a real page take a tenth of this.
-const MAX_PAGE_BYTES: usize = 1 << 20;
 /// etcd reserves this many file descriptors for itself, and accepts no connection that would need
 /// one of them.
 const RESERVED_FILES: u64 = 150;
@@ -60,58 +57,40 @@ pub fn add_levels(page: &Metrics, slice: &mut Slice) {
     }
 }
 
-/// The counters on `page`, which was read at the time `at`.
-pub fn totals(page: &Metrics, at: Micros) -> MetricTotals {
-    MetricTotals {
-        at,
-        syncs: page.work(SYNCS),
-        long_syncs: page.work_above(SYNCS, MetricTotals::LONG_SYNC_US),
-        commits: page.work("etcd_disk_backend_commit_duration_seconds"),
+/// Adds the alarms on the `page` of a member to `slice`, which has its levels. Only etcd 3.6 and
+/// later have a metric for them.
+pub fn add_alarms(page: &Metrics, slice: &mut Slice) {
+    let is_active = |alarm| {
+        let mut all = page.series("etcd_debugging_server_alarms");
+        all.any(|(labels, value)| label(labels, "alarm_type") == alarm && value > 0.0)
+    };
+    let quota = slice.levels.get(&ResourceKind::Quota);
+    if quota.is_some_and(|it| it.limit > 0 && it.value >= it.limit) || is_active("NOSPACE") {
+        slice.standing.no_space_us = slice.period.length().0;
+    }
+    if is_active("CORRUPT") {
+        slice.standing.corrupt_us = slice.period.length().0;
     }
 }
 
-/// Collects the metrics pages among the lines of one text.
-#[derive(Default)]
-pub struct PageLines(Vec<String>);
-
-impl PageLines {
-    /// Keeps `line` if it is a sample of etcd's metrics, and says whether it is.
-    pub fn take(&mut self, line: &str) -> bool {
-        let is_transfer = line.starts_with("grpc_server_handled") && line.contains("MoveLeader");
-        let mut starts = ["etcd_", "process_", LAST_GC_METRIC].into_iter();
-        if !is_transfer && !starts.any(|start| line.starts_with(start)) {
-            return false;
-        }
-        // The line may only look like a metric, because Docker Compose prefixes log lines with
-        // names such as `etcd_1 |`.
-        let Some(sample) = samples(line).next() else {
-            return false;
-        };
-
-        // The next page begins where the first series comes again.
-        let series = line.get(..sample.0.name.len() + sample.0.labels.len() + 1).unwrap_or(line);
-        if self.0.last().is_none_or(|page| page.starts_with(series)) {
-            self.0.truncate(Registry::MAX_MEMBERS);
-            self.0.push(String::new());
-        }
-        if let Some(page) = self.0.last_mut().filter(|page| page.len() < MAX_PAGE_BYTES) {
-            page.extend([line, "\n"]);
-        }
-        true
-    }
-
-    /// The pages of etcd's server. Kubernetes' API server has metrics whose names begin like
-    /// etcd's.
-    pub fn into_pages(self) -> impl Iterator<Item = Metrics> {
-        let is_of_server = |page: &String| {
-            ["etcd_server_", "etcd_disk_", "etcd_mvcc_"].iter().any(|it| page.contains(it))
-        };
-        self.0.into_iter().filter(is_of_server).map(|page| Metrics::parse(&page))
+/// Records that the member `rank` had no leader in this `moment`, if its `page` says so.
+pub fn add_missing_leader(evidence: &mut Evidence, rank: u8, page: &Metrics, moment: Period) {
+    if page.count(HAS_LEADER) == Some(0) {
+        evidence.etcd.get_or_insert_default().remarks.push(LoggedMessage {
+            rank,
+            row: Some(Row::NO_LEADER.to_owned()),
+            quote: format!("{HAS_LEADER} 0"),
+            period: moment,
+            count: 1,
+            is_open: true,
+            ..LoggedMessage::default()
+        });
     }
 }
 
 /// Adds a saved `page` to `evidence`, as the state of the member `name` in this `moment`.
-pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: Period) {
+fn add_page(evidence: &mut Evidence, name: String, saved: &Page, moment: Period) {
+    let page = &saved.metrics;
     let id = page.member_id().unwrap_or_else(|| xxh3_64(name.as_bytes()));
     let rank = Registry::of(evidence).rank_of(id);
     if evidence.member(rank).is_none() {
@@ -131,30 +110,40 @@ pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: P
     let member = evidence.members.iter_mut().find(|it| it.state.rank == rank && !evidence.is_live);
     if let Some(slice) = member.and_then(|member| member.slices.last_mut()) {
         add_levels(page, slice);
-        if slice
-            .levels
-            .get(&ResourceKind::Quota)
-            .is_some_and(|it| it.limit > 0 && it.value >= it.limit)
-        {
-            slice.standing.no_space_us = slice.period.length().0;
-        }
+        add_alarms(page, slice);
     }
+    add_missing_leader(evidence, rank, page, moment);
 
+    let is_live = evidence.is_live;
     let etcd = evidence.etcd.get_or_insert_default();
     etcd.totals.insert(rank, totals(page, moment.from));
-    etcd.lifetimes.entry(rank).or_insert_with(|| lifetime(page, moment.until, None));
-    etcd.has_assumed_times = true;
-    match page.count(HAS_LEADER) {
-        None => etcd.is_inconclusive |= etcd.logged.is_empty(),
-        Some(0) => etcd.remarks.push(LoggedMessage {
-            rank,
-            row: Some(Row::NO_LEADER.to_owned()),
-            quote: format!("{HAS_LEADER} 0"),
-            period: moment,
-            count: 1,
-            is_open: true,
-            ..LoggedMessage::default()
-        }),
-        Some(_) => {}
+    if !(is_live && etcd.lifetimes.contains_key(&rank)) {
+        etcd.lifetimes.insert(rank, lifetime(page, saved.at.unwrap_or(unix_now()), None));
+    }
+    etcd.has_assumed_times |= saved.at.is_none();
+
+    // A few pasted lines can show a fault, but not that there is none.
+    let is_whole = page.get(HAS_LEADER).is_some()
+        && page.leader_changes().is_some()
+        && page.work(SYNCS).count > 0;
+    etcd.is_inconclusive |= !is_whole && etcd.logged.is_empty();
+}
+
+/// Adds the saved `pages` to `evidence`. Of several pages of one member, the last one counts.
+pub fn add_pages(evidence: &mut Evidence, mut pages: Vec<(Target, Origin, Page)>) {
+    pages.retain(|(.., page)| page.metrics.is_of_server());
+    pages.sort_by_key(|(.., page)| page.at);
+
+    // A member's own page has no time.
+    let saved_at = pages.last().and_then(|(.., page)| page.at).unwrap_or(unix_now());
+    let end = if evidence.members.is_empty() { saved_at } else { evidence.period().until };
+    let moment = Period::new(end.since(Micros::from_seconds(1)), end);
+
+    let names = names(&Vec::from_iter(pages.iter().map(|(_, origin, _)| origin.clone())));
+    for (name, (target, _, page)) in names.iter().zip(&pages) {
+        let is_telling = pages.len() > 1 && names.iter().filter(|it| *it == name).count() == 1;
+        let id = page.metrics.member_id().filter(|_| !is_telling);
+        let of_file = || id.map_or(name.clone(), |id| format!("{id:x}"));
+        add_page(evidence, target.name().unwrap_or_else(of_file), page, moment);
     }
 }

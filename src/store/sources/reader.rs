@@ -1,18 +1,20 @@
 //! Reads all sources, and sorts their lines by origin.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Read};
+use std::path::Path;
 
-use laconic_history::{Evidence, Period, unix_now};
-use laconic_raft::Micros;
-use laconic_util::text_file::printable;
+use laconic_history::Evidence;
+use laconic_util::text_file::{open_text, printable};
 
 use crate::files::{LogSource, Search, TextFile};
+use crate::input::{Input, contains};
 use crate::lines::{decode, each_line, unwrap};
-use crate::logs::{Members, Origin, Stream, add_histories, names};
-use crate::metrics::Metrics;
-use crate::pages::{PageLines, add_page};
+use crate::logs::{Members, Origin, Stream, add_histories};
+use crate::pages::add_pages;
 use crate::registry::Registry;
+use crate::samples::{Page, Samples};
+use crate::series::add_series;
 
 /// With more records in all, the largest stream is made coarser. That bounds the memory.
 const MAX_RECORDS: usize = 60_000;
@@ -20,11 +22,14 @@ const LINES_PER_CHECK: u64 = 4_096;
 /// The most origins in one text.
 const MAX_STREAMS: usize = 1_000;
 const MAX_PROBLEMS: usize = 20;
+/// A text of etcd shows that within this many bytes.
+const TELLING_BYTES: u64 = 1 << 20;
 
+#[derive(Default)]
 struct Reader {
     members: Members,
     streams: Vec<Stream>,
-    pages: Vec<(Origin, Metrics)>,
+    samples: Samples,
     lines: u64,
 }
 
@@ -41,7 +46,18 @@ fn name_in_heading(line: &str) -> Option<String> {
     name.split(" [").next().map(str::to_owned)
 }
 
+/// Whether a text with this `start` is an answer of Prometheus's query API.
+fn is_answer(start: &[u8]) -> bool {
+    let start = start.trim_ascii_start();
+    start.starts_with(b"{") && contains(&start[..start.len().min(200)], "\"resultType\"")
+}
+
 impl Reader {
+    /// How much of etcd the reader has found.
+    fn found(&self) -> u64 {
+        self.streams.len() as u64 + self.samples.of_server
+    }
+
     /// Keeps the memory of the finished streams and of the `open` ones within the bound.
     fn downsample(&mut self, open: &mut BTreeMap<Vec<String>, Stream>) {
         let mut all = Vec::from_iter(self.streams.iter_mut().chain(open.values_mut()));
@@ -57,10 +73,13 @@ impl Reader {
     }
 
     fn read(&mut self, TextFile { path, is_named_by_user, content }: TextFile) -> io::Result<()> {
+        if is_answer(content.fill_buf()?) {
+            return self.samples.read_answers(content);
+        }
         let origin =
             |labels: &Vec<String>| Origin { path: path.to_owned(), labels: labels.clone() };
         let mut open = BTreeMap::<Vec<String>, Stream>::new();
-        let mut pages = PageLines::default();
+        let file = origin(&Vec::new());
         let mut section = String::new();
         let mut has_too_many = false;
 
@@ -69,7 +88,7 @@ impl Reader {
                 section = name;
                 return;
             }
-            if pages.take(text) {
+            if self.samples.take_line(&file, text) {
                 return;
             }
 
@@ -111,7 +130,6 @@ impl Reader {
             it.has_etcd_line || is_named_log || is_bare_fault
         };
         self.streams.extend(open.into_values().filter(counts));
-        self.pages.extend(pages.into_pages().map(|page| (origin(&Vec::new()), page)));
         if has_too_many {
             return Err(io::Error::other("only the lines with its first 1,000 prefixes were read"));
         }
@@ -133,9 +151,9 @@ impl Reader {
         };
         let refusal = printable(&format!("{}: {cause}", path.display()));
 
-        let before = self.streams.len() + self.pages.len();
+        let before = self.found();
         let mut problems = Search::run(source, &mut |text| self.read(text));
-        if problems.is_empty() && self.streams.len() + self.pages.len() == before {
+        if problems.is_empty() && self.found() == before {
             problems.push(refusal);
         }
         if problems.len() > MAX_PROBLEMS {
@@ -146,13 +164,37 @@ impl Reader {
     }
 }
 
+/// Whether the file or the directory at `path` has a snapshot, a log or metrics of etcd. A pipe
+/// is taken to have one, because it can be read only once.
+pub fn has_text_of_etcd(path: &Path) -> bool {
+    if !path.is_file() && !path.is_dir() {
+        return path == Path::new("-") || path.exists();
+    }
+    let source = match (Input::of(path), open_text(path)) {
+        (Ok(Input::Snapshot(_)), _) => return true,
+        _ if path.is_dir() => LogSource::Directory(path.to_owned()),
+        (_, Ok(text)) => LogSource::File(path.to_owned(), text),
+        (_, Err(_)) => return false,
+    };
+
+    let (mut reader, mut has_answer) = (Reader::default(), false);
+    Search::run(source, &mut |text| {
+        has_answer |= is_answer(text.content.fill_buf()?);
+        if has_answer || reader.found() > 0 {
+            return Ok(());
+        }
+        reader.read(TextFile { content: &mut text.content.take(TELLING_BYTES), ..text })
+    });
+    has_answer || reader.found() > 0
+}
+
 /// Adds the logs and the pages of metrics in `sources` to `evidence`.
 ///
 /// # Errors
 /// If none is of etcd and there is no other evidence, or if they are of another cluster.
 pub fn add_logs(evidence: &mut Evidence, sources: Vec<LogSource>) -> Result<(), String> {
     let members = Members::new(Registry::of(evidence));
-    let mut reader = Reader { members, streams: Vec::new(), pages: Vec::new(), lines: 0 };
+    let mut reader = Reader { members, ..Reader::default() };
     let problems = Vec::from_iter(sources.into_iter().flat_map(|source| reader.search(source)));
 
     // Date the lines without a timestamp at the end of the dated ones. That is a better guess than
@@ -164,16 +206,20 @@ pub fn add_logs(evidence: &mut Evidence, sources: Vec<LogSource>) -> Result<(), 
         add_histories(evidence, reader.streams, reader.members)?;
     }
 
-    // A metrics page has no time of its own.
-    let end = if evidence.members.is_empty() { unix_now() } else { evidence.period().until };
-    let moment = Period::new(end.since(Micros::from_seconds(1)), end);
-    let (origins, pages): (Vec<_>, Vec<_>) = reader.pages.into_iter().unzip();
-    let names = names(&origins);
-    for (name, page) in names.iter().zip(&pages) {
-        let is_telling = pages.len() > 1 && names.iter().filter(|it| *it == name).count() == 1;
-        let id = page.member_id().filter(|_| !is_telling);
-        add_page(evidence, id.map_or(name.clone(), |id| format!("{id:x}")), page, moment);
+    reader.samples.check_one_cluster()?;
+    let Samples { pages, mut histories, .. } = reader.samples;
+    let mut single = Vec::new();
+    for ((target, origin), pages) in pages {
+        single.extend(pages.into_iter().map(|page| (target.clone(), origin.clone(), page)));
     }
+    if histories.values().any(|pages| pages.len() > 1) {
+        add_series(evidence, std::mem::take(&mut histories))?;
+    }
+    for (target, pages) in histories {
+        let pages = pages.into_iter().map(|(at, metrics)| Page { at: Some(at), metrics });
+        single.extend(pages.map(|page| (target.clone(), Origin::default(), page)));
+    }
+    add_pages(evidence, single);
 
     if evidence.members.is_empty() {
         return Err(problems.join("; "));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use laconic_raft::{Member, Micros};
-use laconic_timers::{self as model, Conditions, Origin, Stalls, TimerAdvice, Verdict};
+use laconic_timers::{self as model, Conditions, Origin, Outcome, Stalls, TimerAdvice, Verdict};
 use laconic_util::percentile;
 use laconic_util::words::number;
 
@@ -22,6 +22,9 @@ const USUAL_TICKS: u64 = 10;
 const MAX_ASKED: usize = 1_024;
 /// The minimum number of replies for a round-trip estimate.
 const MIN_ANSWERS: u64 = 20;
+
+/// A gap between heartbeats recurs if this share of all gaps is as short.
+const RECURRING_SHARE: f64 = 0.05;
 
 /// A request that can be matched unambiguously with its reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,8 +53,10 @@ fn question(found: &Found) -> Option<Question> {
 struct Link {
     /// Questions whose answers are awaited, and when they were sent.
     asked: VecDeque<(Question, Micros)>,
-    /// When it sent a heartbeat last, and in which term.
-    beat: Option<(Micros, u64)>,
+    /// When it last sent a heartbeat that names no read, and how many terms were known then.
+    beat: Option<(Micros, usize)>,
+    /// The same for any heartbeat or append.
+    heard: Option<(Micros, usize)>,
     /// How many answers came, and how long they took together.
     answers: u64,
     waited: Micros,
@@ -62,8 +67,10 @@ struct Link {
 pub struct Timers {
     replicas: usize,
     links: Vec<Link>,
-    /// A histogram of the gaps between heartbeats, in milliseconds.
+    /// A histogram of the gaps between heartbeats that name no read, in milliseconds.
     gaps: BTreeMap<u64, u64>,
+    /// The same for any heartbeats and appends.
+    silences: BTreeMap<u64, u64>,
     /// The terms in which a leader has sent heartbeats.
     terms: BTreeSet<u64>,
     has_pre_vote: bool,
@@ -97,28 +104,35 @@ impl Timers {
 
         self.ended_at = at;
         self.has_pre_vote |= found.message.kind == kind::PRE_VOTE;
-        // Heartbeats for reads come when reads do.
-        if found.message.kind != kind::HEARTBEAT || found.message.reads.is_some() {
-            return;
-        }
-        let term = found.message.term;
-        self.terms.insert(term);
-        let Some((before, earlier_term)) = self.links[place(from, to)].beat.replace((at, term))
-        else {
-            return;
+        let is_heartbeat = found.message.kind == kind::HEARTBEAT;
+        self.terms.extend(is_heartbeat.then_some(found.message.term));
+
+        let (link, terms) = (&mut self.links[place(from, to)], self.terms.len());
+        let add = |last: &mut Option<(Micros, usize)>, histogram: &mut BTreeMap<u64, u64>| {
+            // Otherwise another member has led meanwhile, or the capture has a hole.
+            let before = last.replace((at, terms)).filter(|(_, earlier)| *earlier == terms);
+            let gap = before.map(|(before, _)| at.since(before));
+            if let Some(gap) = gap.filter(|gap| *gap < model::Timers::MAX_TIMEOUT) {
+                *histogram.entry((gap.0 + 500) / 1_000).or_default() += 1;
+            }
         };
-        // Otherwise another member has led meanwhile, or the capture has a hole.
-        let gap = at.since(before);
-        if earlier_term == term && gap < model::Timers::MAX_TIMEOUT {
-            *self.gaps.entry((gap.0 + 500) / 1_000).or_default() += 1;
+        if is_heartbeat || found.message.kind == kind::APPEND {
+            add(&mut link.heard, &mut self.silences);
+        }
+        if is_heartbeat && found.message.reads.is_none() {
+            add(&mut link.beat, &mut self.gaps);
         }
     }
 
-    /// The heartbeat interval: the median gap, in whole milliseconds.
+    /// The heartbeat interval, in whole milliseconds. It is the shortest gap that recurs, because a
+    /// periodic heartbeat names a read too while one is pending.
     pub fn interval(&self) -> Option<Micros> {
-        let gaps = self.gaps.iter().map(|(millis, count)| (*millis, *count as f64));
-        let interval = percentile::of_histogram(gaps, 0.5)?.bucket;
-        Some(Micros::from_millis(interval)).filter(|interval| interval.0 > 0)
+        let quantile = |longest: u64, share| {
+            let gaps = self.gaps.range(1..=longest).map(|(millis, count)| (*millis, *count as f64));
+            Some(percentile::of_histogram(gaps, share)?.bucket)
+        };
+        let shortest = quantile(u64::MAX, RECURRING_SHARE)?;
+        quantile(shortest * 3 / 2, 0.5).map(Micros::from_millis)
     }
 
     /// The average round trip to the follower that is farthest away.
@@ -133,21 +147,27 @@ impl Timers {
         let of_length = |(millis, count): (&u64, &u64)| {
             let length = Micros::from_millis(*millis);
             let per_day = Stalls::daily(*count, self.ended_at) / followers as f64;
-            let count = count.div_ceil(followers);
-            Stalls { member: String::new(), count, above: length, up_to: length, per_day }
+            Stalls {
+                member: String::new(),
+                count: count.div_ceil(followers),
+                above: length,
+                up_to: length,
+                per_day,
+                is_of_disk: false,
+                outcome: Outcome::NoElection,
+            }
         };
-        self.gaps.range(2 * interval.0 / 1_000..).map(of_length).collect()
+        self.silences.range(2 * interval.0 / 1_000..).map(of_length).collect()
     }
 
-    /// The advice for what was seen. `timeout` is the shortest silence before an election.
-    fn timer_advice(&self, timeout: Option<Micros>) -> Option<TimerAdvice> {
+    /// The advice for what was seen. `silence` is the shortest one before an election.
+    fn timer_advice(&self, silence: Option<Micros>) -> Option<TimerAdvice> {
         let heartbeat = self.interval()?;
+        let least = Micros(heartbeat.0 * model::Timers::MIN_TICKS);
+        let usual = USUAL_TIMEOUT.min(Micros(heartbeat.0 * USUAL_TICKS));
         // A follower counts whole intervals, and its first one may be nearly over.
-        let seen = timeout.map(|it| Micros(it.0.next_multiple_of(heartbeat.0)));
-        let seen = seen.map(|timeout| model::Timers { heartbeat, timeout });
-        let seen = seen.filter(|timers| timers.are_valid());
-        let usual = USUAL_TIMEOUT.max(Micros(heartbeat.0 * model::Timers::MIN_TICKS));
-        let usual = usual.min(Micros(heartbeat.0 * USUAL_TICKS));
+        let longest = silence.map(|it| Micros(it.0.next_multiple_of(heartbeat.0)));
+        let timeout = longest.map_or(usual, |it| usual.clamp(Micros(it.0 / LONGEST_WAIT), it));
 
         let elections = self.terms.len().saturating_sub(1) as u64;
         TimerAdvice::of(Conditions {
@@ -160,23 +180,36 @@ impl Timers {
             stalls: self.stalls(heartbeat),
             long_commits: Vec::new(),
             elections,
-            late_heartbeats: None,
+            shared_stalls: 0,
+            other_changes: 0,
+            history: Vec::new(),
+            late_heartbeats: 0,
             has_pre_vote: self.has_pre_vote || elections == 0,
-            timers: seen.unwrap_or(model::Timers { heartbeat, timeout: usual }),
-            origin: if seen.is_some() { Origin::Known } else { Origin::Assumed },
+            timers: model::Timers { heartbeat, timeout: timeout.max(least) },
+            origin: Origin::Assumed,
+            is_heartbeat_known: true,
+            places: None,
         })
     }
 
-    /// Advice if the timers do not fit the cluster. `timeout` is the observed election timeout.
-    pub fn advice(&self, timeout: Option<Micros>, ended_at: Micros) -> Option<Symptom> {
-        let advice = self.timer_advice(timeout).filter(|it| it.verdict != Verdict::Keep)?;
+    /// Advice if the timers do not fit the cluster. `silence` is the shortest before an election.
+    pub fn advice(&self, silence: Option<Micros>, ended_at: Micros) -> Option<Symptom> {
+        let is_change = |it: &TimerAdvice| !matches!(it.verdict, Verdict::Keep | Verdict::Unknown);
+        let advice = self.timer_advice(silence).filter(is_change)?;
         let saved =
             advice.present.idle_messages_per_second - advice.advised.idle_messages_per_second;
         let saving =
             (saved > 0.0).then(|| format!("That saves {} messages a second.", number(saved, 1)));
 
         let what = [Some(advice.reason()), advice.doubt()];
-        let change = [Some(advice.action()), saving, advice.price(), Some(advice.certainty())];
+        let change = [
+            Some(advice.action()),
+            advice.forms(),
+            advice.lease_warning(),
+            saving,
+            advice.price(),
+            Some(advice.certainty()),
+        ];
         let joined = |sentences: &[Option<String>]| {
             Vec::from_iter(sentences.iter().flatten().cloned()).join(" ")
         };

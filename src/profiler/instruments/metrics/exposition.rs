@@ -56,7 +56,7 @@ impl Format {
 }
 
 /// A label's value, as it is written between its quotes.
-pub(super) fn escaped(value: &str) -> Cow<'_, str> {
+pub fn escaped(value: &str) -> Cow<'_, str> {
     if value.contains(['\\', '"', '\n']) {
         let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         Cow::Owned(value)
@@ -96,16 +96,19 @@ fn find_unquoted(text: &str, mark: u8) -> Option<usize> {
     None
 }
 
-/// The value of the label `name` among the `labels` of a series, as it is written in the text.
-pub fn label<'a>(mut labels: &'a str, name: &str) -> Option<&'a str> {
-    loop {
+/// The name and the value of each of the `labels` of a series, as they are written in the text.
+pub fn each_label(mut labels: &str) -> impl Iterator<Item = (&str, &str)> {
+    std::iter::from_fn(move || {
         let end = find_unquoted(labels, b',').unwrap_or(labels.len());
-        let (key, value) = labels[..end].split_once('=')?;
-        if key.trim() == name {
-            return value.strip_prefix('"')?.strip_suffix('"');
-        }
-        labels = labels.get(end + 1..)?;
-    }
+        let (name, value) = labels[..end].split_once('=')?;
+        labels = labels.get(end + 1..).unwrap_or_default();
+        Some((name.trim(), value.trim().strip_prefix('"')?.strip_suffix('"')?))
+    })
+}
+
+/// The value of the label `name` among the `labels` of a series, as it is written in the text.
+pub fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
+    each_label(labels).find(|label| label.0 == name).map(|(_, value)| value)
 }
 
 fn sample(line: &str) -> Option<(Series, f64)> {

@@ -84,11 +84,10 @@ fn first_sentence(
     let is_silent = troubles.iter().any(|it| it.kind == Kind::SilentClients && it.is_ongoing);
     let has = |kind| troubles.iter().any(|trouble| trouble.kind == kind);
     match status {
-        Status::Unknown if context.period.length() > Micros(0) => {
-            "The input is too short to judge: it shows no fault, but it does not show that etcd \
-             serves clients either. Give the doctor a longer log."
-        }
-        Status::Unknown => "No member remembers this period.",
+        Status::Unknown => match context.etcd().filter(|_| context.period.length() > Micros(0)) {
+            Some(etcd) => crate::etcd::inconclusive_first_sentence(etcd),
+            None => "No member remembers this period.",
+        },
         Status::Hurt if is_hurting && context.is_now() && !is_present => {
             "Clients are hurt again and again."
         }

@@ -1,27 +1,21 @@
-//! Explains slow requests from the steps in etcd's traces, and from its totals since the start.
+//! Explains slow requests from the steps in etcd's traces.
 
 use std::collections::BTreeMap;
 
 use laconic_history::counts::part;
-use laconic_history::{Etcd, MetricTotals, Period, Step};
-use laconic_raft::Micros;
-use laconic_util::words::{count, percent, size};
+use laconic_history::{Etcd, Period, Step};
+use laconic_util::words::{percent, size};
 
-use super::procedures::{Procedure, TEST_CPU, TEST_DISK};
+use super::procedures::{Procedure, TEST_CPU};
 use crate::model::advice::Advice;
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
-use crate::model::phrases::{largest, time, under};
+use crate::model::phrases::{largest, under};
 use crate::model::suspect::{Occurrence, Severity, Suspect, span};
 use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
-use crate::model::thresholds::{LOGGED_DELAYS, LONG_SYNC_SHARE, SLOW_SYNC};
+use crate::model::thresholds::LOGGED_DELAYS;
 
-/// Slow syncs since the start matter if they have taken this long together.
-const MIN_SLOW_SYNC_TIME_US: u64 = 5_000_000;
-/// How many WAL syncs a commit of the database may take as long as. A commit writes more than the
-/// WAL does, and syncs twice.
-const SYNCS_IN_COMMIT: u64 = 4;
 /// A response of this size takes a notable time by itself.
 const LARGE_RESPONSE_BYTES: u64 = 1 << 20;
 
@@ -139,55 +133,4 @@ pub fn suspect_for_unexplained_delays(
         suspect.impact = symptoms::words(context, &run);
     }
     suspect
-}
-
-/// The suspect for a disk that was slow at some time since its member's start.
-fn slow_disk_in_totals(context: &Context, rank: u8, totals: &MetricTotals) -> Option<Suspect> {
-    let MetricTotals { at, syncs, long_syncs, commits } = totals;
-    let is_always_slow = [(syncs, 1), (commits, SYNCS_IN_COMMIT)].iter().any(|(work, factor)| {
-        work.mean_us() >= factor * context.us(SLOW_SYNC) && work.time_us >= MIN_SLOW_SYNC_TIME_US
-    });
-    if !is_always_slow && long_syncs.time_us < MIN_SLOW_SYNC_TIME_US {
-        return None;
-    }
-
-    let name = context.name(rank);
-    let mut suspect =
-        Suspect::warning(Kind::SlowDisk, name.clone(), Period::new(*at, *at + Micros(1)));
-    suspect.members = vec![rank];
-    suspect.has_unknown_start = true;
-    suspect.description =
-        format!("These are totals since the start of {name}, so they do not show when.");
-    for (work, job) in [(syncs, "sync"), (commits, "commit of the database")] {
-        if work.count > 0 {
-            suspect.add_sentence(&format!("A {job} took {} on average.", time(work.mean_us())));
-        }
-    }
-    if long_syncs.count > 0 {
-        let (long, all) = (count(long_syncs.count), count(syncs.count));
-        suspect.add_sentence(&format!(
-            "{long} of {all} syncs took over {}.",
-            time(MetricTotals::LONG_SYNC_US)
-        ));
-    }
-    suspect.advice = Advice::from([TEST_DISK, "Give the doctor the log, which shows the times."]);
-
-    // A few long fsyncs are normal, because any disk has some if the member runs for long enough.
-    suspect.is_normal =
-        !is_always_slow && !LONG_SYNC_SHARE.is_reached(long_syncs.count, syncs.count);
-    Some(suspect)
-}
-
-/// Adds the slow disks in the totals, unless one of the `suspects` already blames that member.
-pub fn add_slow_disks_from_totals(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
-    for (rank, totals) in &etcd.totals {
-        let is_blamed =
-            |it: &Suspect| it.members.contains(rank) && it.base_severity() > Some(Severity::Note);
-        if !suspects.iter().any(is_blamed) {
-            suspects.extend(
-                slow_disk_in_totals(context, *rank, totals)
-                    .filter(|it| it.was_seen_in(context.period)),
-            );
-        }
-    }
 }

@@ -52,6 +52,9 @@ pub struct Row {
     /// The fewest consecutive lines that count. Fewer are part of normal work.
     #[serde(default)]
     pub(crate) min_lines: u64,
+    /// For how many minutes the lines must repeat. For a shorter time they are harmless.
+    #[serde(default)]
+    pub(crate) min_minutes: u64,
     /// Whether each line is a request that has failed.
     #[serde(default)]
     pub is_failed_request: bool,

@@ -5,18 +5,22 @@
 //! faults that only its sources show. `contents` and `unseen` complete the answer.
 //!
 //! `messages` is the table of what etcd logs, and `procedures` has the steps that its rows share.
-//! `remarks`, `majority` and `delays` make suspects of the logged lines. `timers` quotes the advice
-//! on etcd's timers.
+//! `remarks`, `majority` and `delays` make suspects of the logged lines. `totals` judges the
+//! counters since a member's start. `past` finds the cause of each election. From that, `timers`
+//! gets the advice on etcd's timers, and `elections` judges the history in Prometheus.
 
 pub mod contents;
 pub mod delays;
+mod elections;
 mod majority;
 pub mod members;
 pub mod messages;
+mod past;
 pub mod procedures;
 pub mod quota;
 pub mod remarks;
 pub mod timers;
+mod totals;
 pub mod unseen;
 
 use laconic_history::{Etcd, ExitKind, Period, time_of_day};
@@ -33,7 +37,8 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
     members::add_suspects(context, etcd, suspects);
     remarks::add_causes(context, etcd, suspects);
     majority::add_suspects(context, etcd, suspects);
-    delays::add_slow_disks_from_totals(context, etcd, suspects);
+    elections::add_suspects(context, etcd, suspects);
+    totals::add_suspects(context, etcd, suspects);
     timers::add_timer_advice(context, suspects);
 }
 
@@ -61,6 +66,17 @@ pub fn healthy_first_sentence(context: &Context, etcd: &Etcd) -> &'static str {
     }
 }
 
+/// The first sentence of a verdict if the input shows neither a fault nor a working cluster.
+pub const fn inconclusive_first_sentence(etcd: &Etcd) -> &'static str {
+    if etcd.logged.is_empty() {
+        "The metrics are too few to judge: they show no fault, but those of the leader or of the \
+         disk are missing. Give the doctor whole pages of /metrics."
+    } else {
+        "The input is too short to judge: it shows no fault, but it does not show that etcd serves \
+         clients either. Give the doctor a longer log."
+    }
+}
+
 /// One sentence about each source of the evidence, each preceded by a space.
 pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
     let mut words = String::new();
@@ -83,6 +99,13 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
             time(context.latency_goal_us),
         );
     }
+    if etcd.sampled.is_some() && etcd.logged.is_empty() {
+        words += " Only the logs would show clients that cannot connect.";
+    }
+    if let Some(first) = etcd.scraped.first() {
+        let length = about(etcd.scraped.iter().map(|period| period.seconds()).sum());
+        words += &format!(" The series cover {length} from {}.", time_of_day(first.from));
+    }
     let logs = context.members().filter(|member| etcd.logged.contains(&member.state.rank));
     let covered = logs.flat_map(|member| member.during(context.period)).map(|slice| slice.period);
     if let Some(covered) = covered.reduce(Period::joined) {
@@ -103,7 +126,7 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
              kubelet or systemd."
         );
     }
-    if etcd.sampled.is_none() && !etcd.totals.is_empty() {
+    if etcd.sampled.is_none() && etcd.scraped.is_empty() && !etcd.totals.is_empty() {
         let members = counted(etcd.totals.len() as u64, "member", "members");
         words += &format!(" The metrics of {members} count from the last start.");
     }

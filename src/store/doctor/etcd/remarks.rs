@@ -21,7 +21,11 @@ pub fn messages_in_period<'a>(
     context: &Context,
     etcd: &'a Etcd,
 ) -> impl Iterator<Item = &'a LoggedMessage> {
-    etcd.remarks.iter().filter(|remark| period_of(context, remark).overlaps(context.period))
+    let has_lasted = |remark: &&LoggedMessage| {
+        Row::of(remark).is_none_or(|row| remark.period.length().0 >= row.min_minutes * MINUTE.0)
+    };
+    let all = etcd.remarks.iter().filter(has_lasted);
+    all.filter(|remark| period_of(context, remark).overlaps(context.period))
 }
 
 /// Whether the condition in `remark` held at the end of its log, and no later sample of the member
@@ -227,7 +231,11 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
                 // The times of the slow requests say more than a count of warnings does.
                 let is_measured =
                     |it: &Suspect| it.kind == Kind::SlowRequests && row.trouble == Some(it.kind);
-                let is_explained = causes.any(|it| {
+                // Slow requests can come from a missing peer, but cannot cause one.
+                let is_effect = |it: &Suspect| {
+                    it.kind == Kind::SlowRequests && row.trouble == Some(Kind::PeerUnreachable)
+                };
+                let is_explained = causes.filter(|it| !is_effect(it)).any(|it| {
                     is_serious(it) || is_measured(it) || (is_restart(it) && !remark.is_open)
                 });
                 suspect_for_known_message(context, remark, row).filter(|_| !is_explained)

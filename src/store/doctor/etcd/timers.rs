@@ -1,21 +1,18 @@
 //! Hands etcd's measurements to the model that chooses its timers, and quotes that model's advice.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use laconic_history::{Etcd, Evidence, LifetimeMetrics, Period, TimerFlags, Work};
+use laconic_history::{Etcd, Evidence, LifetimeMetrics, Period, Place, TimerFlags, Work};
 use laconic_raft::Micros;
-use laconic_timers::{Conditions, Origin, Stalls, TimerAdvice, Timers, Verdict};
+use laconic_timers::{Conditions, Origin, TimerAdvice, Timers, Verdict};
 
+use super::past::Subject;
 use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::suspect::Suspect;
 
-/// The first and the last bound of etcd's histograms of syncs and commits.
-const FIRST_BOUND_US: u64 = 1_000;
-const LAST_BOUND_US: u64 = 8_192_000;
-/// The shortest fsync that counts as a stall. Shorter ones are harmless with any usual election
-/// timeout.
-const MIN_STALL_US: u64 = 16_000;
+/// The timers that k3s and RKE2 give their etcd.
+const OF_RANCHER: Timers = Timers::with_timeout(Micros::from_seconds(5));
 /// etcd smooths its round trips, and the first one includes a handshake. That hardly shows in the
 /// mean of this many samples, which take a quarter of an hour.
 const MIN_ROUND_TRIP_SAMPLES: u64 = 60;
@@ -31,53 +28,6 @@ const TIMER_RELATED_KINDS: [Kind; 8] = [
     Kind::PausedProcess,
 ];
 
-/// The stalls among the `jobs` (syncs or commits) that the member `name` has done in this `length`
-/// of time. The leader is one of that many `members`.
-fn stalls(
-    name: &str,
-    (jobs, counts_above): (&Work, &BTreeMap<u64, u64>),
-    length: Micros,
-    members: usize,
-) -> Vec<Stalls> {
-    let least_us = |(above, count): (&u64, &u64)| above.saturating_mul(*count);
-    let least_us = counts_above.iter().map(least_us).fold(0, u64::saturating_add);
-    let surplus_us = jobs.time_us.saturating_sub(least_us);
-
-    // Each histogram bucket is as wide as its lower bound. The first bucket is not listed, so
-    // derive its count. The last bucket has no upper bound, so it gets all the time that the others
-    // cannot hold.
-    let in_first =
-        jobs.count.saturating_sub(counts_above.values().copied().fold(0, u64::saturating_add));
-    let closed = counts_above.range(..LAST_BOUND_US).map(|(above, it)| above.saturating_mul(*it));
-    let closed_us = closed.fold(in_first.saturating_mul(FIRST_BOUND_US), u64::saturating_add);
-
-    let in_last = counts_above.get(&LAST_BOUND_US).copied().unwrap_or(0);
-    let overflow_us = surplus_us.saturating_sub(closed_us).checked_div(in_last).unwrap_or(0);
-    let last_width_us = LAST_BOUND_US.max(overflow_us.saturating_mul(2));
-    let width_us = |above: u64| if above < LAST_BOUND_US { above } else { last_width_us };
-    let room_us = closed_us.saturating_add(last_width_us.saturating_mul(in_last));
-
-    let of_bucket = |(&above, &count): (&u64, &u64)| {
-        // The sum of all jobs shows how far those of one bucket are above its lower bound: by at
-        // most the whole surplus, and by at least what the other buckets have no room for.
-        let own_room_us = width_us(above).saturating_mul(count);
-        let most_us = surplus_us.min(own_room_us);
-        let least_us = surplus_us.saturating_sub(room_us.saturating_sub(own_room_us)).min(most_us);
-        let mean_us = least_us.midpoint(most_us) / count.max(1);
-        // The longest job is assumed to exceed the bound by 1.5 times the mean excess of the
-        // bucket's jobs.
-        let width = (mean_us.saturating_mul(3) / 2).min(most_us).min(width_us(above));
-        Stalls {
-            member: name.to_owned(),
-            count,
-            above: Micros(above),
-            up_to: Micros(above.saturating_add(width)),
-            per_day: Stalls::daily(count, length) / members as f64,
-        }
-    };
-    counts_above.range(MIN_STALL_US..).map(of_bucket).collect()
-}
-
 /// The longest round trip that the doctor's own reads show. A read takes the leader one round trip
 /// to a majority, and a follower one more to the leader.
 fn round_trip_of_reads(evidence: &Evidence, sampled: Period) -> Option<u64> {
@@ -90,105 +40,173 @@ fn round_trip_of_reads(evidence: &Evidence, sampled: Period) -> Option<u64> {
     Some(at_leader.max(slowest - at_leader))
 }
 
-fn round_trip(evidence: &Evidence, etcd: &Etcd) -> Option<Micros> {
+/// The round trip in the metrics of `life` to the member with this `id`. One of etcd's two probers
+/// connects anew each time, which takes at least one more round trip. So the mean is at least one
+/// and a half, and the faster samples are those without a handshake.
+fn round_trip_of_probes(life: &LifetimeMetrics, id: u64, samples: &Work) -> u64 {
+    let fast = life.fast_round_trips.get(&id).map_or(u64::MAX, |bound| bound.0);
+    (samples.mean_us() / 3 * 2).min(fast)
+}
+
+/// The round trip of the longest link between voters.
+fn round_trip(evidence: &Evidence, etcd: &Etcd, voters: &[u8]) -> Option<Micros> {
     let of_reads = etcd.sampled.and_then(|sampled| round_trip_of_reads(evidence, sampled));
     let min_samples = if of_reads.is_some() { MIN_ROUND_TRIP_SAMPLES } else { 1 };
 
-    let links = etcd.lifetimes.values().flat_map(|life| life.round_trips.values());
-    let of_metrics = links.filter(|it| it.count >= min_samples).map(Work::mean_us).max();
-    of_metrics.max(of_reads).filter(|trip| *trip > 0).map(Micros)
-}
+    let peers = evidence.members.iter().flat_map(|member| &member.state.members);
+    let others = peers.filter(|(rank, _)| !voters.contains(rank));
+    let other_ids = BTreeSet::from_iter(others.map(|(_, peer)| peer.id));
 
-/// The timers of the member with the shortest timeout, because that one starts the elections.
-fn present_timers(etcd: &Etcd, stated: TimerFlags) -> (Timers, Origin) {
-    let timers_of = |read: Option<TimerFlags>| {
-        let flags = read.unwrap_or_default();
-        let timeout = stated.timeout.or(flags.timeout);
-        let origin = match (timeout, read) {
-            (Some(_), _) => Origin::Known,
-            (None, Some(_)) => Origin::NotOnCommandLine,
-            (None, None) => Origin::Assumed,
-        };
-
-        // A timer that is not known is the default, or the nearest value that etcd would accept.
-        let heartbeat = stated.heartbeat.or(flags.heartbeat);
-        let shortest = Micros(heartbeat.unwrap_or_default().0 * Timers::MIN_TICKS);
-        let timeout = timeout.unwrap_or(Timers::DEFAULT.timeout.max(shortest));
-        let usual = Timers::DEFAULT.heartbeat.min(Micros(timeout.0 / Timers::MIN_TICKS));
-        let fitting = heartbeat.filter(|_| shortest <= timeout);
-        (Timers { heartbeat: fitting.unwrap_or(usual), timeout }, origin)
-    };
-
-    let read = etcd.lifetimes.values().filter_map(|life| life.flags);
-    let all = read.map(|flags| timers_of(Some(flags)));
-    all.min_by_key(|(timers, _)| timers.timeout).unwrap_or_else(|| timers_of(None))
-}
-
-/// The advice on timers for the etcd cluster of `evidence`, if that has metrics. The user may have
-/// `stated` the present timers.
-pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvice> {
-    let etcd = evidence.etcd.as_ref()?;
-    let of_voters =
-        || etcd.lifetimes.iter().filter(|(_, it)| it.length > Micros(0) && !it.is_learner);
-    let lives = || of_voters().map(|(_, life)| life);
-    // Use the median uptime as the period, so that one member's recent restart does not discard
-    // what the others have counted.
-    let mut lengths = Vec::from_iter(lives().map(|life| life.length));
-    lengths.sort_unstable();
-    let period = *lengths.get(lengths.len().checked_sub(1)? / 2)?;
-
-    let peers =
-        evidence.authoritative_member().into_iter().flat_map(|it| it.state.members.values());
-    let listed = peers.filter(|peer| !peer.is_learner).count();
-    // A saved metrics page lists no members, but has a round trip to each of the others.
-    let learners = etcd.lifetimes.values().filter(|life| life.is_learner).count();
-    let probed = lives().map(|life| (life.round_trips.len() + 1).saturating_sub(learners)).min();
-    let probed = probed.filter(|_| !evidence.is_live);
-
-    // Take the lowest count of leader changes. A member's count also includes the elections after
-    // the others' restarts, and its own failed attempts.
-    let changes = lives().filter(|it| it.length >= period).map(|it| it.leader_changes).min()?;
-    let transfers = lives().map(|life| life.transfers).fold(0, u64::saturating_add);
-    let has_pre_vote = |life: &LifetimeMetrics| {
-        life.flags.and_then(|flags| flags.has_pre_vote).unwrap_or(life.has_pre_vote_by_default)
-    };
-
-    let (mut long_syncs, mut long_commits) = (Vec::new(), Vec::new());
-    for (rank, life) in of_voters() {
-        let length = life.length.max(period);
-        let long = |jobs| stalls(&evidence.name_of(*rank), jobs, length, lives().count());
-        long_syncs.extend(long((&life.syncs, &life.syncs_above)));
-        long_commits.extend(long((&life.commits, &life.commits_above)));
-    }
-
-    let (timers, origin) = present_timers(etcd, stated);
-    let voters = listed.max(probed.unwrap_or(0));
-    TimerAdvice::of(Conditions {
-        voters: voters as u64,
-        unmeasured_voters: voters.saturating_sub(lives().count()) as u64,
-        period,
-        round_trip: round_trip(evidence, etcd),
-        sync: lives().map(usual_sync).max()?,
-        stalls: long_syncs,
-        long_commits,
-        elections: changes.saturating_sub(transfers),
-        late_heartbeats: lives().map(|life| life.late_heartbeats).max(),
-        has_pre_vote: lives().all(has_pre_vote),
-        timers,
-        origin,
-    })
-}
-
-/// The middle of the bucket with the median sync. A few stalls would distort the mean.
-fn usual_sync(life: &LifetimeMetrics) -> Micros {
-    let mut slower = 0_u64;
-    for (above, count) in life.syncs_above.iter().rev() {
-        slower = slower.saturating_add(*count);
-        if slower > life.syncs.count / 2 {
-            return Micros((above.saturating_mul(3) / 2).min(life.syncs.mean_us()));
+    let mut longest = of_reads;
+    for life in voters.iter().filter_map(|rank| etcd.lifetimes.get(rank)) {
+        let links = life.round_trips.iter().filter(|(id, _)| !other_ids.contains(id));
+        for (id, samples) in links.filter(|(_, samples)| samples.count >= min_samples) {
+            longest = longest.max(Some(round_trip_of_probes(life, *id, samples)));
         }
     }
-    Micros(life.syncs.mean_us().min(FIRST_BOUND_US))
+    longest.filter(|trip| *trip > 0).map(Micros)
+}
+
+/// What is known of the timers of one member or of several.
+#[derive(Clone, Copy)]
+pub struct PresentTimers {
+    /// The timers, with assumptions for what is not known.
+    pub timers: Timers,
+    origin: Origin,
+    is_heartbeat_known: bool,
+    has_pre_vote: Option<bool>,
+    places: Option<[Place; 2]>,
+}
+
+impl PresentTimers {
+    /// The timers of the member `rank`. Its command line is newer than its log, but shows less.
+    fn of_member(etcd: &Etcd, rank: u8, stated: TimerFlags) -> PresentTimers {
+        let read = etcd.lifetimes.get(&rank).and_then(|life| life.flags);
+        let logged = etcd.setups.get(&rank).map(|setup| setup.timers);
+        let sources = || [Some(stated), read, logged].into_iter().flatten();
+        let timeout = sources().find_map(|it| it.timeout);
+        let heartbeat = sources().find_map(|it| it.heartbeat).or(etcd.measured_heartbeat);
+        let [first, second] = [0, 1].map(|timer| sources().find_map(|it| it.places[timer]));
+
+        // Who changes only one timer mostly has the other one follow.
+        let is_of_rancher = matches!(second, Some(Place::K3s | Place::Rke2));
+        let usual = if is_of_rancher { OF_RANCHER } else { Timers::DEFAULT };
+        let assumed = heartbeat.map_or(usual.timeout, |it| Micros(10 * it.0).max(usual.timeout));
+        let in_force = timeout.unwrap_or(assumed.min(Timers::MAX_TIMEOUT));
+        let longest_interval = Micros(in_force.0 / Timers::MIN_TICKS);
+        let heartbeat = heartbeat.filter(|interval| *interval <= longest_interval);
+
+        PresentTimers {
+            timers: Timers {
+                heartbeat: heartbeat.unwrap_or(usual.heartbeat.min(longest_interval)),
+                timeout: in_force,
+            },
+            origin: match (timeout, read) {
+                (Some(_), _) => Origin::Known,
+                (None, Some(_)) => Origin::NotOnCommandLine,
+                (None, None) => Origin::Assumed,
+            },
+            is_heartbeat_known: heartbeat.is_some(),
+            has_pre_vote: sources().find_map(|it| it.has_pre_vote),
+            places: first.zip(second).map(Into::into),
+        }
+    }
+
+    /// The timers of the voter with the shortest timeout, because that one starts the elections. A
+    /// timeout that is known goes before one that is assumed.
+    pub fn of(evidence: &Evidence, etcd: &Etcd, stated: TimerFlags) -> Option<PresentTimers> {
+        let of_voter = |rank| PresentTimers::of_member(etcd, rank, stated);
+        let all = Vec::from_iter(voters(evidence, etcd).into_iter().map(of_voter));
+        let shortest = all.iter().min_by_key(|it| {
+            (it.origin != Origin::Known, !it.is_heartbeat_known, it.timers.timeout)
+        })?;
+
+        // A form that is wrong for one member can stop that member.
+        let mut places = all.iter().filter_map(|it| it.places);
+        let common = places.next().filter(|first| places.all(|other| other == *first));
+        Some(PresentTimers { places: common, ..*shortest })
+    }
+}
+
+/// The ranks of the current members that vote.
+fn voters(evidence: &Evidence, etcd: &Etcd) -> Vec<u8> {
+    let peers = evidence.authoritative_member().into_iter().flat_map(|it| &it.state.members);
+    let is_learner = |rank| etcd.lifetimes.get(rank).is_some_and(|life| life.is_learner);
+    let voters = peers.filter(|(rank, peer)| !peer.is_learner && !is_learner(*rank));
+    voters.map(|(rank, _)| *rank).filter(|rank| *rank != Etcd::SNAPSHOT_RANK).collect()
+}
+
+/// The metrics whose count of elections is trusted. They cover at least the median uptime, so that
+/// one member's restart discards nothing. Their count is the lowest, because a member also counts
+/// the elections after the others' restarts, and its own failed attempts.
+fn witness<'a>(lives: &[&'a LifetimeMetrics]) -> Option<(&'a LifetimeMetrics, Micros)> {
+    let mut lengths = Vec::from_iter(lives.iter().map(|life| life.length));
+    lengths.sort_unstable();
+    let median = *lengths.get(lengths.len().checked_sub(1)? / 2)?;
+    let old = lives.iter().filter(|life| life.length >= median);
+    Some((old.min_by_key(|life| life.leader_changes)?, median))
+}
+
+/// For how long within `period` the logs or Prometheus would have shown any election.
+fn dated_length(evidence: &Evidence, etcd: &Etcd, period: Period) -> Micros {
+    let within = |it: &Period| it.until.min(period.until).since(it.from.max(period.from)).0;
+    let scraped = etcd.scraped.iter().map(within).sum();
+
+    // A log with only warnings has no line about an election.
+    let shows_elections = etcd.has_plain_lines || !etcd.elections.is_empty();
+    let logs = etcd.logged.iter().filter_map(|rank| evidence.member(*rank));
+    let slices = logs.filter(|_| shows_elections).flat_map(|member| &member.slices);
+    let logged = slices.map(|slice| slice.period).reduce(Period::joined);
+    Micros(logged.as_ref().map_or(0, within).max(scraped))
+}
+
+/// The advice on timers for the etcd cluster of `evidence`, if its elections are known. The user
+/// may have `stated` the present timers.
+pub fn timer_advice(evidence: &Evidence, asked: Period, stated: TimerFlags) -> Option<TimerAdvice> {
+    let etcd = evidence.etcd.as_ref()?;
+    let voters = voters(evidence, etcd);
+    let present = PresentTimers::of(evidence, etcd, stated)?;
+    let lives = voters.iter().filter_map(|rank| etcd.lifetimes.get(rank));
+    let lives = Vec::from_iter(lives.filter(|life| life.length > Micros(0)));
+
+    // The elections under other timers say nothing about the present ones.
+    let period =
+        Period::new(asked.from.max(etcd.timers_changed_at.unwrap_or_default()), asked.until);
+    let (witness, uptime) = witness(&lives).filter(|_| etcd.scraped.is_empty()).unzip();
+    let length = dated_length(evidence, etcd, period).max(uptime.unwrap_or_default());
+    let timers = present.timers;
+    let past = Subject { evidence, etcd, period, length, voters: &voters, witness, timers }.past();
+
+    // A saved page lists no members, but has a round trip to each of the others.
+    let learners = etcd.lifetimes.values().filter(|life| life.is_learner).count();
+    let probed = lives.iter().map(|it| (it.round_trips.len() + 1).saturating_sub(learners)).min();
+    let count = voters.len().max(probed.filter(|_| !evidence.is_live).unwrap_or(0));
+    let is_measured = |rank: &&u8| etcd.lifetimes.contains_key(rank) || etcd.logged.contains(rank);
+    let unlogged = voters.iter().filter(|rank| !etcd.logged.contains(rank));
+    let unlogged = unlogged.filter_map(|rank| etcd.lifetimes.get(rank));
+
+    let conditions = Conditions {
+        voters: count as u64,
+        unmeasured_voters: (count - voters.iter().filter(is_measured).count()) as u64,
+        period: length,
+        round_trip: round_trip(evidence, etcd, &voters),
+        sync: lives.iter().map(|life| life.usual_sync()).max().unwrap_or_default(),
+        stalls: past.stalls,
+        long_commits: past.long_commits,
+        shared_stalls: past.shared_stalls,
+        elections: past.elections,
+        other_changes: past.other_changes,
+        history: past.history,
+        late_heartbeats: unlogged.map(|life| life.late_heartbeats).fold(0, u64::saturating_add),
+        has_pre_vote: present
+            .has_pre_vote
+            .unwrap_or(lives.iter().all(|life| life.has_pre_vote_by_default)),
+        timers,
+        origin: present.origin,
+        is_heartbeat_known: present.is_heartbeat_known,
+        places: present.places,
+    };
+    (length > Micros(0)).then(|| TimerAdvice::of(conditions))?
 }
 
 /// Whether the metrics show that the member `rank` is far from the others, while those are near
@@ -208,8 +226,15 @@ pub fn is_remote(context: &Context, etcd: &Etcd, rank: u8, round_trip_us: u64) -
 
 /// Adds the advice on timers to the `suspects` that it bears on.
 pub fn add_timer_advice(context: &Context, suspects: &mut [Suspect]) {
-    let Some(advice) = timer_advice(context.evidence, TimerFlags::default()) else { return };
+    if !suspects.iter().any(|suspect| TIMER_RELATED_KINDS.contains(&suspect.kind)) {
+        return;
+    }
+    let advice = timer_advice(context.evidence, context.period, TimerFlags::default());
+    let Some(advice) = advice.filter(|it| it.verdict != Verdict::Unknown) else { return };
     let mut step = advice.action();
+    if let Some(warning) = advice.lease_warning() {
+        step += &format!(" {warning}");
+    }
     if advice.is_provisional() {
         step += " That is provisional, because the measurements cover less than a week.";
     }
@@ -225,47 +250,48 @@ pub fn add_timer_advice(context: &Context, suspects: &mut [Suspect]) {
     }
 }
 
-#[test]
-fn the_sum_of_a_histogram_narrows_its_buckets() {
-    let longest_ms = |fast: u64, above_ms: u64, each_ms: u64| {
-        let jobs = Work { count: fast + 10, time_us: fast * 500 + each_ms * 10_000, longest_us: 0 };
-        let counts_above = BTreeMap::from([(above_ms * 1_000, 10)]);
-        stalls("m1", (&jobs, &counts_above), Micros::from_seconds(60), 3)[0].up_to.0 / 1_000
-    };
-    assert_eq!(longest_ms(100, 2_048, 2_200), 2_276);
-    assert_eq!(longest_ms(100, 8_192, 20_000), 25_904);
-    // Among very many fast syncs, the sum says nothing.
-    assert_eq!(longest_ms(10_000_000, 2_048, 2_200), 3_584);
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use laconic_history::MemberHistory;
+    use laconic_history::counts::Peer;
+
     use super::*;
 
     const DAY: Micros = Micros::from_seconds(86_400);
+
+    fn advice_for<const N: usize>(lives: [LifetimeMetrics; N]) -> TimerAdvice {
+        let mut member = MemberHistory::default();
+        let peer = |rank: u8| (rank, Peer { id: rank.into(), ..Peer::default() });
+        member.state.members = (0..N as u8).map(peer).collect();
+        let etcd = Etcd { lifetimes: (0..).zip(lives).collect(), ..Etcd::default() };
+        let evidence = Evidence { members: vec![member], etcd: Some(etcd), ..Evidence::default() };
+        timer_advice(&evidence, Period::ALWAYS, TimerFlags::default()).unwrap()
+    }
 
     #[test]
     fn the_restart_of_one_member_keeps_the_elections_that_the_others_have_seen() {
         let life = |length, leader_changes| LifetimeMetrics {
             length,
             leader_changes,
-            round_trips: BTreeMap::from([(1, Work::default()), (2, Work::default())]),
             ..LifetimeMetrics::default()
         };
-        let lives = [life(DAY, 90), life(DAY, 91), life(Micros::from_seconds(900), 0)];
-        let etcd = Etcd { lifetimes: (0..).zip(lives).collect(), ..Etcd::default() };
-        let evidence = Evidence { etcd: Some(etcd), ..Evidence::default() };
-
-        let advice = timer_advice(&evidence, TimerFlags::default()).unwrap();
+        let advice = advice_for([life(DAY, 90), life(DAY, 91), life(Micros::from_seconds(900), 0)]);
         assert_eq!((advice.measured.period, advice.measured.elections), (DAY, 90));
-        assert_eq!(advice.verdict, Verdict::Lengthen);
     }
 
     #[test]
-    fn a_learner_is_no_voter_and_its_stalls_cause_no_election() {
+    fn a_learner_is_no_voter_and_neither_its_stalls_nor_its_link_count() {
+        let probes = |time_us| Work { count: 1, time_us, ..Work::default() };
         let voter = LifetimeMetrics {
             length: DAY,
-            round_trips: (1..=3).map(|id| (id, Work::default())).collect(),
+            leader_changes: 30,
+            round_trips: BTreeMap::from([
+                (1, probes(3_000)),
+                (2, probes(3_000)),
+                (3, probes(90_000)),
+            ]),
             ..LifetimeMetrics::default()
         };
         let advice = |is_learner| {
@@ -275,23 +301,10 @@ mod tests {
                 syncs_above: BTreeMap::from([(2_048_000, 90)]),
                 ..voter.clone()
             };
-            let lives = [voter.clone(), voter.clone(), voter.clone(), stalled];
-            let etcd = Etcd { lifetimes: (0..).zip(lives).collect(), ..Etcd::default() };
-            let evidence = Evidence { etcd: Some(etcd), ..Evidence::default() };
-            let advice = timer_advice(&evidence, TimerFlags::default()).unwrap();
-            (advice.measured.voters, advice.verdict == Verdict::Keep)
+            let advice = advice_for([voter.clone(), voter.clone(), voter.clone(), stalled]);
+            (advice.measured.voters, advice.verdict, advice.measured.round_trip.unwrap().0)
         };
-        assert_eq!([true, false].map(advice), [(3, true), (4, false)]);
-    }
-
-    #[test]
-    fn the_last_bucket_gets_only_the_time_that_the_fast_syncs_cannot_hold() {
-        let longest_seconds = |fast: u64, slow_us: u64| {
-            let jobs = Work { count: fast + 1, time_us: fast * 3_000 + slow_us, ..Work::default() };
-            let counts = BTreeMap::from([(2_000, fast), (LAST_BOUND_US, 1)]);
-            stalls("m1", (&jobs, &counts), DAY, 3)[0].up_to.as_seconds()
-        };
-        assert!((9.0..=16.4).contains(&longest_seconds(3_000_000, 9_000_000)));
-        assert!((39.0..=41.0).contains(&longest_seconds(100, 40_000_000)));
+        assert_eq!(advice(true), (3, Verdict::Unknown, 2_000));
+        assert_eq!(advice(false), (4, Verdict::Lengthen, 60_000));
     }
 }

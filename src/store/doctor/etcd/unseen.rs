@@ -67,6 +67,12 @@ fn of_sampling(context: &Context, etcd: &Etcd) -> Vec<String> {
 fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
     let url = shell_quote(context.endpoint().unwrap_or("127.0.0.1:2379").as_bytes());
     let sample = format!("`laconic doctor --endpoints={url}`");
+    if etcd.logged.is_empty() && !etcd.scraped.is_empty() {
+        return vec![format!(
+            "The series show no alarm, no pause and no rejected connection. Run {sample} on the \
+             running cluster. {SAVE_LOG_ADVICE}"
+        )];
+    }
     if etcd.logged.is_empty() && etcd.contents.is_none() {
         return vec![format!(
             "One page of metrics shows no alarm, and not when something happened. Run {sample} on \

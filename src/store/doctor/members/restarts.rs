@@ -243,11 +243,13 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
     let periods = restarts.iter().map(|restart| restart.period);
     let mut suspect = Suspect::of_process(Kind::Crash, context, rank, periods);
     suspect.has_unknown_start = end != ExitTime::Recorded;
+    let has_looped = is_loop(restarts.iter().map(|restart| restart.started_at), MANY_RESTARTS);
+    let is_scraped = context.etcd().is_some_and(|etcd| !etcd.scraped.is_empty());
     match &last.exit_kind {
         ExitKind::Stop => {
             suspect.kind = Kind::Restart;
             suspect.description = format!("{name} was stopped and restarted{how_often}.");
-            if !is_loop(restarts.iter().map(|restart| restart.started_at), MANY_RESTARTS) {
+            if !has_looped {
                 suspect.severity = Some(Severity::Note);
             } else {
                 suspect.advice = "Find what stops it, such as a failing liveness probe.".into();
@@ -264,6 +266,12 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
                 context
                     .by_product("It has no history from before.", "How it had ended is unknown.")
             );
+            suspect.severity = Some(Severity::Note);
+        }
+        // The metrics of etcd do not say how a process has ended, and every rollout restarts it.
+        ExitKind::Unknown if is_scraped && !has_looped => {
+            suspect.kind = Kind::Restart;
+            suspect.description = format!("{name} restarted{how_often}. Only its log says why.");
             suspect.severity = Some(Severity::Note);
         }
         ExitKind::Failure(failure) => {

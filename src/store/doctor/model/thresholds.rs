@@ -197,3 +197,10 @@ pub const LOGGED_DELAYS: [(usize, Delay); 3] =
 /// percentile.
 pub const LONG_SYNC_SHARE: Percent = Percent(1);
 pub const UNKNOWN_WARNINGS: u64 = 5;
+/// A counter since a member's start is reported from this many changes of leader, if they also come
+/// that often in a week. A rollout of five members has at most five.
+pub const COUNTED_ELECTIONS: u64 = 6;
+/// The same for failed requests. Slow requests and late heartbeats need ten times as many.
+pub const COUNTED_EVENTS: u64 = 100;
+/// The failed requests must also be this share of the member's syncs.
+pub const COUNTED_SHARE: f64 = 0.001;

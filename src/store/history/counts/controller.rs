@@ -1,8 +1,9 @@
 //! Finds the Kubernetes controller that caused a write.
 //!
 //! The API server makes every write itself, but it records which controller asked for the write in
-//! the object's `managedFields`. The entry with the latest time is that of this write. A value is
-//! untrusted input, and only the controller's name and the time are taken from it.
+//! the object's `managedFields`. The entry with the latest time is that of this write, except for
+//! the binding of a pod, which changes no entry. A value is untrusted input, and only the
+//! controller's name and the time are taken from it.
 
 use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
@@ -17,6 +18,8 @@ use super::prefix::printable;
 
 /// The name that is reported in place of the controller if values are encrypted.
 pub const ENCRYPTED: &str = "(encrypted values)";
+/// The usual name of the program that binds pods to nodes.
+const SCHEDULER: &str = "kube-scheduler";
 const PROTOBUF_MAGIC: &[u8] = b"k8s\0";
 const ENCRYPTED_MAGIC: &[u8] = b"k8s:enc:";
 const MAX_NAME_BYTES: usize = 44;
@@ -44,13 +47,33 @@ struct ProtobufTime {
     seconds: i64,
 }
 
+/// When the `pod` was bound to its node, unless a kubelet has added conditions of its own since.
+fn binding_time(pod: &[u8]) -> Option<i64> {
+    let mut conditions = fields(fields(pod, 3).next()?, 2);
+    let only = conditions.next().filter(|_| conditions.next().is_none())?;
+    let is_bound = fields(only, 1).next()? == b"PodScheduled" && fields(only, 2).next()? == b"True";
+    let changed = fields(only, 4).next().filter(|_| is_bound)?;
+    Some(ProtobufTime::decode(changed).ok()?.seconds)
+}
+
 fn in_protobuf(envelope: Bytes) -> Option<(String, Option<Micros>)> {
     let object = fields(&envelope, 2).next()?;
     let metadata = fields(object, 1).next()?;
     let decode = |entry| ProtobufEntry::decode(envelope.slice_ref(entry));
     let entries = fields(metadata, 17).take(MAX_ENTRIES).flat_map(decode);
     let entries = entries.map(|entry| (entry.time.map(|time| time.seconds), entry.manager));
-    let (name, seconds) = latest(entries.collect())?;
+    let (mut name, mut seconds) = latest(entries.collect())?;
+
+    let mut kinds = fields(&envelope, 1).flat_map(|of_type| fields(of_type, 2));
+    let is_pod = kinds.any(|kind| kind == b"Pod");
+    let is_being_deleted = || fields(metadata, 9).next().is_some();
+    if is_pod
+        && let Some(bound) = binding_time(object)
+        && Some(bound) >= seconds
+        && !is_being_deleted()
+    {
+        (name, seconds) = (SCHEDULER.to_owned(), Some(bound));
+    }
     let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok());
     Some((name, seconds.map(|seconds| Micros::from_seconds(seconds.into()))))
 }
@@ -158,6 +181,26 @@ mod tests {
             {"manager":"helm","time":"2026-01-01T00:00:00Z"}]}}"#;
         assert_eq!(controller_of(&json.into()).unwrap(), "shop");
         assert_eq!(controller_of(&"k8s:enc:aescbc:v1:key:…".into()).unwrap(), ENCRYPTED);
+    }
+
+    #[test]
+    fn the_binding_of_a_pod_is_the_schedulers() {
+        let of = |conditions: &[&str], bound_at: i64| {
+            let time = |seconds| Some(ProtobufTime { seconds });
+            let entry = ProtobufEntry { manager: "maker".into(), time: time(5) };
+            let condition = |kind: &&str| {
+                let changed = ProtobufTime { seconds: bound_at }.encode_to_vec();
+                let parts = [field(1, kind.as_bytes()), field(2, b"True"), field(4, &changed)];
+                field(2, &parts.concat())
+            };
+            let status = Vec::from_iter(conditions.iter().flat_map(condition));
+            let pod = [field(1, &field(17, &entry.encode_to_vec())), field(3, &status)].concat();
+            let value = [PROTOBUF_MAGIC, &field(1, &field(2, b"Pod")), &field(2, &pod)].concat();
+            controller_of(&value.into()).unwrap()
+        };
+        assert_eq!(of(&["PodScheduled"], 5), SCHEDULER);
+        assert_eq!([of(&[], 5), of(&["PodScheduled"], 4)], ["maker"; 2]);
+        assert_eq!(of(&["PodScheduled", "Ready"], 5), "maker");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::line::Line;
 use super::prefix::Prefix;
 use super::text::parse_text_message;
 use super::times::parse_time;
+use crate::registry::parse_id;
 
 /// The packages of etcd's server. Other programs use the same libraries for their logs.
 const PACKAGES: [&str; 17] = [
@@ -45,6 +46,24 @@ const CLIENT_FILES: [&str; 5] =
 /// The messages that etcd logs as warnings or errors just before it exits.
 const FATAL_MESSAGES: [&str; 3] =
     ["failed to start etcd", "bootstrap failed", "creating peer listener failed"];
+
+/// The starts of warnings that no other program has. They show that a line is etcd's even if a log
+/// viewer has kept nothing but its message.
+const OWN_WARNINGS: [&str; 13] = [
+    "apply request took too long",
+    "dropped Raft message",
+    "dropped internal Raft message",
+    "failed to publish local member",
+    "failed to reach the peer URL",
+    "ignored out-of-date read index",
+    "leader failed to send out heartbeat",
+    "lost TCP streaming connection with remote peer",
+    "prober detected unhealthy status",
+    "prober found high clock drift",
+    "slow fdatasync",
+    "timed out waiting for read index",
+    "waiting for ReadIndex response",
+];
 
 /// A decoded log line, and the prefix that stood before it.
 pub struct DecodedLine<'a> {
@@ -181,6 +200,15 @@ fn bare_line(text: &str) -> DecodedLine<'_> {
     let has_failed =
         message.starts_with("etcd.service: Main process exited") && message.ends_with("/FAILURE");
     let level = if is_panic || has_failed { LogLevel::Fatal } else { LogLevel::Unstated };
+    if !is_of_etcd && OWN_WARNINGS.iter().any(|start| message.starts_with(start)) {
+        let line = Line::plain(None, LogLevel::Warning, message);
+        return DecodedLine { prefix, line, is_of_etcd: true };
+    }
+    let is_of_raft = message.starts_with("raft.node: ")
+        || message.split_once(' ').is_some_and(|(id, rest)| {
+            id.len() >= 12 && parse_id(id).is_some() && rest.contains(" term")
+        });
+    let is_of_etcd = is_of_etcd || is_of_raft;
 
     match sentence(None, level, message) {
         // These two messages alone do not prove that the text is etcd's log: `etcd --version`

@@ -86,7 +86,8 @@ impl<'a> Prefix<'a> {
         // A prefix that ends like a shell prompt names no member. A terminal shows the prompt
         // before the next line of a background program.
         let is_prompt = self.0.trim_end().ends_with(['$', '#', '%']);
-        if is_prompt {
+        // Nor does the end of another line, with which a paste can begin.
+        if is_prompt || self.0.trim_end().ends_with('}') {
             return Vec::new();
         }
 
@@ -109,7 +110,7 @@ impl<'a> Prefix<'a> {
 
     /// The prefix's time in the journal's usual form, such as `Jan 31 09:41:07`.
     pub fn time_without_year(self) -> Option<Micros> {
-        let mut words = self.words().skip_while(|word| !is_month(word));
-        time_without_year(words.next()?, words.next()?, words.next()?)
+        let words = Vec::from_iter(self.words());
+        words.windows(3).find_map(|date| time_without_year(date[0], date[1], date[2]))
     }
 }

@@ -10,6 +10,8 @@ const SENTENCES: &[(&str, &str)] = &[
     ("name = {name}", "setting"),
     ("data dir = {data-dir}", "setting"),
     ("initial advertise peer URLs = {initial-advertise-peer-urls}", "setting"),
+    ("heartbeat = {heartbeat-interval}", "setting"),
+    ("election = {election-timeout}", "setting"),
     ("initial cluster = {initial-cluster}", "setting"),
     ("starting member {local-member-id} in cluster {cluster-id}", "starting local member"),
     ("restarting member {local-member-id} in cluster {cluster-id} ", "restarting local member"),

@@ -10,13 +10,13 @@ use laconic_common::client::connection::{
 use laconic_common::client::{Client, Credentials, connection, status};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::member_name;
-use laconic_history::{SplitSide, TimerFlags};
+use laconic_history::{Place, SplitSide, TimerFlags};
 use laconic_mvcc::api::{
     MemberInfo, MemberListRequest, MembersResponse, SnapshotResponse, StatusResponse,
 };
 use tokio::task::JoinSet;
 
-use crate::lifetime::timer_flags;
+use crate::configuration::{in_place, timer_flags};
 use crate::metrics::Metrics;
 use crate::snapshot::{Snapshot, check_room};
 
@@ -202,6 +202,12 @@ impl Cluster {
 
     /// The timers on the command line of each member that shows it, by the member's ID.
     pub(super) async fn timer_flags(self) -> BTreeMap<u64, TimerFlags> {
+        // The client port of k3s and RKE2 has no pages, but their certificates have known paths.
+        let authority = self.credentials.ca_file.as_ref().map(|path| path.to_string_lossy());
+        if let Some(place) = authority.and_then(|path| Place::of_distribution(&path)) {
+            return self.members.iter().map(|member| (member.id, in_place(place))).collect();
+        }
+
         let mut tasks = JoinSet::new();
         for member in &self.members {
             let Some(url) = self.url_of(member) else { continue };

@@ -10,16 +10,15 @@ use laconic_mvcc::api::StatusResponse;
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
 
-use super::figures::Pages;
 use super::links::IDLE_BYTES;
 use super::probes::{Probes, RecentResults};
-use crate::metrics::Metrics;
+use crate::figures::Pages;
+use crate::metrics::{Metrics, START_TIME};
 use crate::pages::add_levels;
 use crate::registry::Registry;
 
 /// Watchers count as late only after this time, because each new watcher is behind for a moment.
 const LATE_WATCHER_GRACE_PERIOD: Micros = Micros::from_seconds(5);
-const START_TIME: &str = "process_start_time_seconds";
 
 /// One sampling round: the facts that the slices of all members have in common.
 pub struct Round {

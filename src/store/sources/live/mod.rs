@@ -10,20 +10,25 @@
 //! | GET /metrics | every 2 s | |
 //! | GET /debug/vars | once | it has the command line, with the timers |
 //!
-//! `probes` makes the calls to one member, `member` turns the answers and the `figures` of its
-//! metrics into slices, and `sampler` does that for all.
+//! For a budget, the reads end before the sample begins, because they cause messages. Only if the
+//! user asks for it, `watch` also follows all writes.
+//!
+//! `probes` makes the calls to one member, `member` turns the answers and its metrics into slices,
+//! and `sampler` does that for all. `heartbeats` finds their interval in an idle cluster.
 //! `cluster` finds the members, `divergence` compares their revisions, and `links` their traffic.
 //! `outage` reads only the metrics, of a cluster that cannot check a login.
 
 mod cluster;
 mod divergence;
-mod figures;
+mod heartbeats;
 mod links;
 mod member;
 mod outage;
 mod probes;
 mod sampler;
+mod watch;
 
 pub use cluster::Cluster;
 pub use outage::find_outage;
+pub use probes::Purpose;
 pub use sampler::Sampler;

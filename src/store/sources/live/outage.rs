@@ -10,25 +10,19 @@ use laconic_history::counts::Peer;
 use laconic_history::{Etcd, Evidence, Quorum, unix_now};
 
 use super::cluster::{PAGE_TIMEOUT, metrics_url, with_timeout};
-use crate::metrics::{Metrics, label};
-use crate::registry::{Registry, parse_id};
+use crate::metrics::{ACTIVE_PEERS, KNOWN_PEERS, Metrics};
+use crate::registry::Registry;
 
 const PROBLEM: &str = "A member without a leader cannot check a login, so this answer has only \
                        what /metrics shows to everyone. That page has the members' IDs, but not \
                        their names";
 
-/// The peers in the metric series `name`, each with its value.
-fn peer_values<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> + use<'a> {
-    page.series(name)
-        .filter_map(|(labels, value)| Some((parse_id(label(labels, "Remote"))?, value)))
-}
-
 /// Reads a member's view of its cluster from its metrics `page`: the members, which of them it is
 /// connected to, and whether it has a leader. `None` if the page is not etcd's.
 fn quorum_of(page: &Metrics, registry: &mut Registry) -> Option<Quorum> {
     let own = page.member_id()?;
-    let known = peer_values(page, "etcd_network_known_peers").filter(|(_, value)| *value > 0.0);
-    let active = || peer_values(page, "etcd_network_active_peers");
+    let known = page.by_peer(KNOWN_PEERS).filter(|(_, value)| *value > 0.0);
+    let active = || page.by_peer(ACTIVE_PEERS);
     let members = BTreeSet::from_iter(known.chain(active()).map(|(id, _)| id).chain([own]));
     let connected = active().filter(|(_, value)| *value > 0.0).map(|(id, _)| id).chain([own]);
     let peer = |id| Peer { id, name: format!("{id:x}"), ..Peer::default() };

@@ -18,6 +18,8 @@ use super::cluster::with_timeout;
 const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 const CHECK_PAUSE: Duration = Duration::from_millis(100);
 const READ_PAUSE: Duration = Duration::from_millis(500);
+/// The reads that show a member's round trip, if none may be made during the sample.
+const FIRST_READS: usize = 3;
 const STATUS_PAUSE: Duration = Duration::from_secs(1);
 const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 /// The timeout of a call. etcdctl waits this long too.
@@ -33,6 +35,17 @@ const SHORTEST_PAUSE_US: u64 = 30_000;
 /// The name of the client under which the errors of these calls are counted.
 const CALLER: &str = "the doctor";
 
+/// What a sample is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// It times reads throughout, which causes a few messages.
+    Diagnosis,
+    /// It causes no message between the members.
+    Costs,
+    /// It also watches all writes, and so receives their values.
+    CostsByWriter,
+}
+
 /// The results of the calls to one member.
 #[derive(Default)]
 pub struct ProbeResults {
@@ -47,6 +60,8 @@ pub struct ProbeResults {
     read_age_us: u64,
     /// Whether the member refuses the read, so that it cannot be timed.
     pub refuses_reads: bool,
+    /// Whether all reads have been made.
+    has_finished_reads: bool,
     /// The last Status.
     pub status: Option<StatusResponse>,
     recent: RecentResults,
@@ -77,6 +92,19 @@ impl ProbeResults {
     /// The open connection.
     pub fn connection(&self) -> Option<Connection> {
         self.connection.clone()
+    }
+
+    /// Whether the member is still being asked for reads.
+    pub const fn is_reading(&self) -> bool {
+        !self.has_finished_reads && self.failure.is_none()
+    }
+
+    /// Forgets the results so far. If no more reads follow, their times stay.
+    pub fn forget(&mut self) {
+        let latencies = self.take().slice.latencies;
+        if self.has_finished_reads {
+            self.recent.slice.latencies = latencies;
+        }
     }
 
     /// Returns the results since the last call of this function. A call to the member that has not
@@ -209,10 +237,14 @@ impl Shared {
         }
     }
 
-    async fn keep_reading(self) {
+    async fn keep_reading(self, purpose: Purpose) {
         let key = Bytes::from_static(b"health");
         let request = RangeRequest { key, count_only: true, ..RangeRequest::default() };
-        while !self.lock().refuses_reads {
+        let (mut left, pause) = match purpose {
+            Purpose::Diagnosis => (usize::MAX, READ_PAUSE),
+            Purpose::Costs | Purpose::CostsByWriter => (FIRST_READS, Duration::ZERO),
+        };
+        while left > 0 && !self.lock().refuses_reads {
             let open = self.lock().connection();
             let Some(connection) = open else {
                 sleep(TICK).await;
@@ -222,8 +254,10 @@ impl Shared {
                 with_timeout(CALL_TIMEOUT, connection.call::<RangeResponse>("KV/Range", &request));
             let (took_us, answer) = self.time(|it| &mut it.read_age_us, call).await;
             self.lock().on_read(took_us, answer.err());
-            sleep(READ_PAUSE).await;
+            left -= 1;
+            sleep(pause).await;
         }
+        self.lock().has_finished_reads = true;
     }
 
     /// Keeps calling Status, at the same moments as for all other members, counted from `start`.
@@ -272,13 +306,13 @@ pub struct Target {
 
 impl Probes {
     /// Starts the calls on the current runtime.
-    pub fn start(access: &Access, target: Target, start: Instant) -> Probes {
+    pub fn start(access: &Access, target: Target, start: Instant, purpose: Purpose) -> Probes {
         let results = Shared::default();
         results.lock().token = target.token;
         results.lock().refuses_reads = target.is_learner;
         let mut tasks = JoinSet::new();
         tasks.spawn(results.clone().keep_checking(access.clone(), target.url));
-        tasks.spawn(results.clone().keep_reading());
+        tasks.spawn(results.clone().keep_reading(purpose));
         tasks.spawn(results.clone().keep_asking_status(target.id, start));
         Probes { results, _tasks: tasks }
     }

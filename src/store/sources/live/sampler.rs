@@ -17,12 +17,12 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use super::cluster::{Cluster, FailedEndpoint, list_members, with_timeout};
 use super::divergence::{Comparison, Position};
-use super::links;
 use super::member::{Round, SampledMember};
-use super::probes::{Probes, RecentResults, Target};
-use crate::lifetime::lifetime;
+use super::probes::{Probes, Purpose, RecentResults, Target};
+use super::watch::Watch;
+use super::{heartbeats, links};
+use crate::lifetime::{lifetime, totals};
 use crate::metrics::Metrics;
-use crate::pages::totals;
 use crate::registry::{Registry, member_of_alarm};
 
 /// The length of a slice.
@@ -32,6 +32,9 @@ const PAGE_TIMEOUT: Duration = Duration::from_millis(1_800);
 /// The time before the first slice. The first calls may be refused, and must not count as the
 /// errors of clients.
 const WARM_UP: Duration = Duration::from_millis(300);
+/// For how long a budget waits for its first reads to end, and for its watch to begin.
+const MAX_PREPARATION: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ROUNDS_PER_LIST: u32 = 15;
 
 /// Samples a cluster until it is dropped.
@@ -39,6 +42,8 @@ pub struct Sampler(Arc<Mutex<State>>);
 
 struct State {
     cluster: Cluster,
+    purpose: Purpose,
+    watch: Option<Watch>,
     registry: Registry,
     members: Vec<SampledMember>,
     comparison: Comparison,
@@ -101,14 +106,29 @@ async fn read_timer_flags(shared: Weak<Mutex<State>>) -> Option<()> {
     Some(())
 }
 
+/// Waits until the sampler's own calls no longer disturb the sample.
+async fn prepare(state: &Mutex<State>, start: Instant) {
+    sleep(WARM_UP).await;
+    while locked(state).is_preparing() && start.elapsed() < MAX_PREPARATION {
+        sleep(POLL_INTERVAL).await;
+    }
+    locked(state).start_watch();
+    let watch_began = Instant::now();
+    while locked(state).watch.as_ref().is_some_and(Watch::is_starting)
+        && watch_began.elapsed() < MAX_PREPARATION
+    {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
 async fn run(shared: Weak<Mutex<State>>) -> Option<()> {
     let start = Instant::now();
     locked(&*shared.upgrade()?).follow_members(start);
     tokio::spawn(read_timer_flags(shared.clone()));
-    sleep(WARM_UP).await;
+    prepare(&*shared.upgrade()?, start).await;
     // The wall clock can jump, so only the start is taken from it.
     let (began, began_at) = (Instant::now(), unix_now());
-    locked(&*shared.upgrade()?).take_probe_results();
+    locked(&*shared.upgrade()?).forget_preparation();
     let pages = fetch_pages(&*shared.upgrade()?).await;
     locked(&*shared.upgrade()?).begin(pages, began_at);
     for round in 1.. {
@@ -116,6 +136,7 @@ async fn run(shared: Weak<Mutex<State>>) -> Option<()> {
         let state = shared.upgrade()?;
         let until = began_at + Micros(began.elapsed().as_micros() as u64);
         let recent = locked(&state).take_probe_results();
+        locked(&state).count_writes();
         let pages = fetch_pages(&state).await;
         locked(&state).end_round(until, recent, pages);
         if round % ROUNDS_PER_LIST == 0 {
@@ -146,7 +167,8 @@ impl State {
                 (member.id, member.is_learner, self.cluster.url_of(&member));
             let token = self.cluster.token.clone();
             let target = url.clone().map(|url| Target { id, url, is_learner, token });
-            let probes = target.map(|target| Probes::start(&self.cluster.access, target, start));
+            let probes = target
+                .map(|target| Probes::start(&self.cluster.access, target, start, self.purpose));
             let urls = self.cluster.metrics_urls.iter().cloned().chain(url).collect();
             let (name, client_urls) = (member.name, member.client_urls);
             let peer = Peer { id, is_learner, name, client_urls, round_trip: None };
@@ -154,6 +176,59 @@ impl State {
             new.history = old.map(|old| old.history).unwrap_or_default();
             self.members.push(new);
         }
+    }
+
+    fn is_preparing(&self) -> bool {
+        let mut probes = self.members.iter().filter_map(|member| member.probes.as_ref());
+        self.purpose != Purpose::Diagnosis && probes.any(|it| it.results().is_reading())
+    }
+
+    /// Begins to watch the writes if that is wanted, at a follower if one answers.
+    fn start_watch(&mut self) {
+        let answering =
+            self.members.iter().filter(|it| it.absence().is_none() && !it.peer.is_learner);
+        let is_leader =
+            |it: &&SampledMember| it.status().is_none_or(|own| own.leader == it.peer.id);
+        let member =
+            answering.min_by_key(is_leader).filter(|_| self.purpose == Purpose::CostsByWriter);
+        self.watch = member.and_then(|member| {
+            let listed = self.cluster.members.iter().find(|it| it.id == member.peer.id)?;
+            let Cluster { access, token, .. } = self.cluster.clone();
+            Some(Watch::start(access, self.cluster.url_of(listed)?, token, member.rank))
+        });
+    }
+
+    fn forget_preparation(&self) {
+        let probes = self.members.iter().filter_map(|member| member.probes.as_ref());
+        probes.for_each(|probes| probes.results().forget());
+        self.watch.iter().for_each(Watch::skip_round);
+    }
+
+    fn count_writes(&mut self) {
+        let Some(watch) = &mut self.watch else { return };
+        let member = self.members.iter().find(|member| member.rank == watch.writes.rank);
+        if let Some(header) = member.and_then(|member| member.status()?.header) {
+            watch.end_if_behind(header.revision);
+        }
+        watch.end_round();
+    }
+
+    /// Adds what only a sample for the costs shows.
+    fn add_costs(&self, evidence: &mut Evidence) {
+        let of_follower =
+            |it: &SampledMember| heartbeats::interval(evidence, it.rank, &it.status()?);
+        let heartbeat = self.members.iter().find_map(of_follower);
+
+        let failure = match &self.watch {
+            Some(watch) => watch.failure(),
+            None => (self.purpose == Purpose::CostsByWriter).then(|| "no voter answers".to_owned()),
+        };
+        let etcd = evidence.etcd.get_or_insert_default();
+        etcd.measured_heartbeat = heartbeat;
+        etcd.writes = self.watch.as_ref().filter(|_| failure.is_none()).map(|it| it.writes.clone());
+        let problem =
+            |cause| format!("The writers are unknown, because the watch has failed: {cause}");
+        evidence.problems.extend(failure.map(problem));
     }
 
     fn take_probe_results(&self) -> Vec<RecentResults> {
@@ -280,12 +355,7 @@ impl State {
         let seconds =
             |page: &Metrics, name| page.count(name).filter(|it| *it > 0).map(Micros::from_seconds);
         let elections = pages().filter_map(|page| {
-            // etcd counts a member's first leader as a change too, so subtract one.
-            let changes = page.count("etcd_server_leader_changes_seen_total")?.saturating_sub(1);
-            Some((
-                changes,
-                self.sampled_period.until.since(seconds(page, "process_start_time_seconds")?),
-            ))
+            Some((page.leader_changes()?, self.sampled_period.until.since(page.start_time()?)))
         });
         let compacted =
             pages().filter_map(|page| page.count("etcd_debugging_mvcc_compact_revision"));
@@ -377,6 +447,9 @@ impl State {
                 }
             }
         }
+        if self.purpose != Purpose::Diagnosis {
+            self.add_costs(&mut evidence);
+        }
         evidence
     }
 }
@@ -386,9 +459,11 @@ impl Sampler {
     ///
     /// # Errors
     /// If no thread can be started.
-    pub fn start(cluster: Cluster) -> Result<Sampler, Failure> {
+    pub fn start(cluster: Cluster, purpose: Purpose) -> Result<Sampler, Failure> {
         let state = Arc::new(Mutex::new(State {
             cluster,
+            purpose,
+            watch: None,
             registry: Registry::default(),
             members: Vec::new(),
             comparison: Comparison::default(),

@@ -7,6 +7,7 @@ use laconic_history::{
 
 use super::message::{Message, host_without_port, sanitize_for_display};
 use super::request::{Request, main_step, operation_of};
+use crate::configuration::logged_timers;
 use crate::lines::Line;
 use crate::registry::{member_of_alarm, parse_id};
 
@@ -77,7 +78,11 @@ pub enum LogEvent {
     Corrupt(Option<u64>),
     CorruptDisarmed,
     SlowSyncs(Work),
-    LateHeartbeat(u64),
+    /// The leader has sent a heartbeat this much later than its interval demands.
+    LateHeartbeat {
+        delay_us: u64,
+        interval_us: u64,
+    },
     ClockDrift {
         id: u64,
         drift_us: u64,
@@ -174,13 +179,14 @@ fn of_raft(message: &str) -> Option<LogEvent> {
     })
 }
 
-fn parse_member_setup(Line { fields, .. }: &Line) -> Box<MemberSetup> {
+fn parse_member_setup(line @ Line { fields, .. }: &Line) -> Box<MemberSetup> {
     let shown = |text: &str| (!text.is_empty()).then(|| printable_in_full(text.as_bytes()));
     Box::new(MemberSetup {
         id: None,
         name: shown(&fields.whole("name").unwrap_or_default()),
         directory: shown(fields.whole("data-dir").unwrap_or_default().trim_end_matches('/')),
         peer_url: fields.first_of("initial-advertise-peer-urls").and_then(shown),
+        timers: logged_timers(line),
     })
 }
 
@@ -244,9 +250,9 @@ fn of_work(line: &Line) -> Option<LogEvent> {
         message if message.starts_with("trace") && line.level == LogLevel::Info => main_step(line)
             .map_or(LogEvent::RedundantLine, |(step, time_us)| LogEvent::SlowStep(step, time_us)),
         message if message.starts_with("leader failed to send out heartbeat on time") => {
-            LogEvent::LateHeartbeat(
-                fields.micros("exceeded-duration")? + fields.micros("heartbeat-interval")?,
-            )
+            let interval_us = fields.micros("heartbeat-interval")?;
+            let delay_us = fields.micros("exceeded-duration")? + interval_us;
+            LogEvent::LateHeartbeat { delay_us, interval_us }
         }
         _ => return None,
     })
@@ -302,7 +308,7 @@ impl LogEvent {
             LogEvent::Other
             | LogEvent::PeerDown { .. }
             | LogEvent::PeerUnhealthy { .. }
-            | LogEvent::LateHeartbeat(_) => true,
+            | LogEvent::LateHeartbeat { .. } => true,
             _ => false,
         }
     }

@@ -12,6 +12,7 @@ use super::journal::{Journal, Record};
 use super::members::Members;
 use super::naming::names;
 use super::overview::{HealthEvidence, correct_clock_step};
+use super::past;
 use super::replay::Replay;
 use super::stream::Stream;
 use crate::registry::parse_id;
@@ -150,6 +151,15 @@ pub fn add_histories(
         records.retain(|record| record.last_at < end);
         records.sort_by_key(|record| record.last_at);
         let rank = members.rank_of(id);
+        let changed_at;
+        (setup.timers, changed_at) = past::timers(&records);
+        etcd.timers_changed_at = etcd.timers_changed_at.max(changed_at);
+        etcd.silences.extend(past::silences(
+            rank,
+            &records,
+            current.len().saturating_sub(1) as u64,
+        ));
+
         let (slices, proof) = Replay::run(id, records, &mut members, &mut etcd);
         let Some(now) = slices.last().map(|last| last.period.until) else { continue };
 
@@ -175,6 +185,7 @@ pub fn add_histories(
     }
     etcd.is_inconclusive =
         proofs.contains(&HealthEvidence::Waiting) || !proofs.contains(&HealthEvidence::Serving);
+    etcd.elections = past::elections(evidence, &members.elections);
     evidence.etcd = Some(etcd);
     Ok(())
 }

@@ -43,9 +43,10 @@ impl Record {
                 own.longest_us = own.longest_us.max(other.longest_us);
             }
             (LogEvent::SlowSyncs(own), LogEvent::SlowSyncs(other)) => own.merge(&other),
-            (LogEvent::LateHeartbeat(own), LogEvent::LateHeartbeat(other)) => {
-                *own = other.max(*own)
-            }
+            (
+                LogEvent::LateHeartbeat { delay_us: own, .. },
+                LogEvent::LateHeartbeat { delay_us: other, .. },
+            ) => *own = other.max(*own),
             (LogEvent::FailedRequest(_, own), LogEvent::FailedRequest(_, other)) => {
                 *own = other.max(*own)
             }
@@ -82,6 +83,8 @@ fn key_of(entry: &mut LogEvent, is_crowded: bool) -> Key {
         LogEvent::Message(it) => (it.peer.unwrap_or(it.level as u64), it.shape()),
         LogEvent::SlowStep(step, _) => (*step as u64, String::new()),
         LogEvent::AdminAction(act) => (*act as u64, String::new()),
+        // Each election counts, also if the same member wins several.
+        LogEvent::Leader { elected: Some((_, term)), .. } if !is_crowded => (*term, String::new()),
         other => (other.peer().filter(|_| !is_crowded).unwrap_or(0), String::new()),
     };
     (discriminant(entry), number, text)

@@ -9,6 +9,7 @@ use laconic_raft::Micros;
 use super::entry::LogEvent;
 use super::journal::Journal;
 use super::message::host_without_port;
+use super::past::Witness;
 use crate::lines::Line;
 use crate::registry::{Registry, parse_id};
 
@@ -40,6 +41,8 @@ pub struct Members {
     pub clusters: BTreeSet<u64>,
     /// When a leader was asked to transfer its role.
     pub transfers: Vec<Micros>,
+    /// The members that have logged each term's election.
+    pub elections: BTreeMap<u64, Vec<Witness>>,
     /// For each prefix, the client that has sent nearly all of the slow reads under it.
     pub main_readers: BTreeMap<String, String>,
 }

@@ -4,7 +4,8 @@
 //! warnings. A `stream` has the lines of one origin, and keeps a `journal` for each member in it.
 //! `naming` and `members` identify those members. `overview` looks at a whole log, and `plans`
 //! finds the operator's planned steps. Then `replay` makes a member's slices, and tracks its
-//! database (`store`) and its warnings (`remarks`). `histories` puts it all into the evidence.
+//! database (`store`) and its warnings (`remarks`). `past` lists the elections and the silences,
+//! and `histories` puts it all into the evidence.
 //!
 //! etcd logs only what is slow or fails. So these slices have no ordinary requests and no ordinary
 //! syncs.
@@ -16,6 +17,7 @@ mod members;
 mod message;
 mod naming;
 mod overview;
+mod past;
 mod plans;
 mod remarks;
 mod replay;

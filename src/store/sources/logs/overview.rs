@@ -43,7 +43,7 @@ impl HealthEvidence {
 pub fn first_leader(records: &[Record], own: u64) -> Option<u64> {
     let mut signs = records.iter().filter_map(|record| match record.entry {
         LogEvent::Leader { former, .. } => Some(former),
-        LogEvent::LateHeartbeat(_) => Some(Some(own)),
+        LogEvent::LateHeartbeat { .. } => Some(Some(own)),
         LogEvent::Start { .. } | LogEvent::MayHaveLeader => Some(None),
         _ => None,
     });

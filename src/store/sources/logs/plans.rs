@@ -35,6 +35,8 @@ pub struct PlannedOperations {
     /// The periods before the member's own orderly stops, in which the other members may have
     /// stopped already.
     shutdowns: Vec<Period>,
+    /// When the process got ready during whose start the log begins.
+    first_ready: Option<Micros>,
     /// The starts of this member with an empty directory.
     first_starts: BTreeSet<Micros>,
     /// When each peer closed its connections.
@@ -94,6 +96,8 @@ impl PlannedOperations {
     pub fn of(records: &[Record]) -> PlannedOperations {
         let mut plans = PlannedOperations::default();
         let mut process = Process::first_of(records);
+        let ready = records.iter().find(|record| matches!(record.entry, LogEvent::Ready));
+        plans.first_ready = ready.filter(|_| !process.is_ready).map(|record| record.last_at);
         let (mut added, mut removed) = (BTreeMap::new(), BTreeSet::new());
         for &Record { last_at: at, ref entry, .. } in records {
             let shutdown = Period::new(at.since(TIME_TO_STOP), at + Micros(1));
@@ -145,6 +149,11 @@ impl PlannedOperations {
 
     pub fn is_first_start(&self, at: Micros) -> bool {
         self.first_starts.contains(&at)
+    }
+
+    /// Whether the time `at` is in a start whose first lines the log lacks.
+    pub fn is_starting(&self, at: Micros) -> bool {
+        self.first_ready.is_some_and(|ready| at < ready)
     }
 
     /// Whether the peer with this `id` is still expected to start or join at the time `at`.

@@ -17,14 +17,13 @@ use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
 use super::overview::{HealthEvidence, first_leader, without_preambles};
+use super::past::Witness;
 use super::plans::{PlannedOperations, TIME_TO_START};
 use super::remarks::MessageRuns;
 use super::request::{Request, add_requests};
 use super::store::Store;
+use crate::coarsening::coarsen;
 
-/// Beyond this many slices, the older half becomes coarser.
-const MAX_SLICES: usize = 2_000;
-const MERGED_SLICES: usize = 12;
 /// For how long a failed probe counts as evidence that a peer is down.
 const PROBE_VALIDITY: Micros = Micros::from_seconds(7);
 /// etcd warns of a failed probe up to this long after the peer is back.
@@ -70,6 +69,8 @@ pub struct Replay<'a> {
     /// Until when the member may wait for members that have never started.
     forming_until: Micros,
     leader: Option<u8>,
+    /// The term of that leader, if a line has shown it.
+    term: Option<u64>,
     leaderless_since: Option<Micros>,
     /// The peers that do not answer, with what is known of why, and until when that holds.
     down_peers: BTreeMap<u8, (Link, Micros)>,
@@ -105,6 +106,7 @@ impl Replay<'_> {
             id,
             rank,
             leader: leader.map(|id| members.rank_of(id)),
+            term: None,
             members,
             etcd,
             planned_operations: PlannedOperations::of(&records),
@@ -172,7 +174,7 @@ impl Replay<'_> {
         let is_new_process = match &record.entry {
             LogEvent::Start { .. } => true,
             _ if !self.has_stopped() => {
-                self.advance_to(at, record.interval);
+                self.advance_to(record);
                 return true;
             }
             _ if self.has_exited_on_removal && at <= self.last_line_at + REMOVAL_TIME => false,
@@ -226,9 +228,15 @@ impl Replay<'_> {
         self.begin_slice(Period::new(at, Micros((at.0 / SECOND.0 + 1) * SECOND.0)));
     }
 
-    /// Makes the last slice contain the time `at`. The member has run without a line until then.
-    fn advance_to(&mut self, at: Micros, width: Micros) {
-        let from = Micros(at.0 / width.0 * width.0);
+    /// Makes the last slice contain the last line of `record`. The member has run without a line
+    /// until the first one.
+    fn advance_to(&mut self, record: &Record) {
+        let at = record.last_at;
+        let second_of = |time: Micros| Micros(time.0 / SECOND.0 * SECOND.0);
+        // A slice for merged lines ends with the last of them, so that it stretches no later event.
+        let from = second_of(record.first_at);
+        let until = if from == second_of(at) { from + SECOND } else { at + Micros(1) };
+
         let end = self.slices.last().map(|last| last.period.until);
         if end.is_some_and(|end| at < end) {
             return;
@@ -238,25 +246,14 @@ impl Replay<'_> {
             self.begin_slice(Period::new(end, from));
             self.end_slice();
         }
-        self.begin_slice(Period::new(from.max(end.unwrap_or(from)), from + width));
+        self.begin_slice(Period::new(from.max(end.unwrap_or(from)), until));
         if self.exit_kind == ExitKind::Unknown {
             self.exit_kind = ExitKind::Crash;
         }
     }
 
     fn begin_slice(&mut self, period: Period) {
-        if self.slices.len() >= MAX_SLICES {
-            let newer = self.slices.split_off(MAX_SLICES / 2);
-            let runs = self.slices.chunk_by(|one, next| one.period.until == next.period.from);
-            let merged = runs.flat_map(|run| run.chunks(MERGED_SLICES)).flat_map(Slice::condense);
-            let mut older = Vec::from_iter(merged);
-            // If that freed too little, merge across gaps too. In a crash loop, no two slices are
-            // adjacent.
-            if older.len() > MAX_SLICES / 3 {
-                older = older.chunks(MERGED_SLICES).flat_map(Slice::condense).collect();
-            }
-            self.slices = older.into_iter().chain(newer).collect();
-        }
+        coarsen(&mut self.slices);
         self.slices.push(Slice { period, ..Slice::default() });
     }
 
@@ -297,16 +294,22 @@ impl Replay<'_> {
         self.end_election();
 
         // The same leader's re-election is no change if it was planned: a sole member steps down
-        // while it waits for a newly added second one.
-        let from = self
-            .leader
-            .replace(to)
-            .filter(|from| *from != to || !self.planned_operations.is_waiting(at))?;
+        // while it waits for a newly added second one. Nor is it one if this member has only lost
+        // sight of the leader, whose term goes on.
+        let is_same_term = self.term.replace(term) == Some(term);
+        let is_no_change = is_same_term || self.planned_operations.is_waiting(at);
+        let from = self.leader.replace(to).filter(|from| *from != to || !is_no_change)?;
         let is_near = |moved: &Micros| moved.0.abs_diff(at.0) <= TRANSFER_TIME.0;
         let former = self.members.registry.id_of(from);
         let has_handed_over =
             self.planned_operations.has_handed_over(former, at) && silence < SECOND;
         let was_removed = self.planned_operations.was_removed_before(former, at);
+        let near = self.members.transfers.iter().filter(|it| is_near(it));
+        let asked_at = near.min_by_key(|it| it.0.abs_diff(at.0)).copied();
+        let has_left = has_handed_over || was_removed;
+        let witness = Witness { at, rank: self.rank, former: from, asked_at, has_left };
+        self.members.elections.entry(term).or_default().push(witness);
+
         let change = LeaderChange {
             term,
             from,
@@ -315,9 +318,7 @@ impl Replay<'_> {
             silence,
             has_closed: false,
             has_lost_majority: false,
-            was_announced: self.members.transfers.iter().any(is_near)
-                || has_handed_over
-                || was_removed,
+            was_announced: asked_at.is_some() || has_left,
             own_cause: None,
             longest_wait: Micros(0),
         };
@@ -500,7 +501,7 @@ impl Replay<'_> {
             // Ignore membership changes during a start, because the member then replays old ones
             // from its log.
             LogEvent::MemberAdded(_) | LogEvent::MemberPromoted | LogEvent::MemberRemoved(_)
-                if self.starting_since.is_none() =>
+                if self.starting_since.is_none() && !self.planned_operations.is_starting(at) =>
             {
                 event = self.on_member_change(at, &record.entry);
             }
@@ -531,7 +532,7 @@ impl Replay<'_> {
             LogEvent::FailedRequest(failures, _)
                 if failures.kind.is_delay() && self.is_waiting() => {}
             LogEvent::SlowSyncs(syncs) => self.slice().syncs.merge(&syncs),
-            LogEvent::LateHeartbeat(us) => {
+            LogEvent::LateHeartbeat { delay_us: us, .. } => {
                 let longest = &mut self.slice().processor.longest_turn_us;
                 *longest = us.max(*longest);
             }

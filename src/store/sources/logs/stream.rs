@@ -9,6 +9,7 @@ use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
 use super::naming::Origin;
+use crate::configuration::Preamble;
 use crate::lines::{DecodedLine, Line, Prefix};
 use crate::registry::{Registry, parse_id};
 
@@ -64,6 +65,8 @@ pub struct Stream {
     /// How far etcd's own times are ahead of the journal's, which have no year and no zone.
     journal_offset_us: Option<i64>,
     stack_frames_left: u32,
+    /// What the lines since the last start have said about the configuration.
+    preamble: Preamble,
 }
 
 /// The ID of the member that has written `line`, if the line has it.
@@ -241,7 +244,14 @@ impl Stream {
             line.message = "rejected connection on peer endpoint".into();
         }
 
-        let entry = LogEvent::of(&line);
+        let mut entry = LogEvent::of(&line);
+        match &mut entry {
+            LogEvent::Start { setup, .. } => {
+                std::mem::take(&mut self.preamble).add_to(&mut setup.timers);
+            }
+            LogEvent::Other => self.preamble.read(&line),
+            _ => {}
+        }
         let message = entry.needs_message().then(|| Message::of(&line)).flatten();
         let row = message.as_ref().and_then(|message| message.row);
         if line.level == LogLevel::Unstated && !is_of_etcd {

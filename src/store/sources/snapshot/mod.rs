@@ -14,7 +14,6 @@ use std::path::Path;
 
 use laconic_common::Failure;
 use laconic_common::unpacking::unpack_with_reserve;
-use laconic_history::counts::controller::last_change;
 use laconic_history::counts::{Observation, Peer};
 use laconic_history::{
     Etcd, Event, Evidence, Level, MemberHistory, ResourceKind, Slice, SnapshotContents, unix_now,
@@ -25,6 +24,7 @@ use laconic_raft::Micros;
 use laconic_util::words::size;
 use ring::digest::{Context, SHA256};
 
+use crate::writers::Writers;
 use holders::{SizeTables, Version};
 use successors::SupersededVersions;
 use writes::Writes;
@@ -142,11 +142,11 @@ fn count_versions(
     writes: &mut Writes,
 ) -> io::Result<()> {
     let successors = SupersededVersions::of(database.versions()?.map_while(Result::ok));
-    let mut holders = SizeTables::default();
+    let (mut holders, mut writers) = (SizeTables::default(), Writers::default());
     contents.revision = contents.compacted.unwrap_or(1);
     let counted = database.versions()?.try_for_each(|stored| {
         let stored = stored?;
-        let (controller, time) = last_change(&stored.value).unzip();
+        let (controller, time) = writers.of(&stored).unzip();
         let version = Version {
             key: &stored.key,
             controller,

@@ -268,3 +268,15 @@ fn a_log_that_is_no_text_is_named() {
     let [problem] = &evidence.problems[..] else { panic!("{:?}", evidence.problems) };
     assert!(problem.contains("two.log") && problem.contains("byte-order mark"), "{problem}");
 }
+
+#[test]
+fn the_month_of_a_journal_may_be_in_another_language() {
+    let timeline = |month: &str| {
+        let sentence = "sync duration of 2.5s, expected less than 1s";
+        diagnose(format!("{month} 14 22:13:20 etcd etcd[7]: {sentence}")).timeline
+    };
+    for month in ["Okt", "oct.", "окт", "10月"] {
+        assert_eq!(timeline(month), timeline("Oct"), "{month}");
+    }
+    assert_ne!(timeline("Dez"), timeline("Oct"));
+}

@@ -3,5 +3,6 @@
 mod healthy;
 mod inputs;
 mod logs;
+mod metrics;
 mod proofs;
 mod verdicts;

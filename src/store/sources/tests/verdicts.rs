@@ -1,7 +1,7 @@
 //! What the doctor says about logs.
 
-use laconic_doctor::{Diagnosis, Status};
-use laconic_history::Period;
+use laconic_doctor::{Diagnosis, Kind, Status};
+use laconic_history::{ElectionCause, Period};
 
 use super::logs::*;
 
@@ -178,4 +178,38 @@ fn a_quote_of_the_text_format_has_the_words_of_the_log() {
 fn an_outage_in_a_log_of_warnings_is_checked_before_it_is_repaired() {
     let diagnosis = diagnose(line(0, "warn", "failed to publish local member", ""));
     assert!(diagnosis.troubles[0].steps[0].contains("that the outage goes on"));
+}
+
+#[test]
+fn a_slow_request_does_not_hide_a_peer_that_is_off() {
+    let fields = format!(r#"{PEER},"remote-peer-active":false"#);
+    let dropped = line(0, "warn", "dropped message since sending buffer is full", &fields);
+    let troubles = diagnose(slow_put(0, "5s") + &dropped).troubles;
+    assert!(troubles.iter().any(|it| it.kind == Kind::PeerUnreachable), "{troubles:?}");
+}
+
+#[test]
+fn a_message_that_is_harmless_for_a_while_counts_if_it_goes_on() {
+    let status = |seconds: u64| {
+        let failed = |second| line(second, "warn", "failed to update cluster version", "");
+        let lines = (2..seconds).step_by(4).map(failed).collect::<String>();
+        diagnose(start(0) + &ready(1) + &lines).verdict.status
+    };
+    assert_eq!([status(60), status(3_600)], [Status::Healthy, Status::Warning]);
+}
+
+#[test]
+fn a_transfer_explains_only_one_election() {
+    let [one, other] = [OWN_ID, "b2b2b2b2b2b2b2b2"];
+    let changed = |second, from, to| {
+        let words = format!("raft.node: {one} changed leader from {from} to {to} at term {second}");
+        line(second, "info", &words, "")
+    };
+    let asked =
+        line(20, "info", &format!("{one} [term 2] received MsgTimeoutNow from {other}"), "");
+    let log = start(0) + &ready(1) + &asked + &changed(20, other, one) + &changed(23, one, other);
+
+    let elections = read(log).unwrap().etcd.unwrap().elections;
+    let causes = Vec::from_iter(elections.iter().map(|election| election.cause));
+    assert_eq!(causes, [ElectionCause::Transfer, ElectionCause::Unknown]);
 }

@@ -48,7 +48,7 @@ fn a_leader_that_was_killed_fell_silent_and_nobody_led_until_the_next() {
     let told = told.split_whitespace().collect::<Vec<_>>().join(" ");
     let words = "the leader 127.0.0.1:24020 fell silent. There was no leader for 1.21 s, until";
     assert!(told.contains(words), "{told}");
-    let silent = [("leader", 0), ("silent", 4_699), ("leader", 5_909)];
+    let silent = [("silent", 4_699), ("leader", 5_909)];
     assert_eq!(events(&report), silent.map(|(kind, at)| (kind.to_owned(), at)));
     assert_eq!(report["run"]["leaderless_us"].as_u64().unwrap() / 10_000, 120);
 
@@ -80,7 +80,7 @@ fn packets_that_were_cut_short_make_no_elections_and_no_advice() {
     // That comes first.
     let place = |words: &str| told.find(words).unwrap();
     assert!(place("Incomplete") < place("Message budget"), "{told}");
-    assert_eq!(events(&report), [("leader".to_owned(), 0)]);
+    assert_eq!((events(&report), &report["run"]["elections"]), (vec![], &0.into()));
     assert_eq!(findings(&report), [] as [String; 0]);
 
     // The beginning of a message identifies it.
@@ -223,7 +223,7 @@ fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
         imported(&[&pcap(&packets, ETHERNET, false, false)]).0
     };
     let told = delayed(665_000).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(told.contains("--heartbeat-interval=140 --election-timeout=1400"), "{told}");
+    assert!(told.contains("heartbeat-interval to 140 and election-timeout to 1400"), "{told}");
     assert!(
         told.contains("messages a second") && told.contains("a failover takes about"),
         "{told}"

@@ -33,7 +33,7 @@ fn a_capture_of_three_members_becomes_a_run() {
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let text =
         String::from_utf8_lossy(&done.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains("etcdctl txn"), "{text}");
+    assert!(text.contains("--watch-writes") && !text.contains("etcdctl"), "{text}");
     let per_read = text.split("Messages per read ").nth(1).unwrap().split(' ').next().unwrap();
     // Two heartbeats and two replies. A timer heartbeat during the round also names the reads.
     assert!((4.0..4.2).contains(&per_read.parse::<f64>().unwrap()), "{per_read}");

@@ -99,6 +99,7 @@ pub async fn fetch_page(
     url: &Url,
     connector: Option<TlsConnector>,
     path: &str,
+    headers: &[(String, String)],
 ) -> Result<String, Error> {
     let stream = net::connect(&url.host, url.port).await?;
     let stream: Box<dyn Stream> = match connector.filter(|_| url.is_tls) {
@@ -113,7 +114,8 @@ pub async fn fetch_page(
     };
     let url = url.to_string();
     let host = url.rsplit('/').next().unwrap_or_default();
-    Ok(http_client::get(stream, host, path).await.map_err(|cause| format!("it {cause}"))?)
+    let page = http_client::get(stream, host, path, headers).await;
+    Ok(page.map_err(|cause| format!("it {cause}"))?)
 }
 
 async fn start_http(stream: impl Stream + 'static) -> Result<Sender, Error> {

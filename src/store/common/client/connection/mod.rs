@@ -23,6 +23,7 @@ use tonic::{Code, Streaming};
 use cause::Refusal;
 pub use cause::{Cause, ClusterNotFound, Error, Origin, Silence, code_of};
 use grpc::{RawCodec, Transport};
+pub use http::fetch_page;
 use http::{MAX_ANSWER_BYTES, Sender};
 
 /// The files of etcdctl's `--cacert`, `--cert` and `--key`, and its `--user`.
@@ -116,7 +117,7 @@ impl Access {
 
     /// Fetches a page that needs no login, such as `/metrics`, on a new connection.
     pub async fn page(&self, url: &Url, path: &str) -> Result<String, Error> {
-        http::fetch_page(url, self.connector.clone(), path).await
+        http::fetch_page(url, self.connector.clone(), path, &[]).await
     }
 
     async fn log_in(&self, connection: &mut Connection) -> Result<(), Error> {

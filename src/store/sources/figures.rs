@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use laconic_history::counts::Tally;
 use laconic_history::{AdminAction, ErrorKind, Event, Failures, Link, Operation, Slice, UsageRow};
 
-use crate::metrics::{Metrics, label};
+use crate::metrics::{
+    ACTIVE_PEERS, COMMIT_INDEX, COMMITS, LOG_BYTES, Metrics, PEER_BYTES, SYNCS, label,
+};
 use crate::registry::{Registry, parse_id};
 
 /// The metrics at the end of a slice, and the increase of their values during that slice.
@@ -70,15 +72,15 @@ impl Pages<'_> {
 
     /// Fills `slice`. The doctor itself has made `own_reads` reads during the slice.
     pub fn fill(&self, slice: &mut Slice, own_reads: u64, registry: &mut Registry) {
-        slice.syncs = self.increase.work("etcd_disk_wal_fsync_duration_seconds");
-        slice.applying = self.increase.work("etcd_disk_backend_commit_duration_seconds");
+        slice.syncs = self.increase.work(SYNCS);
+        slice.applying = self.increase.work(COMMITS);
         let micros = |name| (self.increase.get(name).unwrap_or(0.0) * 1e6) as u64;
         slice.processor.used_us = micros("process_cpu_seconds_total");
-        slice.spent.commits = self.increase_of("etcd_server_proposals_committed_total");
+        slice.spent.commits = self.increase_of(COMMIT_INDEX);
         slice.spent.log_syncs = slice.syncs.count;
         slice.spent.log_sync_us = slice.syncs.time_us;
         slice.spent.syncs = slice.syncs.count;
-        slice.spent.bytes_written = self.increase_of("etcd_disk_wal_write_bytes_total");
+        slice.spent.bytes_written = self.increase_of(LOG_BYTES);
         slice.standing.expired_leases =
             self.increase_of("etcd_debugging_server_lease_expired_total");
         // The mean stands in for the median, because the histogram has no exact median.
@@ -181,10 +183,7 @@ impl Pages<'_> {
         const STREAMS: u64 = 2;
         const INTERVAL_US: u64 = 1_666_000;
         const BYTES: u64 = 30;
-        let is_old = self.current.series("etcd_server_version").any(|(labels, _)| {
-            let version = label(labels, "server_version");
-            ["3.4.", "3.5.", "3.6."].iter().any(|old| version.starts_with(old))
-        });
+        let is_old = self.current.is_of_version(&["3.4.", "3.5.", "3.6."]);
         if is_old { STREAMS * length_us.div_ceil(INTERVAL_US) * BYTES } else { 0 }
     }
 
@@ -199,13 +198,14 @@ impl Pages<'_> {
                 let own = page.series(metric).filter(|(labels, _)| is_peer(labels, name, registry));
                 own.map(|(_, value)| value).sum::<f64>()
             };
-            let is_active = sum(self.current, "etcd_network_active_peers", "Remote") > 0.0;
-            let sent_bytes = sum(self.increase, "etcd_network_peer_sent_bytes_total", "To") as u64;
+            let is_active = sum(self.current, ACTIVE_PEERS, "Remote") > 0.0;
+            let sent_bytes = sum(self.increase, PEER_BYTES, "To") as u64;
             *link = Link {
                 down_us: if is_active { 0 } else { length },
                 closes: sum(self.increase, "etcd_network_disconnected_peers_total", "Remote")
                     as u64,
                 sent_bytes: sent_bytes.saturating_sub(idle_bytes),
+                keep_alive_bytes: sent_bytes.min(idle_bytes),
                 received_bytes: sum(self.increase, "etcd_network_peer_received_bytes_total", "From")
                     as u64,
                 ..Link::default()

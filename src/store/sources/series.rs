@@ -1,0 +1,439 @@
+//! Adds the history of the members' metrics to the evidence. A counter begins anew with each
+//! process, and goes on through a gap in the scrapes.
+
+use std::collections::BTreeMap;
+
+use laconic_history::counts::{Observation, Peer};
+use laconic_history::{
+    DatedElection, ElectionCause, ErrorKind, Etcd, Event, Evidence, ExitKind, Failures,
+    LifetimeMetrics, Link, MemberHistory, Period, Silence, SilenceKind, Slice,
+};
+use laconic_raft::Micros;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::coarsening::coarsen;
+use crate::figures::Pages;
+use crate::lifetime::{lifetime, totals};
+use crate::metrics::{ACTIVE_PEERS, HAS_LEADER, Metrics, SYNCS, micros};
+use crate::pages::{add_alarms, add_levels, add_missing_leader};
+use crate::registry::Registry;
+use crate::samples::{SCRAPE_TIME, Target};
+
+const SECOND: Micros = Micros::from_seconds(1);
+/// Stalls above this bound of a bucket get a time. Shorter ones are harmless with etcd's default
+/// timeout.
+const LONG_STALL: (Micros, &str) = (Micros::from_millis(512), "le=\"0.512\"");
+/// Of the pages between which nothing happens, about this many are kept.
+const CALM_PAGES: u64 = 400;
+/// A member is gone if the others were scraped for this much longer. Likewise, a link is down only
+/// after this time, because each restart of a peer closes it for a moment.
+const MIN_ABSENCE: Micros = Micros::from_seconds(60);
+/// Members that restart within this time of each other are in a rollout.
+const ROLLOUT_STEP: Micros = Micros::from_seconds(3_600);
+
+/// The values of a page that change only if something happens whose time matters.
+#[derive(Clone, Copy, PartialEq)]
+pub struct Marks {
+    /// Those that a restart or an election changes.
+    pub of_leadership: [Option<u64>; 3],
+    others: [u64; 4],
+}
+
+impl Marks {
+    pub fn of(page: &Metrics) -> Marks {
+        let long = |buckets, count| {
+            let short = page.series(buckets).find(|(labels, _)| *labels == LONG_STALL.1);
+            short.zip(page.get(count)).map_or(0, |((_, short), all)| (all - short) as u64)
+        };
+        Marks {
+            of_leadership: [
+                // The start time can vary by a second, because it is derived from the uptime.
+                page.start_time().map(|start| start.0 / (10 * SECOND.0)),
+                page.leader_changes(),
+                page.count(HAS_LEADER),
+            ],
+            others: [
+                long(
+                    "etcd_disk_wal_fsync_duration_seconds_bucket",
+                    "etcd_disk_wal_fsync_duration_seconds_count",
+                ),
+                long(
+                    "etcd_disk_backend_commit_duration_seconds_bucket",
+                    "etcd_disk_backend_commit_duration_seconds_count",
+                ),
+                page.failed_requests(),
+                page.count(ACTIVE_PEERS).unwrap_or(0),
+            ],
+        }
+    }
+}
+
+/// The pages of one member, by the time of their scrape.
+#[derive(Default)]
+struct Scrapes {
+    name: String,
+    pages: BTreeMap<Micros, Metrics>,
+}
+
+/// The time between two pages of a member.
+struct Interval<'a> {
+    /// The part of it in which the later page's process has run.
+    period: Period,
+    /// The part before that, if the member has restarted.
+    downtime: Option<Period>,
+    before: &'a Metrics,
+    after: &'a Metrics,
+    increase: Metrics,
+    leader_changes: u64,
+}
+
+impl<'a> Interval<'a> {
+    fn between(before: (&Micros, &'a Metrics), after: (&Micros, &'a Metrics)) -> Interval<'a> {
+        let ((&from, before), (&until, after)) = (before, after);
+        let syncs = |page: &Metrics| page.get(&format!("{SYNCS}_count"));
+        let has_restarted = match before.start_time().zip(after.start_time()) {
+            Some((old, new)) => new > old + SECOND + SECOND,
+            None => {
+                syncs(after) < syncs(before) || after.leader_changes() < before.leader_changes()
+            }
+        };
+
+        let started = after.start_time().unwrap_or(from).clamp(from, until.since(Micros(1)));
+        let earlier = if has_restarted { &before.after_restart() } else { before };
+        let changes = |page: &Metrics| page.leader_changes().unwrap_or(0);
+        Interval {
+            period: Period::new(if has_restarted { started } else { from }, until),
+            downtime: has_restarted.then(|| Period::new(from, started + Micros(1))),
+            increase: after.since(earlier),
+            leader_changes: changes(after).saturating_sub(changes(earlier)),
+            before,
+            after,
+        }
+    }
+
+    fn slice(&self, rank: u8, registry: &mut Registry) -> Slice {
+        let mut slice = Slice { period: self.period, ..Slice::default() };
+        let peers = || self.after.by_peer(ACTIVE_PEERS).filter(|it| !self.after.is_removed(it.0));
+        slice.links = peers().map(|(id, _)| (registry.rank_of(id), Link::default())).collect();
+        Pages { current: self.after, increase: &self.increase }.fill(&mut slice, 0, registry);
+        for (id, _) in peers() {
+            let was_down = self.before.by_peer(ACTIVE_PEERS).any(|it| it == (id, 0.0));
+            if !was_down || self.period.length() < MIN_ABSENCE {
+                slice.links.entry(registry.rank_of(id)).or_default().down_us = 0;
+            }
+        }
+
+        add_levels(self.after, &mut slice);
+        add_alarms(self.after, &mut slice);
+        if [self.before, self.after].iter().all(|page| page.count(HAS_LEADER) == Some(0)) {
+            slice.standing.leaderless_us = self.period.length().0;
+        }
+        slice.standing.leader = is_leader(self.after).then_some(rank);
+        let count = self.increase.failed_requests();
+        if count > 0 {
+            let (kind, text) = (ErrorKind::Unavailable, "a proposal or a read has failed".into());
+            Failures { kind, text, count, ..Failures::default() }.add_to(&mut slice.errors);
+        }
+        if self.downtime.is_some() {
+            let from = self.period.from;
+            let number = (from.0 / SECOND.0) as u32;
+            let started = Event::Started { after: ExitKind::Unknown, number, memory_kills: None };
+            slice.events.splice(..0, [(from, started), (from, Event::Ready)]);
+        }
+        slice
+    }
+
+    fn silences(&self, rank: u8) -> Vec<Silence> {
+        let mut all = lifetime(&self.increase, self.period.until, None).silences(rank);
+        all.retain(|silence| silence.above >= LONG_STALL.0);
+        for silence in &mut all {
+            // A histogram counts a job when it ends.
+            silence.period = self.period.widened(silence.up_to, Micros(0));
+        }
+        all
+    }
+}
+
+fn is_leader(page: &Metrics) -> bool {
+    page.count("etcd_server_is_leader") > Some(0)
+}
+
+/// One member's part of the history.
+struct Member<'a> {
+    rank: u8,
+    intervals: Vec<Interval<'a>>,
+    /// When it was last scraped, if it is gone since.
+    gone_at: Option<Micros>,
+}
+
+impl Member<'_> {
+    fn downtimes(&self) -> impl Iterator<Item = Period> {
+        let gone = self.gone_at.map(|at| Period::new(at, Micros::NEVER));
+        self.intervals.iter().filter_map(|it| it.downtime).chain(gone)
+    }
+
+    /// The time of the member's last page up to `time`, if it led then.
+    fn led_at(&self, time: Micros) -> Option<Micros> {
+        let earlier =
+            &self.intervals[..self.intervals.partition_point(|it| it.period.from <= time)];
+        let last = earlier.last()?;
+        let (at, page) = match last.downtime {
+            _ if last.period.until <= time => (last.period.until, last.after),
+            Some(_) => return None,
+            None => (last.period.from, last.before),
+        };
+        is_leader(page).then_some(at)
+    }
+}
+
+/// The cause of an election in `period`, as far as the restarts and the calls of `members` show it.
+fn cause_of(members: &[Member], former: Option<u8>, period: Period) -> ElectionCause {
+    let suspects = || members.iter().filter(|it| former.is_none_or(|former| former == it.rank));
+    let near = period.widened(SECOND, SECOND);
+    let Some(stopped) = suspects().find(|it| it.downtimes().any(|down| down.overlaps(near))) else {
+        let mut intervals = suspects().flat_map(|member| &member.intervals);
+        let is_moved = intervals.any(|it| it.period.overlaps(near) && it.increase.transfers() > 0);
+        return if is_moved { ElectionCause::Transfer } else { ElectionCause::Unknown };
+    };
+
+    let around = period.widened(ROLLOUT_STEP, ROLLOUT_STEP);
+    let others = members.iter().filter(|it| it.rank != stopped.rank);
+    let mut restarts = others.flat_map(|member| &member.intervals).filter_map(|it| it.downtime);
+    if restarts.any(|down| down.overlaps(around)) {
+        ElectionCause::Rollout
+    } else {
+        ElectionCause::Restart
+    }
+}
+
+/// The elections that a majority of the scraped `members` has counted. One member alone also counts
+/// each time that it loses sight of the leader.
+fn elections(members: &[Member]) -> Vec<DatedElection> {
+    let mut counted = Vec::new();
+    for member in members {
+        let with_changes = member.intervals.iter().filter(|it| it.leader_changes > 0);
+        counted.extend(with_changes.map(|it| (it.period, member.rank, it.leader_changes)));
+    }
+    counted.sort_unstable();
+
+    // The intervals in which the members have counted one election overlap.
+    let mut runs = Vec::<(Period, BTreeMap<u8, Vec<Period>>)>::new();
+    for (period, rank, changes) in counted {
+        if runs.last().is_none_or(|(all, _)| all.until + SECOND < period.from) {
+            runs.push((period, BTreeMap::new()));
+        }
+        let (all, by_member) = runs.last_mut().expect("there is a run");
+        *all = all.joined(period);
+        let changes = changes.min(period.length().0 / (SECOND.0 / 20) + 1).min(10_000);
+        by_member.entry(rank).or_default().extend((0..changes).map(|_| period));
+    }
+
+    let mut elections = Vec::<DatedElection>::new();
+    for (all, by_member) in runs {
+        let has_run = |it: &&Member| it.intervals.iter().any(|own| own.period.overlaps(all));
+        let mut lists = Vec::from_iter(by_member.into_values());
+        lists.sort_by_key(|list| (std::cmp::Reverse(list.len()), list[0].length()));
+        let witnesses = members.iter().filter(has_run).count();
+
+        for &period in lists.get(witnesses / 2).into_iter().flatten() {
+            let leaders = members.iter().filter_map(|it| Some((it.led_at(period.from)?, it.rank)));
+            let is_first = elections.last().is_none_or(|last| last.period != period);
+            let former = leaders.max().filter(|_| is_first).map(|(_, rank)| rank);
+            let cause = cause_of(members, former, period);
+            elections.push(DatedElection { period, former, cause, former_delay: None });
+        }
+    }
+    elections
+}
+
+/// Adds the elections and the silences of the metrics to those of the logs, which are more exact.
+fn add_unlogged(etcd: &mut Etcd, elections: Vec<DatedElection>, silences: Vec<Silence>) {
+    let mut logged = etcd.elections.clone();
+    for election in elections {
+        let near = election.period.widened(SECOND, SECOND);
+        match logged.iter().position(|it| it.period.overlaps(near)) {
+            Some(place) => drop(logged.remove(place)),
+            None => etcd.elections.push(election),
+        }
+    }
+    etcd.elections.sort_by_key(|election| election.period.until);
+
+    let is_logged = |silence: &Silence| {
+        let syncs = etcd.silences.iter().filter(|it| it.kind == SilenceKind::Sync);
+        let mut own = syncs.filter(|it| (it.rank, it.kind) == (silence.rank, silence.kind));
+        own.any(|it| it.period.overlaps(silence.period) && it.up_to >= silence.above)
+    };
+    let new = Vec::from_iter(silences.into_iter().filter(|it| !is_logged(it)));
+    etcd.silences.extend(new);
+}
+
+/// The pages of each member by its ID, without most of those between which nothing happens. One
+/// member can have several targets, and one target several members.
+fn by_member(histories: BTreeMap<Target, BTreeMap<Micros, Metrics>>) -> BTreeMap<u64, Scrapes> {
+    let mut members = BTreeMap::<u64, Scrapes>::new();
+    for (target, pages) in histories {
+        let name = target.name();
+        let mut id = xxh3_64(name.as_deref().unwrap_or_default().as_bytes());
+        for (at, page) in pages.into_iter().filter(|(_, page)| page.is_of_server()) {
+            id = page.member_id().unwrap_or(id);
+            let member = members.entry(id).or_default();
+            let at = page.get(SCRAPE_TIME).map_or(at, micros);
+            if member.pages.last_key_value().is_none_or(|(last, _)| *last <= at) {
+                member.name = name.clone().unwrap_or_else(|| format!("{id:x}"));
+            }
+            let known = member.pages.entry(at).or_default();
+            if known.len() < page.len() {
+                *known = page;
+            }
+        }
+    }
+
+    for Scrapes { pages, .. } in members.values_mut() {
+        let marks = Vec::from_iter(pages.iter().map(|(at, page)| (*at, Marks::of(page))));
+        let calm_step = marks[marks.len() - 1].0.since(marks[0].0).0 / CALM_PAGES;
+        let mut kept_at = marks[0].0;
+        for three in marks.windows(3) {
+            let [(_, before), (at, own), (next, after)] = [three[0], three[1], three[2]];
+            if before == own && own == after && next.since(kept_at).0 <= calm_step {
+                pages.remove(&at);
+            } else {
+                kept_at = at;
+            }
+        }
+    }
+    members
+}
+
+/// Adds the `slices` of the member `rank` to `evidence`, where that has none of a better source.
+fn add_slices(evidence: &mut Evidence, rank: u8, mut slices: Vec<Slice>) {
+    if evidence.member(rank).is_none() {
+        let state = Observation { rank, is_leaderless: true, ..Observation::default() };
+        evidence.members.push(MemberHistory { state, ..MemberHistory::default() });
+    }
+    let member = evidence.members.iter_mut().find(|it| it.state.rank == rank).expect("it is there");
+    let known = member.slices.iter().map(|slice| slice.period).reduce(Period::joined);
+    for slice in slices.iter_mut().filter(|it| known.is_some_and(|known| known.overlaps(it.period)))
+    {
+        // Keep the part of the slice that is outside, because a gap would look like a downtime.
+        let (known, Period { from, until }) = (known.unwrap_or_default(), slice.period);
+        let period = if from < known.from {
+            Period::new(from, known.from)
+        } else {
+            Period::new(known.until, until)
+        };
+        *slice = Slice { period, levels: std::mem::take(&mut slice.levels), ..Slice::default() };
+    }
+    slices.retain(|slice| slice.period.length() > Micros(0));
+    member.slices.extend(slices);
+    member.slices.sort_by_key(|slice| slice.period);
+    coarsen(&mut member.slices);
+    member.now = member.slices.last().map_or(member.now, |last| last.period.until);
+}
+
+/// Adds the sums over the history of `member`, and what its last page shows.
+fn add_sums(evidence: &mut Evidence, member: &Member) {
+    let (first, last) = (&member.intervals[0], &member.intervals[member.intervals.len() - 1]);
+    let period = first.period.joined(last.period);
+    let mut increase = Metrics::default();
+    member.intervals.iter().for_each(|interval| increase.add(&interval.increase));
+    if member.gone_at.is_none() && !evidence.is_live {
+        add_missing_leader(evidence, member.rank, last.after, last.period);
+    }
+
+    let etcd = evidence.etcd.get_or_insert_default();
+    let flags = etcd.lifetimes.get(&member.rank).and_then(|life| life.flags);
+    let sums = lifetime(&increase, period.until, None);
+    let life = LifetimeMetrics {
+        from: period.from,
+        length: period.length(),
+        syncs: sums.syncs,
+        syncs_above: sums.syncs_above,
+        commits: sums.commits,
+        commits_above: sums.commits_above,
+        late_heartbeats: sums.late_heartbeats,
+        ..lifetime(last.after, period.until, flags)
+    };
+    etcd.lifetimes.insert(member.rank, life);
+    etcd.totals.insert(member.rank, totals(&increase, period.until.since(SECOND)));
+    if !etcd.measured.contains(&member.rank) {
+        etcd.measured.push(member.rank);
+    }
+}
+
+/// The times in which some member was scraped, or ran through a gap in the scrapes.
+fn covered(members: &[Member]) -> Vec<Period> {
+    let intervals = members.iter().flat_map(|member| &member.intervals);
+    let mut all = Vec::from_iter(intervals.map(|interval| interval.period));
+    all.sort_unstable();
+    all.dedup_by(|next, run| {
+        let is_joined = next.from <= run.until;
+        if is_joined {
+            *run = run.joined(*next);
+        }
+        is_joined
+    });
+    all
+}
+
+/// Adds the members of these `histories` to `evidence`.
+///
+/// # Errors
+/// If no member has two pages, or if the other evidence is of another cluster.
+pub fn add_series(
+    evidence: &mut Evidence,
+    histories: BTreeMap<Target, BTreeMap<Micros, Metrics>>,
+) -> Result<(), String> {
+    let mut all = Vec::from_iter(by_member(histories));
+    all.retain(|(_, scrapes)| scrapes.pages.len() > 1);
+    all.sort_by(|one, other| one.1.name.cmp(&other.1.name));
+    let last_at = |scrapes: &Scrapes| *scrapes.pages.keys().next_back().expect("it has pages");
+    let end = all.iter().map(|(_, scrapes)| last_at(scrapes)).max();
+    let end = end.ok_or("no member of etcd was scraped twice in this period")?;
+
+    let known = evidence.authoritative_member().map(|it| it.state.members.clone());
+    let mut peers = known.unwrap_or_default();
+    if evidence.is_live && !all.iter().any(|(id, _)| peers.values().any(|peer| peer.id == *id)) {
+        return Err("the series are of another cluster than --endpoints".to_owned());
+    }
+
+    let mut registry = Registry::of(evidence);
+    let (mut members, mut own_peers) = (Vec::new(), Vec::new());
+    for (id, scrapes) in &all {
+        let pairs = scrapes.pages.iter().zip(scrapes.pages.iter().skip(1));
+        let intervals = pairs.map(|(before, after)| Interval::between(before, after)).collect();
+        let gone_at = Some(last_at(scrapes)).filter(|at| *at + MIN_ABSENCE + MIN_ABSENCE < end);
+        let rank = registry.rank_of(*id);
+        members.push(Member { rank, intervals, gone_at });
+
+        // A member that is gone still belongs to the cluster while the others wait for it.
+        let mut latest = all.iter().filter_map(|(_, other)| other.pages.get(&end));
+        let is_awaited = latest.any(|page| totals(page, end).missing_peers.contains(id));
+        let peer = Peer { id: *id, name: scrapes.name.clone(), ..Peer::default() };
+        if (gone_at.is_none() || is_awaited) && !evidence.is_live {
+            peers.entry(rank).or_insert_with(|| peer.clone());
+        }
+        own_peers.push((rank, peer));
+    }
+
+    for member in &members {
+        let slices = member.intervals.iter().map(|it| it.slice(member.rank, &mut registry));
+        add_slices(evidence, member.rank, slices.collect());
+        add_sums(evidence, member);
+    }
+    for MemberHistory { state, .. } in &mut evidence.members {
+        // A former member still needs its name.
+        let own = own_peers.iter().filter(|(rank, _)| *rank == state.rank).cloned();
+        for (rank, peer) in peers.clone().into_iter().chain(own) {
+            state.members.entry(rank).or_insert(peer);
+        }
+    }
+    evidence.members.sort_by_key(|member| member.state.rank);
+
+    let etcd = evidence.etcd.get_or_insert_default();
+    let of_member =
+        |it: &Member| Vec::from_iter(it.intervals.iter().flat_map(|own| own.silences(it.rank)));
+    add_unlogged(etcd, elections(&members), members.iter().flat_map(of_member).collect());
+    etcd.scraped = covered(&members);
+    etcd.is_inconclusive = false;
+    Ok(())
+}

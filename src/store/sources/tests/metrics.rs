@@ -1,0 +1,165 @@
+//! Saved pages, and answers of Prometheus's query API.
+
+use laconic_doctor::{Diagnosis, Status, timer_advice};
+use laconic_history::{ElectionCause, Period, TimerFlags};
+use laconic_timers::{TimerAdvice, Verdict};
+use serde_json::{Value, json};
+
+use super::logs::{accused, diagnose, read};
+
+const START: u64 = 1_700_000_000;
+const HOUR: u64 = 3_600;
+const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
+
+/// What has happened to three members in two days. Each time is in seconds from the start.
+#[derive(Default)]
+struct Story {
+    /// When the first member's disk stalled for 3 s. It leads before each stall.
+    stalls: Vec<u64>,
+    /// When a leader changed.
+    elections: Vec<u64>,
+    /// When the members restarted, one each minute.
+    rollout: Option<u64>,
+}
+
+impl Story {
+    /// The series of the member `rank` at the time `now`.
+    fn page(&self, rank: u64, now: u64) -> Vec<(String, f64)> {
+        let restart = self.rollout.map(|at| at + 60 * rank).filter(|at| *at < now);
+        let since = restart.unwrap_or(0);
+        let count = |times: &[u64]| times.iter().filter(|at| (since..now).contains(at)).count();
+        let long = if rank == 0 { count(&self.stalls) as f64 } else { 0.0 };
+        let syncs = (now - since + 100) as f64;
+
+        let mut page = vec![
+            (format!("etcd_server_id{{server_id=\"a{rank}\"}}"), 1.0),
+            ("etcd_server_has_leader".into(), 1.0),
+            ("etcd_server_proposals_committed_total".into(), 9e6 + now as f64),
+            ("etcd_server_is_leader".into(), f64::from(rank == 0)),
+            ("etcd_server_leader_changes_seen_total".into(), 1.0 + count(&self.elections) as f64),
+            (
+                "process_start_time_seconds".into(),
+                restart.map_or(START - 9, |at| START + at) as f64,
+            ),
+            (format!("{SYNCS}_count"), syncs),
+            (format!("{SYNCS}_sum"), syncs / 1e3 + 3.0 * long),
+        ];
+        for bound in ["0.002", "0.512", "1.024", "2.048", "4.096", "8.192", "+Inf"] {
+            let longer = if bound.parse::<f64>().unwrap() < 3.0 { long } else { 0.0 };
+            page.push((format!("{SYNCS}_bucket{{le=\"{bound}\"}}"), syncs - longer));
+        }
+        page
+    }
+
+    /// The rows of a range query for the members of this `cluster`.
+    fn rows(&self, cluster: &str) -> Vec<Value> {
+        let mut rows = Vec::new();
+        for rank in 0..3 {
+            let times = (0..=48 * HOUR).step_by(60);
+            let pages = Vec::from_iter(times.map(|now| (START + now, self.page(rank, now))));
+            for (place, (series, _)) in pages[0].1.iter().enumerate() {
+                let (name, label) = series.split_once('{').unwrap_or((series, ""));
+                let mut metric =
+                    json!({"__name__": name, "cluster": cluster, "instance": format!("m{rank}")});
+                if let Some((key, value)) = label.split_once('=') {
+                    metric[key] = value.trim_matches(['"', '}']).into();
+                }
+                let values = pages.iter().map(|(at, page)| json!([at, page[place].1.to_string()]));
+                rows.push(json!({"metric": metric, "values": Vec::from_iter(values)}));
+            }
+        }
+        rows
+    }
+
+    fn judged(&self) -> (TimerAdvice, Diagnosis) {
+        let evidence = read(answer(self.rows("one"))).unwrap();
+        let advice = timer_advice(&evidence, Period::ALWAYS, TimerFlags::default()).unwrap();
+        (advice, Diagnosis::of(&evidence, Period::ALWAYS))
+    }
+}
+
+fn answer(rows: Vec<Value>) -> String {
+    let result = Value::from(rows);
+    format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":{result}}}}}"#)
+}
+
+fn hours(all: &[u64]) -> Vec<u64> {
+    all.iter().map(|hour| hour * HOUR + 30).collect()
+}
+
+fn causes(advice: &TimerAdvice) -> Vec<ElectionCause> {
+    advice.measured.history.iter().map(|election| election.cause).collect()
+}
+
+#[test]
+fn stalls_before_and_after_a_rollout_are_told_from_it() {
+    let (stalls, elections) = (hours(&[5, 10, 30]), hours(&[5, 10, 20, 30]));
+    let (advice, diagnosis) = Story { stalls, elections, rollout: Some(20 * HOUR + 20) }.judged();
+
+    let [stall, rollout] = [ElectionCause::DiskStall, ElectionCause::Rollout];
+    assert_eq!(causes(&advice), [stall, stall, rollout, stall]);
+    assert_eq!((advice.verdict, advice.present.elections), (Verdict::Lengthen, Some(3.0)));
+    assert!(accused(&diagnosis).iter().all(|it| it.ends_with("disk m0")), "{diagnosis:?}");
+    assert_eq!(diagnosis.verdict.status, Status::Warning);
+}
+
+#[test]
+fn a_rollout_alone_is_healthy_and_adds_no_entries() {
+    let story = Story { elections: hours(&[20]), rollout: Some(20 * HOUR + 20), stalls: vec![] };
+    let (advice, diagnosis) = story.judged();
+    assert_eq!((advice.verdict, diagnosis.verdict.status), (Verdict::Keep, Status::Healthy));
+
+    let evidence = read(answer(story.rows("one"))).unwrap();
+    assert_eq!(evidence.etcd.unwrap().totals[&0].entries, 48 * HOUR);
+}
+
+#[test]
+fn elections_that_nothing_explains_get_no_forecast() {
+    let (advice, diagnosis) =
+        Story { elections: hours(&[1, 9, 17, 40]), ..Story::default() }.judged();
+    let forecasts = Vec::from_iter(advice.curve.iter().filter_map(|it| it.elections));
+    assert_eq!((advice.verdict, forecasts), (Verdict::Unknown, vec![4.0]));
+    assert_eq!(diagnosis.verdict.status, Status::Warning);
+}
+
+#[test]
+fn the_series_of_two_clusters_are_not_mixed() {
+    let rows = [Story::default().rows("one"), Story::default().rows("two")].concat();
+    let text = answer(rows).replacen("\"a0\"", "\"b0\"", 1).replacen("\"a1\"", "\"b1\"", 1);
+    let refusal = read(text.replacen("\"a2\"", "\"b2\"", 1)).unwrap_err();
+    assert!(
+        refusal.contains("cluster=\"one\"") && refusal.contains("cluster=\"two\""),
+        "{refusal}"
+    );
+}
+
+#[test]
+fn a_federated_page_has_one_member_for_each_instance() {
+    let story = Story { stalls: hours(&[1, 2]), elections: hours(&[1, 2]), rollout: None };
+    let mut lines = Vec::new();
+    for rank in 0..3 {
+        for (series, value) in story.page(rank, 48 * HOUR) {
+            let (name, labels) = series.split_once('{').unwrap_or((&series, "}"));
+            let at_ms = (START + 48 * HOUR) * 1_000;
+            lines.push(format!("{name}{{instance=\"m{rank}\",{labels} {value} {at_ms}\n"));
+        }
+    }
+    lines.sort();
+
+    let evidence = read(lines.concat()).unwrap();
+    let advice = timer_advice(&evidence, Period::ALWAYS, TimerFlags::default()).unwrap();
+    assert_eq!((advice.measured.voters, advice.measured.elections), (3, 2));
+    assert!(advice.reason().contains("at m0"), "{}", advice.reason());
+}
+
+#[test]
+fn the_counters_of_one_page_show_hundreds_of_elections() {
+    let status = |elections| {
+        let page = Story { elections, ..Story::default() }.page(0, 48 * HOUR);
+        let now = format!("go_memstats_last_gc_time_seconds {}\n", START + 48 * HOUR);
+        let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
+        diagnose(lines.chain([now]).collect::<String>()).verdict.status
+    };
+    assert_eq!(status((1..=612).collect()), Status::Warning);
+    assert_eq!(status(vec![1, 2]), Status::Healthy);
+}
