@@ -42,14 +42,16 @@ def start_controllers(lab: Lab, port: int) -> None:
 
 
 class Api:
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, agent: str = "") -> None:
+        """The API server names the `agent` as the manager of the fields that it writes."""
+        self.identity = {"User-Agent": agent} if agent else {}
         context = ssl.create_default_context()
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         self.connection = http.client.HTTPSConnection("127.0.0.1", port, context=context)
 
     def call(self, method: str, path: str, **body: object) -> bool:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        headers = {"Authorization": "Bearer secret", "Content-Type": kind}
+        headers = {"Authorization": "Bearer secret", "Content-Type": kind} | self.identity
         self.connection.request(method, path, json.dumps(body), headers)
         answer = self.connection.getresponse()
         answer.read()
