@@ -1,4 +1,4 @@
-"""The loads that real clients make. Each runs until its event is set, at `factor` times its rate."""
+"""The loads that real clients make. A `factor` multiplies the number of clients."""
 
 import contextlib
 import itertools

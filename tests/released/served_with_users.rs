@@ -195,3 +195,14 @@ fn slow_a_saved_live_budget_has_the_same_figures() {
         assert!(told(&["budget", &run, "--format", format]).contains("/config/"), "{format}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn slow_an_observation_without_senders_is_replayed_and_says_what_it_assumes() {
+    let run = of("528237d", "budget/run").display().to_string();
+    let answer = told(&["budget", &run, "--set", "round-trip=40ms"]);
+    assert!(answer.contains("What if round-trip=40ms?"), "{answer}");
+
+    let words = Vec::from_iter(answer.split_whitespace()).join(" ");
+    assert!(words.contains("The load is assumed to be") && words.contains("expect a median of"));
+}

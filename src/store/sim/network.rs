@@ -6,6 +6,7 @@ use std::io;
 
 use std::sync::Arc;
 
+use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
 use laconic_mvcc::frame::{Body, Frame};
 use laconic_mvcc::node::Node;
@@ -25,6 +26,8 @@ const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
 /// TCP retransmits a lost packet after one round trip plus this time, as Linux does when the last
 /// packet of a burst is lost.
 pub const RETRANSMISSION: Micros = Micros::from_millis(200);
+/// On measured links, the messages that are sent within such a time have the same luck.
+const SHARED_DELAY_TIME: Micros = Micros::from_millis(2);
 const PACKET_BYTES: usize = 1_400;
 /// The length that precedes each frame on a connection.
 const FRAMING_BYTES: u64 = 4;
@@ -84,10 +87,14 @@ impl Cluster {
         // The samples are round trips, which have two messages. So give a random half of the
         // messages the full deviation of a sample. Simulated round trips then keep both the spread
         // and the rare long delays of the samples.
-        if self.random.below(2) == 0 {
+        //
+        // Messages that leave together mostly wait for the same CPUs and queues. With delays of
+        // their own, they would lose each other, and share fewer batches than they really do.
+        let mut random = RandomStream::new(self.now.0 / SHARED_DELAY_TIME.0, "link", 0);
+        if random.below(2) == 0 {
             return usual;
         }
-        (usual + trips.draw(&mut self.random)).since(trips.median())
+        (usual + trips.draw(&mut random)).since(trips.median())
     }
 
     /// How much later a frame of `bytes` arrives because one of its packets is lost.

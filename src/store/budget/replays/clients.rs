@@ -218,14 +218,17 @@ pub fn sends_much_at_once(load: &Load) -> bool {
 pub fn describe(load: &Load, sample: Sample) -> String {
     let all = load.requests().count() as u64;
     let waiting_share = part(load.waiting_requests().count() as u64, all);
+    let one = "one client that waits for its answers";
     let waiting = match load.clients.len() {
-        1 => "one client that waits for its answers".to_owned(),
+        1 => one.to_owned(),
         count => format!("{count} clients that wait for their answers"),
     };
+    let busiest = load.clients.iter().map(|client| client.request_count()).max().unwrap_or(0);
     let independent = if has_bursts(load) { "bursts of requests" } else { "independent requests" };
 
     let kind = match waiting_share {
         _ if all == 0 => return "The load has no writes and no confirmed reads.".to_owned(),
+        _ if (0.6..0.95).contains(&part(busiest as u64, all)) => format!("mostly {one}"),
         0.95.. => waiting,
         0.5.. => format!("mostly {waiting}"),
         0.05.. => format!("mostly {independent}, and {} from {waiting}", percent(waiting_share)),

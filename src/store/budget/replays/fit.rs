@@ -8,6 +8,7 @@ use laconic_util::percentile::{of_sorted, of_unsorted};
 
 use super::clients::{LARGE_WRITE_BYTES, Sample};
 use super::figures::Figures;
+use super::measure::extra_us;
 use super::observed::ObservedCluster;
 
 /// A replay is adjusted until its rates are within this share of the observed ones.
@@ -19,8 +20,12 @@ const TURNS_US: [f64; 2] = [20.0, 1_300.0];
 const CLIENT_TICKS_US: [f64; 2] = [400.0, 10_000.0];
 /// A fitted replay may be this much slower than the observed median.
 const MAX_SLOWDOWN: Micros = Micros(500);
-/// The percentile of the writes that waited for nothing but their own bytes.
+/// A time is only adopted if it leaves at most this share of the error. A smaller gain is chance.
+const MAX_REMAINING_ERROR: f64 = 0.6;
+/// The percentile of the writes that waited for nothing but their own bytes on one link.
 const QUICK_SHARE: f64 = 0.1;
+/// A member's CPU can explain the time of bytes that pass faster than this many Mbit/s.
+const MAX_ESTIMATED_MEGABITS: f64 = 150.0;
 
 /// A replay, and its result.
 struct Fit {
@@ -48,9 +53,10 @@ impl Fit {
         [mut low, mut high]: [f64; 2],
         set: fn(&mut Replay, Micros),
     ) -> Result<Fit, String> {
-        let has_excess = self.excess(real) > FITTED_ERROR;
+        let first_excess = self.excess(real);
+        let mut error_to_beat = MAX_REMAINING_ERROR * first_excess;
         for _ in 0..HALVINGS {
-            if !has_excess || self.excess(real).abs() <= FITTED_ERROR {
+            if first_excess.is_nan() || first_excess.min(self.excess(real).abs()) <= FITTED_ERROR {
                 break;
             }
 
@@ -59,31 +65,35 @@ impl Fit {
             set(&mut replay, Micros(middle as u64));
             let next = Fit::of(replay)?;
 
+            let excess = next.excess(real);
             let medians = of_sorted(&next.result.latencies, 0.5).zip(real.p50_us);
             let is_too_slow = medians.is_some_and(|(ours, real)| ours > real + MAX_SLOWDOWN);
-            if is_too_slow || next.excess(real) < 0.0 {
+            if is_too_slow || excess < 0.0 {
                 high = middle;
             } else {
                 low = middle;
             }
-            if !is_too_slow && next.excess(real).abs() < self.excess(real).abs() {
-                self = next;
+            if !is_too_slow && excess.abs() < error_to_beat {
+                (self, error_to_beat) = (next, excess.abs());
             }
         }
         Ok(self)
     }
 
-    /// Gives the links the bandwidth that explains why large writes took these `real` times.
+    /// Gives the links a bandwidth, if only that explains why large writes took these `real` times.
     fn with_bandwidth(mut self, real: &[Micros]) -> Result<Fit, String> {
         let bytes = of_unsorted(&mut Vec::from_iter(self.replay.load.write_sizes()), QUICK_SHARE);
-        let times =
-            of_sorted(real, QUICK_SHARE).zip(of_sorted(&self.result.write_latencies, QUICK_SHARE));
-        let Some((bytes, (real, ours))) = bytes.filter(|it| *it >= LARGE_WRITE_BYTES).zip(times)
-        else {
-            return Ok(self);
-        };
+        let Some(bytes) = bytes.filter(|it| *it >= LARGE_WRITE_BYTES) else { return Ok(self) };
 
-        let bandwidth = Bandwidth::from_megabits(8.0 * bytes as f64 / real.since(ours).0 as f64);
+        // A usual write can cross two links, and a part of its time is not for its bytes.
+        let extra_us = |share| extra_us(real, &self.result.write_latencies, share);
+        let link_us = extra_us(QUICK_SHARE).min(extra_us(0.5) / 2);
+        let megabits = 8.0 * bytes as f64 / link_us as f64;
+        let bandwidth = Bandwidth::from_megabits(megabits);
+        if bandwidth.is_none() || megabits > MAX_ESTIMATED_MEGABITS {
+            return Ok(self);
+        }
+
         self.replay.links.values_mut().for_each(|link| link.bandwidth = bandwidth);
         Fit::of(self.replay)
     }

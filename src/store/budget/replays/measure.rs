@@ -79,7 +79,7 @@ fn round_trip_us(replay: &Replay) -> f64 {
 }
 
 /// By how much the `real` times exceed `ours` at this percentile, in microseconds.
-fn extra_us(real: &[Micros], ours: &[Micros], share: f64) -> i64 {
+pub fn extra_us(real: &[Micros], ours: &[Micros], share: f64) -> i64 {
     let times = of_sorted(real, share).zip(of_sorted(ours, share));
     times.map_or(0, |(real, ours)| real.0 as i64 - ours.0 as i64)
 }

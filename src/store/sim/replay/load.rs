@@ -68,6 +68,13 @@ pub struct WaitingClient {
     pub(super) first: (usize, Micros),
 }
 
+impl WaitingClient {
+    /// How many requests it has sent in the observed period.
+    pub const fn request_count(&self) -> usize {
+        self.steps.len()
+    }
+}
+
 /// All requests of a period.
 #[derive(Clone, Debug, Default)]
 pub struct Load {

@@ -19,9 +19,6 @@ const USUAL_BYTES: u64 = 1_024;
 const MAX_FACTOR: u64 = 60;
 /// The size of a put without its key and value, plus the size of the key that a replay uses.
 const PUT_OVERHEAD_BYTES: u64 = 12;
-/// An entry adds a little more than this to its put. That does not shrink, so the value must make
-/// up for it. Sizes are rounded up, so that a value of 30,000 bytes still exceeds a limit of 30,000.
-const ENTRY_OVERHEAD_BYTES: u64 = 44;
 /// The lease that all renewals are for. It outlasts any replay.
 pub(super) const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 1_000_000 };
 
@@ -46,10 +43,10 @@ impl Scale {
         Settings { delayed_sync_bytes, ..scaled(settings.clone(), self.0) }
     }
 
-    /// The size of the value that stands for `request`.
+    /// The size of the value that stands for `request`. It is rounded up, so that two values of
+    /// 30,000 bytes still fill a batch of 60,000.
     fn value_bytes(self, request: Request) -> u64 {
-        let entry = request.write_bytes().unwrap_or(0) + ENTRY_OVERHEAD_BYTES;
-        entry.div_ceil(self.0).saturating_sub(ENTRY_OVERHEAD_BYTES + PUT_OVERHEAD_BYTES)
+        request.write_bytes().unwrap_or(0).div_ceil(self.0).saturating_sub(PUT_OVERHEAD_BYTES)
     }
 
     /// By how many bytes `request` shrinks.
