@@ -154,8 +154,8 @@ fn slow_a_replay_that_is_far_from_the_observation_still_predicts_the_change_of_l
     assert!(words(&all).contains("waiting for a CPU"), "{}", words(&all));
 }
 
-/// A cluster whose load is that of this many clients at the leader, which pause for 5 ms after each
-/// answer.
+/// A cluster with this many clients at the leader. The first one pauses for 5 ms after each answer,
+/// and the others for longer.
 fn with_waiting_clients(clients: u32) -> Vec<Observation> {
     let mut all = cluster([1, 1, 1], 0);
     let mut random = RandomStream::new(1, "answers", 0);
@@ -166,7 +166,7 @@ fn with_waiting_clients(clients: u32) -> Vec<Observation> {
             let took_us = 3_000 + random.below(2_000) as u32;
             all[0].arrivals.push((at, Some(100)));
             all[0].exchanges.push(Exchange { took_us, connection, ..Exchange::default() });
-            at += Micros(u64::from(took_us) + 5_000 + random.below(500));
+            at += Micros(u64::from(took_us + 5_000 + 7_000 * connection) + random.below(500));
         }
     }
     all[0].total.commits = all[0].arrivals.len() as u64;
@@ -206,7 +206,8 @@ fn slow_a_batch_wait_that_costs_throughput_needs_its_price_accepted() {
 
     let accepted = asked(&all, true);
     assert!(accepted.findings[0].words.contains("The clients that wait would go from"));
-    assert!(share(accepted) < 0.8);
+    let share = share(accepted);
+    assert!(share < 0.8, "{share}");
 }
 
 #[test]
