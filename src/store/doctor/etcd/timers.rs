@@ -297,7 +297,7 @@ mod tests {
         let advice = |is_learner| {
             let stalled = LifetimeMetrics {
                 is_learner,
-                syncs: Work { count: 90, time_us: 270_000_000, ..Work::default() },
+                syncs: Work { count: 90_000, time_us: 315_000_000, ..Work::default() },
                 syncs_above: BTreeMap::from([(2_048_000, 90)]),
                 ..voter.clone()
             };

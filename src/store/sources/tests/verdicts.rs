@@ -207,7 +207,8 @@ fn a_transfer_explains_only_one_election() {
     };
     let asked =
         line(20, "info", &format!("{one} [term 2] received MsgTimeoutNow from {other}"), "");
-    let log = start(0) + &ready(1) + &asked + &changed(20, other, one) + &changed(23, one, other);
+    let first = start(0) + &ready(1) + &changed(2, one, other);
+    let log = first + &asked + &changed(20, other, one) + &changed(23, one, other);
 
     let elections = read(log).unwrap().etcd.unwrap().elections;
     let causes = Vec::from_iter(elections.iter().map(|election| election.cause));
