@@ -58,7 +58,7 @@ impl Conditions {
     /// others are too few, because one stall of a disk mostly shows in both.
     pub(crate) fn causes(&self) -> Vec<Stalls> {
         let is_harmful = |it: &Stalls| self.capacity(std::slice::from_ref(it)) > 0;
-        let mut causes = Vec::from_iter(self.stalls.iter().cloned().filter(is_harmful));
+        let mut causes = Vec::from_iter(self.stalls.iter().filter(|it| is_harmful(it)).cloned());
         if self.capacity(&causes) < self.elections {
             let whole = |it: &Stalls| Stalls {
                 count: it.count.saturating_mul(STALLS_PER_COMMIT),
