@@ -147,7 +147,8 @@ def really(saved: Path) -> Any:
 def has_right_latency(predicted: Any, real: Any) -> bool:
     median, tail = ((predicted[key], real[key]) for key in ("p50_us", "p99_us"))
     has_median = abs(median[0] - median[1]) <= max(1_000, median[1] / 5)
-    return has_median and (1 / 1.5 <= tail[0] / tail[1] <= 1.5 or abs(tail[0] - tail[1]) <= 3_000)
+    has_tail = 1 / 1.5 <= tail[0] / tail[1] <= 1.5 or abs(tail[0] - tail[1]) <= 3_000
+    return bool(has_median and has_tail)
 
 
 def has_right_count(key: str, predicted: Any, real: Any) -> bool:

@@ -7,8 +7,9 @@ use laconic_mvcc::api::Bytes;
 use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, RequestTimeline};
 use laconic_raft::{Member, Micros};
 use laconic_util::words::{bytes, counted, time};
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::counts::{StageTimes, Tally, prefixes, printable, shown};
+use crate::counts::{Exchange, StageTimes, Tally, prefixes, printable, shown};
 use crate::errors::RequestError;
 use crate::events::AdminAction;
 use crate::slice::Wait;
@@ -176,6 +177,24 @@ impl ServedRequest {
         }
         times.other_us += self.tally.busy_us.saturating_sub(staged_us);
         times.requests += 1;
+    }
+
+    /// The request's sender and duration, for the sample of arrivals.
+    pub(crate) fn exchange(&self) -> Exchange {
+        /// How many prefixes of a key name its resource, as in `/registry/pods/`.
+        const RESOURCE_DEPTH: usize = 2;
+
+        // The client may have its answer, and ask again, before the member notes that it is sent.
+        let sending = self.stages.iter().find(|(stage, _)| *stage == Stage::Send);
+        let took = Micros(self.tally.busy_us).since(sending.map_or(Micros(0), |it| it.1));
+        let prefix = prefixes(&self.key).take(RESOURCE_DEPTH).last().unwrap_or_default();
+
+        Exchange {
+            took_us: took.0.try_into().unwrap_or(u32::MAX),
+            connection: self.connection as u32,
+            client: xxh3_64(self.client.as_bytes()) as u32,
+            prefix: xxh3_64(prefix) as u32,
+        }
     }
 
     /// The Kubernetes controller that caused the request, or else the request's client.

@@ -145,7 +145,7 @@ impl Usage {
         }
         if tally.commits + tally.reads > 0 {
             let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
-            let sample = ((served.arrived_at, size), Exchange::of(served));
+            let sample = ((served.arrived_at, size), served.exchange());
             push_bounded(&mut self.arrivals, MAX_ARRIVALS, sample);
         }
         self.open_slice.slice.total.add_measured(&tally);
