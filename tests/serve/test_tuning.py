@@ -4,6 +4,7 @@ import json
 import re
 import signal
 import time
+from pathlib import Path
 
 import pytest
 
@@ -79,6 +80,22 @@ def test_a_replay_has_the_watchers_and_renewals_and_answers_what_if(lab: Lab) ->
     assert "the voters are m1, m2, m3" in text(*words, status=2)
 
 
+@pytest.mark.extended
+@pytest.mark.usefixtures("undisturbed")
+def test_a_client_that_takes_turns_at_the_members_is_one_client_that_waits(lab: Lab) -> None:
+    members = lab.cluster()
+    with observed(lab, members[0]) as report:
+        for number in range(600):
+            members[number % 3].client.call("Put", key=b"/jobs/new/secret", value=b"hidden")
+    assert (report["replays"]["sample"], report["replays"]["waiting_clients"]) == ("full", 1)
+
+    far = budget(report["directory"], "--set=round-trip=100ms")["replays"]["what_if"]["figures"]
+    assert 5 < far["answers_per_second"] < 10
+    for file in Path(report["directory"]).glob("observations/*.json"):
+        exchanges = json.loads(file.read_text())["exchanges"]
+        assert len(exchanges) >= 200 and {type(it) for row in exchanges for it in row} == {int}
+
+
 @pytest.mark.usefixtures("undisturbed")
 def test_a_leader_that_is_far_from_its_clients_gets_a_command_that_moves_it(lab: Lab) -> None:
     network = Network(lab)
@@ -119,7 +136,7 @@ def test_distance_alone_neither_shortens_the_timers_of_etcd_nor_moves_its_leader
     (advice,) = (
         it["advice"] for it in json.loads(output)["troubles"] if it["name"] == "distant_member"
     )
-    assert "Keep etcd's default timers" in advice and "move-leader" not in advice
+    assert "No change of the timers is advised" in advice and "move-leader" not in advice
 
 
 @pytest.mark.parametrize("store", ["etcd", pytest.param("etcd-3.4", marks=pytest.mark.extended)])
@@ -148,7 +165,9 @@ def test_stalls_of_etcd_are_found_in_running_members_and_in_saved_pages(
     saved = budget(*pages)["timers"]
     assert (saved["verdict"], saved["measured"]["voters"]) == ("lengthen", 3)
     assert "cannot be read, so 1 s is assumed" in text("budget", *pages)
-    assert "Keep the present timers" in text("budget", *pages, "--election-timeout=20000")
+    # With that timeout, the stall cannot explain the election.
+    stated = budget(*pages, "--election-timeout=20000")["timers"]
+    assert (stated["verdict"], stated["present"]["election_timeout_us"]) == ("unknown", 20_000_000)
     assert "recommended: " in text("budget", *pages, "--format=svg", "--chart=timers")
     assert "need Laconic's counters" in text("budget", *pages, "--set=members=5", status=2)
 
