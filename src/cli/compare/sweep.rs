@@ -113,6 +113,7 @@ impl Sweep {
             cost: figures.map_or(Measure::Messages, |figures| figures[0]),
             present: None,
             recommended: None,
+            is_searched: false,
             changes: Vec::new(),
             minimum: None,
             curves: points.chunks(length).map(curve).collect(),

@@ -90,6 +90,9 @@ pub struct Frontier {
     pub present: Option<Point>,
     /// The recommended settings, unless those are the present ones.
     pub recommended: Option<Point>,
+    /// Whether better settings were searched, so that no recommendation means no change.
+    #[serde(skip)]
+    pub is_searched: bool,
     /// What the recommendation changes, in a few words each.
     pub changes: Vec<String>,
     /// The proven minimum of the cost, and the settings for which it holds.

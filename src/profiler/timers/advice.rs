@@ -151,6 +151,7 @@ impl TimerAdvice {
             prices: curve.prices.clone(),
             present: Some(point(&self.present)),
             recommended: advised.map(point),
+            is_searched: true,
             changes: Vec::from_iter(advised.map(|it| it.timers.words())),
             minimum: None,
             curves: vec![curve],

@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use laconic_model::etcd::{ElectionCause, Place};
+use laconic_model::etcd::ElectionCause;
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
 use crate::figures::Work;
 use crate::period::Period;
-use crate::remarks::{LoggedMessage, MemberSetup, StepTime};
+use crate::remarks::{LoggedMessage, MemberSetup, StepTime, TimerFlags};
 use crate::uses::UsageRow;
 
 /// The sources of evidence about etcd, and what they show beyond the slices.
@@ -146,20 +146,6 @@ pub struct LifetimeMetrics {
     pub has_pre_vote_by_default: bool,
     /// The timer flags on the member's command line, or `None` if that was not read.
     pub flags: Option<TimerFlags>,
-}
-
-/// etcd's flags about elections. Those that were not given are `None`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct TimerFlags {
-    /// `--heartbeat-interval`.
-    pub heartbeat: Option<Micros>,
-    /// `--election-timeout`.
-    pub timeout: Option<Micros>,
-    /// `--pre-vote`.
-    pub has_pre_vote: Option<bool>,
-    /// Where the member gets the heartbeat interval and the timeout, or would get them.
-    pub places: [Option<Place>; 2],
 }
 
 /// A change of leader whose time is known.

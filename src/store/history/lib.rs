@@ -42,7 +42,7 @@ pub use error_causes::ErrorCause;
 pub use errors::{ErrorKind, Failures, RequestError, error_without_times, is_same_error};
 pub use etcd::{
     DatedElection, Divergence, Etcd, LifetimeMetrics, MetricTotals, Silence, SilenceKind,
-    SnapshotContents, SplitSide, StorageUsage, TimerFlags, WatchedWrites,
+    SnapshotContents, SplitSide, StorageUsage, WatchedWrites,
 };
 pub use events::{AdminAction, Event, ExitKind, MachineKills, MemoryKills};
 pub use evidence::{AbsentMember, Evidence, MemberHistory};
@@ -56,7 +56,7 @@ pub use meters::{ProbeMeter, WorkMeter};
 pub use node::NodeReading;
 pub use period::{Period, time_of_day, unix_now};
 pub use quorum::Quorum;
-pub use remarks::{LogLevel, LoggedMessage, MemberSetup, Step, StepTime};
+pub use remarks::{LogLevel, LoggedMessage, MemberSetup, Step, StepTime, TimerFlags};
 pub use saving::{Save, SaveSchedule};
 pub use served::{ReadHashes, ServedRequest, Stage, Timing};
 pub use slice::{Slice, SlowRequests, StatedBudget, Wait};

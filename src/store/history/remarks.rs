@@ -1,8 +1,9 @@
 //! The information in etcd's logs that does not fit into the figures of the time slices.
 
+use laconic_model::etcd::Place;
+use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
-use crate::etcd::TimerFlags;
 use crate::period::Period;
 
 /// The severity of a line in etcd's log.
@@ -86,4 +87,18 @@ pub struct MemberSetup {
     pub peer_url: Option<String>,
     /// The member's timers.
     pub timers: TimerFlags,
+}
+
+/// etcd's flags about elections. Those that were not given are `None`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TimerFlags {
+    /// `--heartbeat-interval`.
+    pub heartbeat: Option<Micros>,
+    /// `--election-timeout`.
+    pub timeout: Option<Micros>,
+    /// `--pre-vote`.
+    pub has_pre_vote: Option<bool>,
+    /// Where the member gets the heartbeat interval and the timeout, or would get them.
+    pub places: [Option<Place>; 2],
 }

@@ -151,6 +151,7 @@ pub fn frontier(judge: &Judge, advice: &Advice, round_trip_us: u64) -> Frontier 
         prices: vec![Measure::P50LatencyUs, Measure::SilentFailoverUs],
         present: Some(judge.point(judge.base(), &figures)),
         recommended: advice.settings().map(|_| mark.clone()),
+        is_searched: advice.searched,
         changes: main_changes(advice),
         minimum: minimum.map(|(share, cost)| (share * cost, premise)),
         curves: waits.into_iter().chain([heartbeats]).collect(),

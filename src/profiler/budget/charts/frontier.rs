@@ -143,8 +143,8 @@ fn legend(frontier: &Frontier) -> Vec<(Symbol, String, String)> {
             add(Symbol::Disc, "fill-good", format!("recommended: {changes}. Result: {result}"));
         }
         (Some(present), None) => {
-            let words =
-                format!("now, and no change is advised: {}", figures(frontier, None, present));
+            let verdict = if frontier.is_searched { ", and no change is advised" } else { "" };
+            let words = format!("now{verdict}: {}", figures(frontier, None, present));
             add(Symbol::Triangle, "fill-ink", words);
         }
         (None, _) => {}

@@ -74,6 +74,7 @@ pub fn frontier(
         prices: vec![Measure::P50LatencyUs, Measure::SilentFailoverUs],
         present: Some(replayer.point(&replayer.present.setup, &FIGURES)),
         recommended: (!choice.findings.is_empty()).then(|| replayer.point(&advised, &FIGURES)),
+        is_searched: true,
         changes: choice.findings.iter().map(|finding| finding.change.clone()).collect(),
         minimum: (minimum > 0.0).then_some((minimum, "at today's latency and failover goal")),
         curves: curves.collect(),
