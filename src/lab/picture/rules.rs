@@ -85,9 +85,10 @@ fn an_action_changes_only_the_future_of_its_server_and_the_picture_is_the_state(
             let (rank, time) = (random.below(5) as usize, (at_us - START_WAIT_US) as f64 / 1e6);
             let was_down = is_down(&before.0, rank, at_us);
             let toggles_server = was_down || random.below(2) == 0;
-            let fault = match toggles_server {
-                true => json!({"type": "crash", "replica": rank}),
-                false => json!({"type": "split", "side": [rank]}),
+            let fault = if toggles_server {
+                json!({"type": "crash", "replica": rank})
+            } else {
+                json!({"type": "split", "side": [rank]})
             };
             if !student.end(&fault, time) {
                 student.add(fault, time, if was_down { json!(0.001) } else { json!(1_200) });
@@ -118,10 +119,28 @@ fn an_action_changes_only_the_future_of_its_server_and_the_picture_is_the_state(
 fn clients_leave_a_crashed_leader_and_it_rejoins() {
     let link = r#"network.faults=[{"type":"crash","replica":"leader","time":3,"lasts":7}]"#;
     let (drawn, outcome) = drawn(&Settings::parse(link).unwrap(), &|| true).unwrap();
-    assert!(drawn.report.run.verdict.unwrap().passed, "{}", json!(outcome));
+    assert!(outcome.passed, "{}", json!(outcome));
+    assert!(drawn.report.figures.iter().all(|figure| figure.name != "syncs_per_commit"));
     let stage = json!(drawn.animation);
     assert_eq!((0..5).filter(|rank| is_down(&stage, *rank, 9_000_000)).count(), 1);
     assert!((0..5).all(|rank| !is_down(&stage, rank, 15_100_000)));
+}
+
+#[test]
+fn a_follower_that_an_event_has_killed_restarts_safely() {
+    let revive = |rank| json!({"type": "crash", "replica": rank, "time": 20, "lasts": 0.001});
+    for (seed, rank) in (1..=3).flat_map(|seed| (0..5).map(move |rank| (seed, rank))) {
+        let link = format!("scenario=crash-1&seed={seed}&network.faults=[{}]", revive(rank));
+        assert_eq!(Settings::parse(&link).unwrap().run(&mut ()).unwrap().broken, None, "{link}");
+    }
+}
+
+#[test]
+fn requests_go_unanswered_while_all_servers_are_down() {
+    let crash = |rank| json!({"type": "crash", "replica": rank, "time": 15, "lasts": 99});
+    let link = format!("requests=100&network.faults={}", json!([0, 1, 2, 3, 4].map(crash)));
+    let run = Settings::parse(&link).unwrap().run(&mut ()).unwrap();
+    assert!((45..=55).contains(&run.conclusion.unanswered.len()));
 }
 
 #[test]

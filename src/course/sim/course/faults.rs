@@ -131,6 +131,11 @@ impl Cluster {
         }
     }
 
+    /// The replicas that clients ask. While all are down, requests go to them and are lost.
+    pub fn asked(&self) -> MemberSet {
+        if self.living.is_empty() { self.crashed } else { self.living }
+    }
+
     /// Whether no replica runs, and none may restart.
     pub fn is_dead(&self) -> bool {
         self.living.is_empty() && self.crashed.is_empty()

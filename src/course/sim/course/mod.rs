@@ -126,7 +126,7 @@ impl Course {
                     self.clients.forget_leader();
                 }
                 let operation = self.schedule.last_operation();
-                let outgoing = self.clients.create(now, self.living(), operation);
+                let outgoing = self.clients.create(now, self.cluster.asked(), operation);
                 self.send(now, outgoing, effects);
             }
             Some(Due::Event(event)) => {
@@ -257,7 +257,7 @@ impl Course {
         match &message.content {
             Content::Answer(answer) if client_at(destination, replicas).is_some() => {
                 self.cluster.learn_leader(message.source, leader);
-                let living = self.living();
+                let living = self.cluster.asked();
                 match self.clients.on_answer(now, from, leader, answer, living)? {
                     Answered::Ok(request) => self.schedule.on_ok(now, request),
                     Answered::Retry(outgoing) => self.send(now, outgoing, effects),

@@ -143,7 +143,7 @@ pub enum FaultKind {
         bytes: u64,
     },
     /// A replica crashes, and clients notice that. When the fault ends, it restarts with all that
-    /// it knew, even if an event had killed it. It needs no disk, so the past stays as it is.
+    /// it knew, whatever has stopped it. It needs no disk, so the past stays as it is.
     Crash {
         /// The replica.
         whom: FaultTarget,

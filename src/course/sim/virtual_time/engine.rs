@@ -453,7 +453,11 @@ impl<'a> Engine<'a> {
                     // The replica may have acted since this turn began.
                     while self.run_next_node(now) {}
                     self.sample(now, member.rank());
-                    self.nodes[member.rank()].kill();
+                    let node = &mut self.nodes[member.rank()];
+                    if node.alive {
+                        self.grounds.note_end(node.replica.raft());
+                    }
+                    node.kill();
                     self.record(now, Fact::Killed { member, by_itself });
                     now += self.options.delays.exit_us.draw(&mut self.random);
                 }

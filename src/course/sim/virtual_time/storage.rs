@@ -47,8 +47,10 @@ pub(super) struct Storage {
     snapshot: Option<Snapshot>,
     /// Whether a write has failed. The replica then exits at the end of its turn.
     pub has_failed: bool,
-    /// How many entries at the end of the log are kept when it is cleaned; `None` if it never is.
-    max_kept: Option<u64>,
+    /// How many entries at the end of the log are kept when it is cleaned.
+    max_kept: u64,
+    /// Whether the others have no disks. No snapshot may then replace a part of their logs.
+    is_only_disk: bool,
     /// How often the replica has started.
     incarnation: u32,
     /// Whether its disk is new, so that it must be readmitted.
@@ -77,7 +79,8 @@ impl Storage {
             under_way: None,
             snapshot: None,
             has_failed: false,
-            max_kept: Some(max_kept),
+            max_kept,
+            is_only_disk: false,
             incarnation: 0,
             joins: false,
             slow: Micros(0),
@@ -90,8 +93,7 @@ impl Storage {
     pub fn of(replica: &Replica, now: Micros, options: &VirtualOptions) -> Storage {
         let (raft, syncs) = (replica.raft(), options.delays.sync_us);
         let mut storage = Storage::new(replica.members(), options.seed, syncs, 0);
-        // The others have no disks, so no snapshot may replace a part of their logs.
-        storage.max_kept = None;
+        storage.is_only_disk = true;
         let state = Unstored {
             term: raft.term(),
             // It may have voted in this term. A vote for itself prevents a second, as any would.
@@ -213,6 +215,11 @@ impl Storage {
         took
     }
 
+    /// Whether the other replicas have no disks.
+    pub const fn is_only_disk(&self) -> bool {
+        self.is_only_disk
+    }
+
     /// Whether something is being written.
     pub const fn is_writing(&self) -> bool {
         self.under_way.is_some()
@@ -239,12 +246,12 @@ impl Storage {
     /// # Panics
     /// As [`Storage::write`].
     pub fn clean(&mut self, replica: &mut Replica) {
-        let (Some(store), Some(max_kept)) = (&mut self.store, self.max_kept) else {
+        let Some(store) = &mut self.store else {
             return;
         };
         match self.snapshot.take() {
             None => {
-                let rows = replica.clean_log(CLEANED_AFTER, max_kept);
+                let rows = replica.clean_log(CLEANED_AFTER, self.max_kept);
                 self.snapshot = rows.and_then(|rows| store.snapshot(rows));
             }
             Some(snapshot) if self.times.below(4) == 0 => {

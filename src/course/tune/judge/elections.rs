@@ -47,6 +47,7 @@ fn losses_in_a_row(tuning: &Tuning, replicas: usize) -> f64 {
     let heartbeats = |us: u64| us / tuning.heartbeat_interval_us;
     let of_candidate = heartbeats(tuning.election_timeout_min_us) + tuning.inquiries;
     let of_voter = match tuning.inquiries {
+        _ if !tuning.pre_vote => 0,
         0 => heartbeats(tuning.promise_us),
         inquiries => inquiries,
     };

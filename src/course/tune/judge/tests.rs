@@ -96,6 +96,7 @@ fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
         ("textbook", "heartbeat_interval_us", 225_000, 3, 0.02, 24),
         ("textbook", "heartbeat_interval_us", 200_000, 5, 0.08, 3),
         ("textbook", "heartbeat_interval_us", 160_000, 3, 0.08, 8),
+        ("textbook", "inquiries", 1, 7, 0.16, 3),
         ("course", "inquiries", 1, 3, 0.16, 8),
         ("course", "inquiries", 2, 3, 0.16, 24),
     ] {

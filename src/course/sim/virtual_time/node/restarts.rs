@@ -1,7 +1,7 @@
 //! Syncs, crashes and restarts of a virtual replica with a disk.
 
 use laconic_raft::Micros;
-use laconic_records::Sink;
+use laconic_records::{Fact, Record, Sink};
 
 use super::super::options::VirtualOptions;
 use super::super::storage::{Storage, begin};
@@ -10,6 +10,16 @@ use crate::scenario::Found;
 
 /// How often a leaving replica repeats its request to be removed.
 const ASKS_EVERY: Micros = Micros::from_millis(50);
+
+/// Hides a replica's syncs. Reports take any sync to mean that all replicas have disks.
+struct WithoutSyncs<'a, S>(&'a mut S);
+
+impl<S: Sink> Sink for WithoutSyncs<'_, S> {
+    fn record(&mut self, record: &Record) {
+        let is_sync = matches!(record.fact, Fact::Stored { .. });
+        self.0.record(&Record { fact: if is_sync { Fact::Woken } else { record.fact }, ..*record });
+    }
+}
 
 impl Node {
     /// Starts to store this turn's changes, if any. Like a real replica, it blocks until they are
@@ -34,8 +44,12 @@ impl Node {
             return false;
         };
         let written = storage.finish();
-        self.replica.on_stored(local, written, &mut self.made, sink);
-        storage.clean(&mut self.replica);
+        if storage.is_only_disk() {
+            self.replica.on_stored(local, written, &mut self.made, &mut WithoutSyncs(sink));
+        } else {
+            self.replica.on_stored(local, written, &mut self.made, sink);
+            storage.clean(&mut self.replica);
+        }
         true
     }
 
