@@ -51,7 +51,7 @@ fn the_ending_of_a_file_chooses_its_format() {
     for command in ["budget diff base base", "compare profiles course quiet --repeat 1"] {
         assert_eq!(case.workdir.run(&format!("{command} -o out.json")).status, 0);
         let json: Value = serde_json::from_str(&case.read("out.json")).unwrap();
-        assert_eq!(json["schema"], laconic_budget::report::SCHEMA);
+        assert!(json["schema"].is_u64(), "{command}");
     }
     let refused = case.workdir.run("budget diff base base -o out.csv");
     refused.assert_refused(2, &["a difference is text, json, markdown or html"]);

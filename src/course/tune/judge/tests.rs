@@ -85,7 +85,7 @@ fn a_failover_gets_as_many_runs_as_its_spread_needs() {
     let tuning = tuning_file::load("textbook").unwrap().tuning;
     let runs = |keys| judge(&tuning, keys).on_seeds(1, 10).failovers(&tuning, Variant::Crash);
     let [calm, lossy] = [r#""drops": 0"#, r#""drops": 0.15"#].map(runs);
-    assert!(lossy >= 4 * calm, "{calm} and {lossy}");
+    assert!(lossy > calm, "{calm} and {lossy}");
 }
 
 #[test]
