@@ -92,16 +92,16 @@ fn a_failover_gets_as_many_runs_as_its_spread_needs() {
 #[ignore = "slow"]
 fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
     // Each case has enough loss and hours for about ten elections or more.
-    for (name, setting, value, replicas, loss, hours) in [
-        ("textbook", "heartbeat_interval_us", 225_000, 3, 0.02, 24),
-        ("textbook", "heartbeat_interval_us", 200_000, 5, 0.08, 3),
-        ("textbook", "heartbeat_interval_us", 160_000, 3, 0.08, 8),
-        ("textbook", "inquiries", 1, 7, 0.16, 3),
-        ("course", "inquiries", 1, 3, 0.16, 8),
-        ("course", "inquiries", 2, 3, 0.16, 24),
+    for (name, heartbeat_ms, inquiries, replicas, loss, hours) in [
+        ("textbook", 225, 0, 3, 0.02, 24),
+        ("textbook", 200, 0, 5, 0.08, 3),
+        ("textbook", 160, 0, 3, 0.08, 8),
+        ("textbook", 225, 1, 7, 0.15, 3),
+        ("course", 1_270, 1, 3, 0.16, 8),
+        ("course", 1_270, 2, 3, 0.16, 24),
     ] {
         let base = tuning_file::load(name).unwrap().tuning;
-        let tuning = adjust(&base, &[(setting.into(), value.into())]).unwrap().tuning;
+        let tuning = Tuning { heartbeat_interval_us: heartbeat_ms * 1_000, inquiries, ..base };
         let idle = |drops: f64| {
             let keys = json!({"lifetime": hours * 3_600, "replicas": replicas, "requests": 0});
             let scenario = Scenario::parse("idle", "idle.json", &keys.to_string()).unwrap();
@@ -113,7 +113,7 @@ fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
         let seen = (run.needless_elections * 24 / hours) as f64;
         let judge = Judge::new(idle(loss - 0.02), Limits::default());
         let told = judge.value(&tuning, Measure::NeedlessElectionsPerDay).unwrap();
-        assert!((seen / 3.0..seen * 3.0).contains(&told), "{name}, {value}: {seen}, not {told}");
+        assert!((seen / 3.0..seen * 3.0).contains(&told), "{seen}, not {told}: {tuning:?}");
     }
 }
 
