@@ -122,11 +122,12 @@ fn add_page(evidence: &mut Evidence, name: String, saved: &Page, moment: Period)
     }
     etcd.has_assumed_times |= saved.at.is_none();
 
-    // A few pasted lines can show a fault, but not that there is none.
-    let is_whole = page.get(HAS_LEADER).is_some()
-        && page.leader_changes().is_some()
-        && page.work(SYNCS).count > 0;
-    etcd.is_inconclusive |= !is_whole && etcd.logged.is_empty();
+    etcd.is_inconclusive |= !is_whole(page) && etcd.logged.is_empty();
+}
+
+/// Whether `page` can show health. A few metrics can show a fault, but not that there is none.
+pub fn is_whole(page: &Metrics) -> bool {
+    page.get(HAS_LEADER).is_some() && page.leader_changes().is_some() && page.work(SYNCS).count > 0
 }
 
 /// Adds the saved `pages` to `evidence`. Of several pages of one member, the last one counts.

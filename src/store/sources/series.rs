@@ -15,7 +15,7 @@ use crate::coarsening::coarsen;
 use crate::figures::Pages;
 use crate::lifetime::{lifetime, totals};
 use crate::metrics::{ACTIVE_PEERS, HAS_LEADER, Metrics, SYNCS, micros};
-use crate::pages::{add_alarms, add_levels, add_missing_leader};
+use crate::pages::{add_alarms, add_levels, add_missing_leader, is_whole};
 use crate::registry::Registry;
 use crate::samples::{SCRAPE_TIME, Target};
 
@@ -434,6 +434,7 @@ pub fn add_series(
         |it: &Member| Vec::from_iter(it.intervals.iter().flat_map(|own| own.silences(it.rank)));
     add_unlogged(etcd, elections(&members), members.iter().flat_map(of_member).collect());
     etcd.scraped = covered(&members);
-    etcd.is_inconclusive = false;
+    let shows_health = all.iter().all(|(_, scrapes)| scrapes.pages.values().any(is_whole));
+    etcd.is_inconclusive = !shows_health && (etcd.is_inconclusive || etcd.logged.is_empty());
     Ok(())
 }

@@ -163,3 +163,29 @@ fn the_counters_of_one_page_show_hundreds_of_elections() {
     assert_eq!(status((1..=612).collect()), Status::Warning);
     assert_eq!(status(vec![1, 2]), Status::Healthy);
 }
+
+/// A row of the member `rank`, scraped each 15 s up to `end`, with the `value` at each second.
+fn row(rank: u64, end: u64, mut metric: Value, value: impl Fn(u64) -> u64) -> Value {
+    metric["instance"] = format!("m{rank}").into();
+    let values = (0..=end).step_by(15).map(|now| json!([START + now, value(now).to_string()]));
+    json!({"metric": metric, "values": Vec::from_iter(values)})
+}
+
+/// The fewest rows that show the member `rank` to be well.
+fn calm_rows(rank: u64, end: u64) -> Vec<Value> {
+    let id = json!({"__name__": "etcd_server_id", "server_id": format!("a{rank}")});
+    vec![
+        row(rank, end, json!({"__name__": "etcd_server_leader_changes_seen_total"}), |_| 1),
+        row(rank, end, id, |_| 1),
+        row(rank, end, json!({"__name__": "etcd_server_has_leader"}), |_| 1),
+        row(rank, end, json!({"__name__": format!("{SYNCS}_count")}), |now| now + 1),
+        row(rank, end, json!({"__name__": format!("{SYNCS}_sum")}), |_| 0),
+    ]
+}
+
+#[test]
+fn the_series_of_one_metric_cannot_show_health() {
+    let size = row(0, HOUR, json!({"__name__": "etcd_mvcc_db_total_size_in_bytes"}), |_| 1_000);
+    assert_eq!(diagnose(answer(vec![size])).verdict.status, Status::Unknown);
+    assert_eq!(diagnose(answer(calm_rows(0, HOUR))).verdict.status, Status::Healthy);
+}
