@@ -220,13 +220,15 @@ impl Reading<'_> {
             return Source::open_whole(self)?.load(self.past);
         };
         let period = period(self.past, unix_now(), DEFAULT_HISTORY)?;
-        let (mut evidence, _) = Source::open_whole(self)?.load(PeriodFlags::default())?;
-
         let past = Period::new(period.from, period.until.min(unix_now()));
         if past.from >= past.until {
             return Err(Failure::input("--since must be in the past"));
         }
-        prometheus.add_to(&mut evidence, past)?;
+
+        // The history comes first, so that a mistake in its flags does not waste a whole sample.
+        let series = prometheus.read(past)?;
+        let (mut evidence, _) = Source::open_whole(self)?.load(PeriodFlags::default())?;
+        series.add_to(&mut evidence)?;
         Ok((Evidence { asked: Some(period), ..evidence }, period))
     }
 }

@@ -46,6 +46,6 @@ pub use files::LogSource;
 pub use input::Input;
 pub use installations::Installation;
 pub use live::{Cluster, Purpose, Sampler, find_outage};
-pub use prometheus::{Prometheus, PrometheusAccess, Selector};
+pub use prometheus::{FetchedSeries, Prometheus, PrometheusAccess, Selector};
 pub use reader::{add_logs, has_text_of_etcd};
 pub use snapshot::{Snapshot, add_snapshot};

@@ -28,6 +28,8 @@ const CALM_PAGES: u64 = 400;
 /// A member is gone if the others were scraped for this much longer. Likewise, a link is down only
 /// after this time, because each restart of a peer closes it for a moment.
 const MIN_ABSENCE: Micros = Micros::from_seconds(60);
+/// The longest usual time between two scrapes. Prometheus itself drops a series after this time.
+const MAX_SCRAPE_AGE: Micros = Micros::from_seconds(300);
 /// Members that restart within this time of each other are in a rollout.
 const ROLLOUT_STEP: Micros = Micros::from_seconds(3_600);
 
@@ -324,6 +326,14 @@ fn add_slices(evidence: &mut Evidence, rank: u8, mut slices: Vec<Slice>) {
         *slice = Slice { period, levels: std::mem::take(&mut slice.levels), ..Slice::default() };
     }
     slices.retain(|slice| slice.period.length() > Micros(0));
+    // A live sample begins a little after the last scrape, which is no downtime either.
+    if let Some((last, known)) = slices.last().zip(known).filter(|_| evidence.is_live) {
+        let from = last.period.until;
+        if from < known.from && known.from <= from + MAX_SCRAPE_AGE {
+            let (period, levels) = (Period::new(from, known.from), last.levels.clone());
+            slices.push(Slice { period, levels, ..Slice::default() });
+        }
+    }
     member.slices.extend(slices);
     member.slices.sort_by_key(|slice| slice.period);
     coarsen(&mut member.slices);

@@ -166,13 +166,30 @@ impl Prometheus {
         Ok(samples)
     }
 
-    /// Adds the history of `period` to `evidence`.
+    /// Fetches the history of `period`.
     ///
     /// # Errors
     /// If a query fails, or if the series are not those of exactly one cluster.
-    pub fn add_to(&self, evidence: &mut Evidence, period: Period) -> Result<(), Failure> {
+    pub fn read(self, period: Period) -> Result<FetchedSeries, Failure> {
         let samples = connection::runtime()?.block_on(self.history(period))?;
-        add_series(evidence, samples.histories).map_err(|it| Failure::input(&self.client.url, it))
+        Ok(FetchedSeries { source: self, samples })
+    }
+}
+
+/// The history that a Prometheus has answered with.
+pub struct FetchedSeries {
+    source: Prometheus,
+    samples: Samples,
+}
+
+impl FetchedSeries {
+    /// Adds the history to `evidence`.
+    ///
+    /// # Errors
+    /// If no member was scraped twice, or if `evidence` is of another cluster.
+    pub fn add_to(self, evidence: &mut Evidence) -> Result<(), Failure> {
+        add_series(evidence, self.samples.histories)
+            .map_err(|it| Failure::input(&self.source.client.url, it))
     }
 }
 
