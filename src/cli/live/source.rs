@@ -180,6 +180,9 @@ impl Source {
             Err(NoCluster { failure, .. }) if has_more => {
                 let mut evidence = inputs.into_evidence()?;
                 evidence.problems.push(failure.message);
+                if has_prometheus {
+                    evidence.etcd.get_or_insert_default().has_failed_sample = true;
+                }
                 evidence
             }
             // Without a leader, members cannot check a login. They report the outage to anyone.

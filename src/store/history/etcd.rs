@@ -77,6 +77,10 @@ pub struct Etcd {
     pub has_assumed_times: bool,
     /// Whether the database is in a data directory, whose WAL was not read.
     pub has_unread_wal: bool,
+    /// The end of the period that Prometheus was asked for, if no member was scraped in it.
+    pub unscraped: Option<Period>,
+    /// Whether the running members were to be sampled beside Prometheus, but could not be.
+    pub has_failed_sample: bool,
 }
 
 /// The counters in an etcd member's metrics, since the member's start.

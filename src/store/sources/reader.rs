@@ -213,7 +213,7 @@ pub fn add_logs(evidence: &mut Evidence, sources: Vec<LogSource>) -> Result<(), 
         single.extend(pages.into_iter().map(|page| (target.clone(), origin.clone(), page)));
     }
     if histories.values().any(|pages| pages.len() > 1) {
-        add_series(evidence, std::mem::take(&mut histories))?;
+        add_series(evidence, std::mem::take(&mut histories), None)?;
     }
     for (target, pages) in histories {
         let pages = pages.into_iter().map(|(at, metrics)| Page { at: Some(at), metrics });

@@ -385,13 +385,14 @@ fn covered(members: &[Member]) -> Vec<Period> {
     all
 }
 
-/// Adds the members of these `histories` to `evidence`.
+/// Adds the members of these `histories` to `evidence`. They should reach to `asked_until`.
 ///
 /// # Errors
 /// If no member has two pages, or if the other evidence is of another cluster.
 pub fn add_series(
     evidence: &mut Evidence,
     histories: BTreeMap<Target, BTreeMap<Micros, Metrics>>,
+    asked_until: Option<Micros>,
 ) -> Result<(), String> {
     let mut all = Vec::from_iter(by_member(histories));
     all.retain(|(_, scrapes)| scrapes.pages.len() > 1);
@@ -444,6 +445,9 @@ pub fn add_series(
         |it: &Member| Vec::from_iter(it.intervals.iter().flat_map(|own| own.silences(it.rank)));
     add_unlogged(etcd, elections(&members), members.iter().flat_map(of_member).collect());
     etcd.scraped = covered(&members);
+    // If all members are down, none is left to miss the others.
+    let late_end = asked_until.filter(|until| end + MAX_SCRAPE_AGE < *until);
+    etcd.unscraped = late_end.map(|until| Period::new(end, until));
     let shows_health = all.iter().all(|(_, scrapes)| scrapes.pages.values().any(is_whole));
     etcd.is_inconclusive = !shows_health && (etcd.is_inconclusive || etcd.logged.is_empty());
     Ok(())

@@ -85,7 +85,7 @@ fn first_sentence(
     let has = |kind| troubles.iter().any(|trouble| trouble.kind == kind);
     match status {
         Status::Unknown => match context.etcd().filter(|_| context.period.length() > Micros(0)) {
-            Some(etcd) => crate::etcd::inconclusive_first_sentence(etcd),
+            Some(etcd) => crate::etcd::inconclusive_first_sentence(context, etcd),
             None => "No member remembers this period.",
         },
         Status::Hurt if is_hurting && context.is_now() && !is_present => {
@@ -172,6 +172,7 @@ impl Verdict {
             _ if context.period.length() == Micros(0) => Status::Unknown,
             Some(Severity::Hurt) => Status::Hurt,
             Some(Severity::Warning) => Status::Warning,
+            _ if context.etcd().is_some_and(|it| etcd::hides_end(context, it)) => Status::Unknown,
             _ if is_inconclusive && !troubles.iter().any(|it| it.is_expected) => Status::Unknown,
             Some(Severity::Note) | None => Status::Healthy,
         };

@@ -66,9 +66,21 @@ pub fn healthy_first_sentence(context: &Context, etcd: &Etcd) -> &'static str {
     }
 }
 
+/// Whether the cluster may be down as a whole at the end of the period, with nothing to show it.
+pub fn hides_end(context: &Context, etcd: &Etcd) -> bool {
+    let is_unscraped = etcd.unscraped.is_some_and(|it| it.from <= context.period.until);
+    etcd.has_failed_sample || (is_unscraped && etcd.sampled.is_none())
+}
+
 /// The first sentence of a verdict if the input shows neither a fault nor a working cluster.
-pub const fn inconclusive_first_sentence(etcd: &Etcd) -> &'static str {
-    if etcd.logged.is_empty() {
+pub fn inconclusive_first_sentence(context: &Context, etcd: &Etcd) -> &'static str {
+    if etcd.has_failed_sample {
+        "The cluster may be down: its series show no fault, but no member could be asked at \
+         --endpoints."
+    } else if hides_end(context, etcd) {
+        "The cluster may be down: its series show no fault, but they end early. Check that the \
+         members run, and that Prometheus reaches them."
+    } else if etcd.logged.is_empty() {
         "The metrics are too few to judge: they show no fault, but those of the leader or of the \
          disk are missing. Give the doctor whole pages of /metrics."
     } else {
@@ -105,6 +117,10 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
     if let Some(first) = etcd.scraped.first() {
         let length = about(etcd.scraped.iter().map(|period| period.seconds()).sum());
         words += &format!(" The series cover {length} from {}.", time_of_day(first.from));
+    }
+    if let Some(unscraped) = etcd.unscraped {
+        let (length, last) = (about(unscraped.seconds()), time_of_day(unscraped.from));
+        words += &format!(" No member was scraped in the {length} since {last}.");
     }
     let logs = context.members().filter(|member| etcd.logged.contains(&member.state.rank));
     let covered = logs.flat_map(|member| member.during(context.period)).map(|slice| slice.period);

@@ -96,9 +96,10 @@ impl Prometheus {
                 let cause = format!("it has no series {MEMBER_ID}{} in this period", self.selector);
                 return Err(Failure::input(&self.client.url, cause));
             };
-            let from =
-                first.since(Micros::from_seconds(grid.step)).clamp(period.from, period.until);
-            period = Period::new(from, last.clamp(from, period.until));
+            // The last step counts too, because a server may leave out a moment in the future.
+            let step = Micros::from_seconds(grid.step);
+            let from = first.since(step).clamp(period.from, period.until);
+            period = Period::new(from, (last + step).clamp(from, period.until));
             if Grid::around(period).step * ZOOM > grid.step {
                 return Ok((samples, period));
             }
@@ -158,6 +159,12 @@ impl Prometheus {
             grids = next.map(|look| look.grid).collect();
         }
 
+        // The closer looks may have run out before the end, which must not seem to be unscraped.
+        let until = period.until.0 / 1_000_000;
+        let at_end = [Grid { step: 1, from: until, until }];
+        self.fetch(&targets, &CHANGING, &at_end, &mut samples).await?;
+        keep_within(asked, &mut samples);
+
         let pages = samples.histories.values().flat_map(|pages| pages.values());
         let end = pages.filter_map(scrape_time).max().unwrap_or(period.until);
         let end = end.0.div_ceil(1_000_000);
@@ -172,7 +179,7 @@ impl Prometheus {
     /// If a query fails, or if the series are not those of exactly one cluster.
     pub fn read(self, period: Period) -> Result<FetchedSeries, Failure> {
         let samples = connection::runtime()?.block_on(self.history(period))?;
-        Ok(FetchedSeries { source: self, samples })
+        Ok(FetchedSeries { source: self, samples, until: period.until })
     }
 }
 
@@ -180,6 +187,8 @@ impl Prometheus {
 pub struct FetchedSeries {
     source: Prometheus,
     samples: Samples,
+    /// The end of the period that was asked for.
+    until: Micros,
 }
 
 impl FetchedSeries {
@@ -188,7 +197,7 @@ impl FetchedSeries {
     /// # Errors
     /// If no member was scraped twice, or if `evidence` is of another cluster.
     pub fn add_to(self, evidence: &mut Evidence) -> Result<(), Failure> {
-        add_series(evidence, self.samples.histories)
+        add_series(evidence, self.samples.histories, Some(self.until))
             .map_err(|it| Failure::input(&self.source.client.url, it))
     }
 }

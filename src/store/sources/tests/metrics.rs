@@ -1,11 +1,14 @@
 //! Saved pages, and answers of Prometheus's query API.
 
 use laconic_doctor::{Diagnosis, Status, timer_advice};
-use laconic_history::{ElectionCause, Period, TimerFlags};
+use laconic_history::{ElectionCause, Evidence, Period, TimerFlags};
+use laconic_raft::Micros;
 use laconic_timers::{TimerAdvice, Verdict};
 use serde_json::{Value, json};
 
 use super::logs::{accused, diagnose, read};
+use crate::samples::Samples;
+use crate::series::add_series;
 
 const START: u64 = 1_700_000_000;
 const HOUR: u64 = 3_600;
@@ -188,4 +191,22 @@ fn the_series_of_one_metric_cannot_show_health() {
     let size = row(0, HOUR, json!({"__name__": "etcd_mvcc_db_total_size_in_bytes"}), |_| 1_000);
     assert_eq!(diagnose(answer(vec![size])).verdict.status, Status::Unknown);
     assert_eq!(diagnose(answer(calm_rows(0, HOUR))).verdict.status, Status::Healthy);
+}
+
+#[test]
+fn a_cluster_that_is_no_longer_scraped_or_refuses_the_doctor_is_not_healthy() {
+    let verdict = |unscraped: u64, has_failed_sample| {
+        let (mut samples, mut evidence) = (Samples::default(), Evidence::default());
+        samples.take_answer(serde_json::from_str(&answer(calm_rows(0, HOUR))).unwrap(), "");
+        evidence.etcd.get_or_insert_default().has_failed_sample = has_failed_sample;
+        let until = Micros::from_seconds(START + HOUR + unscraped);
+        add_series(&mut evidence, samples.histories, Some(until)).unwrap();
+        Diagnosis::of(&evidence, Period::ALWAYS).verdict
+    };
+    assert_eq!(verdict(60, false).status, Status::Healthy);
+    assert_eq!(verdict(60, true).status, Status::Unknown);
+
+    let silent = verdict(HOUR, false);
+    assert_eq!(silent.status, Status::Unknown);
+    assert!(silent.words.contains("No member was scraped"), "{}", silent.words);
 }
