@@ -109,6 +109,8 @@ pub struct MetricTotals {
     pub slow_requests: u64,
     /// The IDs of the members to which this member has no connection.
     pub missing_peers: Vec<u64>,
+    /// Further such IDs, which may be those of removed members.
+    pub doubtful_peers: Vec<u64>,
 }
 
 impl MetricTotals {

@@ -55,20 +55,19 @@ pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> Lifet
     }
 }
 
-/// The current members to which the member of `page` has no connection.
-fn missing_peers(page: &Metrics) -> Vec<u64> {
-    let peers = Vec::from_iter(page.by_peer(ACTIVE_PEERS).filter(|it| !page.is_removed(it.0)));
-    // Older versions do not mark a removed member. One replacement leaves an even number.
-    if page.get(KNOWN_PEERS).is_none() && peers.len() % 2 == 1 {
-        return Vec::new();
-    }
-    peers.into_iter().filter(|(_, active)| *active == 0.0).map(|(id, _)| id).collect()
+/// The IDs to which the member of `page` has no connection, unless it marks them as removed.
+fn inactive_peers(page: &Metrics) -> impl Iterator<Item = u64> {
+    let peers = page.by_peer(ACTIVE_PEERS).filter(|it| !page.is_removed(it.0));
+    peers.filter(|(_, active)| *active == 0.0).map(|(id, _)| id)
 }
 
 /// The counters on `page`, which was read at the time `at`.
 pub fn totals(page: &Metrics, at: Micros) -> MetricTotals {
     let committed = page.count(COMMIT_INDEX);
     let entries = committed.zip(page.count("etcd_server_proposals_applied_total"));
+    // Older versions do not mark a removed member, so it looks like one that is down.
+    let marks_removals = page.get(KNOWN_PEERS).is_some();
+    let (missing_peers, doubtful_peers) = inactive_peers(page).partition(|_| marks_removals);
     MetricTotals {
         at,
         syncs: page.work(SYNCS),
@@ -80,6 +79,7 @@ pub fn totals(page: &Metrics, at: Micros) -> MetricTotals {
         unapplied_entries: entries.map_or(0, |(all, applied)| all.saturating_sub(applied)),
         failed_requests: page.failed_requests(),
         slow_requests: page.count("etcd_server_slow_apply_total").unwrap_or(0),
-        missing_peers: missing_peers(page),
+        missing_peers,
+        doubtful_peers,
     }
 }

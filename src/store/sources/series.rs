@@ -407,18 +407,26 @@ pub fn add_series(
         return Err("the series are of another cluster than --endpoints".to_owned());
     }
 
+    let is_gone = |scrapes: &Scrapes| last_at(scrapes) + MIN_ABSENCE + MIN_ABSENCE < end;
+    let present = all.iter().map(|(_, scrapes)| scrapes).filter(|scrapes| !is_gone(scrapes));
+    let latest = Vec::from_iter(present.map(|it| totals(&it.pages[&last_at(it)], end)));
+
     let mut registry = Registry::of(evidence);
     let (mut members, mut own_peers) = (Vec::new(), Vec::new());
     for (id, scrapes) in &all {
         let pairs = scrapes.pages.iter().zip(scrapes.pages.iter().skip(1));
         let intervals = pairs.map(|(before, after)| Interval::between(before, after)).collect();
-        let gone_at = Some(last_at(scrapes)).filter(|at| *at + MIN_ABSENCE + MIN_ABSENCE < end);
+        let gone_at = is_gone(scrapes).then(|| last_at(scrapes));
         let rank = registry.rank_of(*id);
         members.push(Member { rank, intervals, gone_at });
 
         // A member that is gone still belongs to the cluster while the others wait for it.
-        let mut latest = all.iter().filter_map(|(_, other)| other.pages.get(&end));
-        let is_awaited = latest.any(|page| totals(page, end).missing_peers.contains(id));
+        // Older versions wait for a removed member too. But a member whose series have ended,
+        // and left an even number, has no successor.
+        let is_awaited = latest.iter().any(|it| {
+            it.missing_peers.contains(id)
+                || (it.doubtful_peers.contains(id) && latest.len().is_multiple_of(2))
+        });
         let peer = Peer { id: *id, name: scrapes.name.clone(), ..Peer::default() };
         if (gone_at.is_none() || is_awaited) && !evidence.is_live {
             peers.entry(rank).or_insert_with(|| peer.clone());

@@ -145,11 +145,17 @@ fn delays(context: &Context, etcd: &Etcd, rank: u8, totals: &MetricTotals) -> Op
     Some(suspect)
 }
 
+/// Whether some source shows that `id` belongs to the cluster, as its own page does.
+pub fn is_member(context: &Context, id: u64) -> bool {
+    context.peers().any(|(_, peer)| peer.id == id)
+}
+
 /// What a saved page shows of the present. A running member is watched for longer.
 fn present_faults(context: &Context, rank: u8, totals: &MetricTotals) -> Vec<Suspect> {
     let name = context.name(rank);
     let mut found = Vec::new();
-    for id in &totals.missing_peers {
+    let members = totals.doubtful_peers.iter().filter(|id| is_member(context, **id));
+    for id in totals.missing_peers.iter().chain(members) {
         let known = context.peers().find(|(_, peer)| peer.id == *id);
         let peer = known.map_or(format!("{id:x}"), |(other, _)| context.name(other));
         found.push(Suspect {

@@ -1,8 +1,11 @@
 //! Says what the sources cannot show, and which command would.
 
+use std::collections::BTreeSet;
+
 use laconic_history::Etcd;
 use laconic_util::words::counted;
 
+use super::totals::is_member;
 use crate::model::advice::shell_quote;
 use crate::model::context::Context;
 use crate::model::phrases::{about, list};
@@ -111,6 +114,15 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
 pub fn missing_evidence_notes(context: &Context, etcd: &Etcd) -> Vec<String> {
     let mut lines =
         if etcd.sampled.is_some() { of_sampling(context, etcd) } else { of_files(context, etcd) };
+    let doubtful = etcd.totals.values().flat_map(|totals| &totals.doubtful_peers);
+    let doubtful = BTreeSet::from_iter(doubtful.filter(|id| !is_member(context, **id)));
+    if !doubtful.is_empty() && etcd.sampled.is_none() {
+        lines.push(format!(
+            "There is no connection to {}. These metrics do not tell a member that is down from \
+             one that was removed, but `etcdctl member list` does.",
+            list(doubtful.iter().map(|id| format!("{id:x}")))
+        ));
+    }
     if etcd.unknown_writer.is_some() {
         lines.push(
             "The lines of several members are mixed, and those without an ID count for \"some \

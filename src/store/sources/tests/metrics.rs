@@ -210,3 +210,21 @@ fn a_cluster_that_is_no_longer_scraped_or_refuses_the_doctor_is_not_healthy() {
     assert_eq!(silent.status, Status::Unknown);
     assert!(silent.words.contains("No member was scraped"), "{}", silent.words);
 }
+
+#[test]
+fn a_peer_that_may_have_been_removed_is_no_warning() {
+    let judged = |more: &str| {
+        let page = Story::default().page(0, HOUR);
+        let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
+        let peers = [("a1", 1), ("a2", 1), ("b1", 0), ("b2", 0)].map(|(id, active)| {
+            format!("etcd_network_active_peers{{Local=\"a0\",Remote=\"{id}\"}} {active}\n")
+        });
+        diagnose(lines.chain(peers).collect::<String>() + more)
+    };
+    let old = judged("");
+    assert_eq!(old.verdict.status, Status::Healthy);
+    assert!(old.unseen.iter().any(|line| line.contains("b1 and b2")), "{:?}", old.unseen);
+
+    let new = judged("etcd_network_known_peers{Local=\"a0\",Remote=\"b1\"} 1\n");
+    assert_eq!(accused(&new), ["peer_unreachable b1"]);
+}
