@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use laconic_history::counts::{Observation, Peer};
 use laconic_history::{
     DatedElection, ElectionCause, ErrorKind, Etcd, Event, Evidence, ExitKind, Failures,
-    LifetimeMetrics, Link, MemberHistory, Period, Silence, SilenceKind, Slice,
+    LifetimeMetrics, Link, MemberHistory, MetricTotals, Period, Silence, SilenceKind, Slice,
 };
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
@@ -113,14 +113,14 @@ impl<'a> Interval<'a> {
         }
     }
 
-    fn slice(&self, rank: u8, registry: &mut Registry) -> Slice {
+    fn slice(&self, member: &Member, registry: &mut Registry) -> Slice {
+        let rank = member.rank;
         let mut slice = Slice { period: self.period, ..Slice::default() };
         let peers = || self.after.by_peer(ACTIVE_PEERS).filter(|it| !self.after.is_removed(it.0));
         slice.links = peers().map(|(id, _)| (registry.rank_of(id), Link::default())).collect();
         Pages { current: self.after, increase: &self.increase }.fill(&mut slice, 0, registry);
         for (id, _) in peers() {
-            let was_down = self.before.by_peer(ACTIVE_PEERS).any(|it| it == (id, 0.0));
-            if !was_down || self.period.length() < MIN_ABSENCE {
+            if !member.misses(id, self.period) {
                 slice.links.entry(registry.rank_of(id)).or_default().down_us = 0;
             }
         }
@@ -160,15 +160,42 @@ fn is_leader(page: &Metrics) -> bool {
     page.count("etcd_server_is_leader") > Some(0)
 }
 
+/// The times in which the member of `intervals` had no connection to a peer, by the peer's ID. Each
+/// is measured as a whole, because the scrapes divide it into short intervals.
+fn absences(intervals: &[Interval]) -> BTreeMap<u64, Vec<Period>> {
+    let mut all = BTreeMap::<u64, Vec<Period>>::new();
+    for Interval { period, before, after, .. } in intervals {
+        let was_down = |id| before.by_peer(ACTIVE_PEERS).any(|it| it == (id, 0.0));
+        for (id, _) in after.by_peer(ACTIVE_PEERS).filter(|it| it.1 == 0.0 && was_down(it.0)) {
+            let runs = all.entry(id).or_default();
+            let earlier = runs.pop_if(|run| run.until >= period.from);
+            runs.push(earlier.map_or(*period, |run| run.joined(*period)));
+        }
+    }
+
+    // An absence that fills a short history may have any length.
+    let whole = intervals.iter().map(|it| it.period).reduce(Period::joined);
+    for runs in all.values_mut() {
+        runs.retain(|run| run.length() >= MIN_ABSENCE || Some(*run) == whole);
+    }
+    all
+}
+
 /// One member's part of the history.
 struct Member<'a> {
     rank: u8,
     intervals: Vec<Interval<'a>>,
+    absences: BTreeMap<u64, Vec<Period>>,
     /// When it was last scraped, if it is gone since.
     gone_at: Option<Micros>,
 }
 
 impl Member<'_> {
+    /// Whether the interval with this `period` is part of a long absence of the peer `id`.
+    fn misses(&self, id: u64, period: Period) -> bool {
+        self.absences.get(&id).is_some_and(|runs| runs.iter().any(|run| run.overlaps(period)))
+    }
+
     fn downtimes(&self) -> impl Iterator<Item = Period> {
         let gone = self.gone_at.map(|at| Period::new(at, Micros::NEVER));
         self.intervals.iter().filter_map(|it| it.downtime).chain(gone)
@@ -364,7 +391,22 @@ fn add_sums(evidence: &mut Evidence, member: &Member) {
         ..lifetime(last.after, period.until, flags)
     };
     etcd.lifetimes.insert(member.rank, life);
-    etcd.totals.insert(member.rank, totals(&increase, period.until.since(SECOND)));
+
+    // Only the last page shows the present, and only if its member is still there.
+    let at = period.until.since(SECOND);
+    let now =
+        if member.gone_at.is_none() { totals(last.after, at) } else { MetricTotals::default() };
+    let lasting = |mut peers: Vec<u64>| {
+        peers.retain(|id| member.misses(*id, last.period));
+        peers
+    };
+    let counters = MetricTotals {
+        unapplied_entries: now.unapplied_entries,
+        missing_peers: lasting(now.missing_peers),
+        doubtful_peers: lasting(now.doubtful_peers),
+        ..totals(&increase, at)
+    };
+    etcd.totals.insert(member.rank, counters);
     if !etcd.measured.contains(&member.rank) {
         etcd.measured.push(member.rank);
     }
@@ -415,10 +457,10 @@ pub fn add_series(
     let (mut members, mut own_peers) = (Vec::new(), Vec::new());
     for (id, scrapes) in &all {
         let pairs = scrapes.pages.iter().zip(scrapes.pages.iter().skip(1));
-        let intervals = pairs.map(|(before, after)| Interval::between(before, after)).collect();
+        let intervals = Vec::from_iter(pairs.map(|(one, next)| Interval::between(one, next)));
         let gone_at = is_gone(scrapes).then(|| last_at(scrapes));
         let rank = registry.rank_of(*id);
-        members.push(Member { rank, intervals, gone_at });
+        members.push(Member { rank, absences: absences(&intervals), intervals, gone_at });
 
         // A member that is gone still belongs to the cluster while the others wait for it.
         // Older versions wait for a removed member too. But a member whose series have ended,
@@ -435,7 +477,7 @@ pub fn add_series(
     }
 
     for member in &members {
-        let slices = member.intervals.iter().map(|it| it.slice(member.rank, &mut registry));
+        let slices = member.intervals.iter().map(|it| it.slice(member, &mut registry));
         add_slices(evidence, member.rank, slices.collect());
         add_sums(evidence, member);
     }

@@ -150,7 +150,7 @@ pub fn is_member(context: &Context, id: u64) -> bool {
     context.peers().any(|(_, peer)| peer.id == id)
 }
 
-/// What a saved page shows of the present. A running member is watched for longer.
+/// What the last page shows of the present. A running member is watched for longer.
 fn present_faults(context: &Context, rank: u8, totals: &MetricTotals) -> Vec<Suspect> {
     let name = context.name(rank);
     let mut found = Vec::new();
@@ -197,8 +197,15 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
         let all = etcd.totals.iter().filter_map(|(rank, it)| delays(context, etcd, *rank, it));
         suspects.extend(all.filter(in_period));
     }
-    if etcd.sampled.is_none() && etcd.scraped.is_empty() {
+    if etcd.sampled.is_none() {
+        // The series of a missing member can also show since when it is missing.
+        let is_dated = |new: &Suspect| {
+            let same = |it: &&Suspect| new.members.iter().any(|rank| it.members.contains(rank));
+            let mut serious = suspects.iter().filter(same).filter(|it| is_serious(it));
+            !etcd.scraped.is_empty() && serious.any(|it| it.was_seen_in(new.span()))
+        };
         let all = etcd.totals.iter().flat_map(|(rank, it)| present_faults(context, *rank, it));
-        suspects.extend(all.filter(in_period));
+        let new = Vec::from_iter(all.filter(|it| in_period(it) && !is_dated(it)));
+        suspects.extend(new);
     }
 }

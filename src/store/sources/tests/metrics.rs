@@ -228,3 +228,24 @@ fn a_peer_that_may_have_been_removed_is_no_warning() {
     let new = judged("etcd_network_known_peers{Local=\"a0\",Remote=\"b1\"} 1\n");
     assert_eq!(accused(&new), ["peer_unreachable b1"]);
 }
+
+#[test]
+fn a_member_that_is_down_now_is_found_between_frequent_scrapes() {
+    let accused_after = |down_at: u64, marks_removals: bool| {
+        let mut rows = if down_at > 0 { calm_rows(2, down_at) } else { Vec::new() };
+        for rank in 0..2 {
+            let link = |name| json!({"__name__": name, "Remote": "a2"});
+            let is_active = |now| u64::from(now < down_at);
+            rows.extend(calm_rows(rank, HOUR));
+            rows.push(row(rank, HOUR, link("etcd_network_active_peers"), is_active));
+            let known = row(rank, HOUR, link("etcd_network_known_peers"), |_| 1);
+            rows.extend(marks_removals.then_some(known));
+        }
+        accused(&diagnose(answer(rows)))
+    };
+    assert_eq!(accused_after(HOUR / 2, true), ["missing_member m2"]);
+    assert_eq!(accused_after(HOUR / 2, false), ["missing_member m2"]);
+    assert_eq!(accused_after(0, true), ["peer_unreachable a2"]);
+    // It may just be restarting.
+    assert_eq!(accused_after(HOUR - 30, true), [""; 0]);
+}
