@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use laconic_history::{Period, error_without_times, is_same_error};
+use laconic_history::{Period, ResourceKind, Slice, error_without_times, is_same_error};
 use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 
@@ -107,6 +107,20 @@ fn uptime(context: &Context, axis: &TimeAxis) -> Vec<f64> {
     longest
 }
 
+/// The steps in which a member of etcd lacks the level that `figure` sums. Prometheus is asked only
+/// for the latest value of these levels, and an unknown level must not count as 0.
+fn unmeasured_steps(context: &Context, axis: &TimeAxis, figure: Figure) -> Vec<usize> {
+    let kind = match figure {
+        Figure::Watchers if context.etcd().is_some() => ResourceKind::Watchers,
+        Figure::Connections if context.etcd().is_some() => ResourceKind::Connections,
+        _ => return Vec::new(),
+    };
+    let has_level = |slice: &Slice| slice.levels.contains_key(&kind);
+    let members = context.members().filter(|member| member.slices.iter().any(has_level));
+    let lacking = members.flat_map(|member| &member.slices).filter(|slice| !has_level(slice));
+    lacking.flat_map(|slice| axis.during(slice.period)).collect()
+}
+
 /// The text that stands for `error`: the first `known` text that differs only in its numbers.
 fn class_of<'a>(error: &'a str, known: &mut Vec<&'a str>) -> &'a str {
     let error = error_without_times(error);
@@ -159,9 +173,12 @@ pub fn all<'a>(context: &Context<'a>, axis: &TimeAxis) -> AllSeries<'a> {
         });
     }
     let uptime = uptime(context, axis);
-    let series = steps.into_iter().map(|(key, (amounts, weights))| {
-        let weights = if weights.is_empty() { &uptime } else { &weights };
-        (key, Series { amounts: running_sums(&amounts), weights: running_sums(weights) })
+    let series = steps.into_iter().map(|(key, (mut amounts, weights))| {
+        let mut weights = if weights.is_empty() { uptime.clone() } else { weights };
+        for step in unmeasured_steps(context, axis, key.0) {
+            (amounts[step], weights[step]) = (0.0, 0.0);
+        }
+        (key, Series { amounts: running_sums(&amounts), weights: running_sums(&weights) })
     });
     series.collect()
 }

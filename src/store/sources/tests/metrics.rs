@@ -249,3 +249,15 @@ fn a_member_that_is_down_now_is_found_between_frequent_scrapes() {
     // It may just be restarting.
     assert_eq!(accused_after(HOUR - 30, true), [""; 0]);
 }
+
+#[test]
+fn a_level_that_only_the_last_pages_have_has_not_risen() {
+    let mut rows = calm_rows(0, HOUR);
+    for name in ["process_open_fds", "etcd_debugging_mvcc_watcher_total"] {
+        let mut level = row(0, HOUR, json!({"__name__": name}), |_| 1_500);
+        level["values"].as_array_mut().unwrap().drain(..220);
+        rows.push(level);
+    }
+    let changes = diagnose(answer(rows)).changes;
+    assert!(changes.is_empty(), "{changes:?}");
+}
