@@ -77,6 +77,8 @@ pub struct Etcd {
     pub has_assumed_times: bool,
     /// Whether the database is in a data directory, whose WAL was not read.
     pub has_unread_wal: bool,
+    /// The earlier elections in the series, if there were too many to keep each in `elections`.
+    pub undated_elections: u64,
     /// The end of the period that Prometheus was asked for, if no member was scraped in it.
     pub unscraped: Option<Period>,
     /// Whether the running members were to be sampled beside Prometheus, but could not be.

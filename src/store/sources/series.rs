@@ -30,6 +30,8 @@ const CALM_PAGES: u64 = 400;
 const MIN_ABSENCE: Micros = Micros::from_seconds(60);
 /// The longest usual time between two scrapes. Prometheus itself drops a series after this time.
 const MAX_SCRAPE_AGE: Micros = Micros::from_seconds(300);
+/// The most elections that get a time. A counter can claim any number, and each takes memory.
+const MAX_DATED_ELECTIONS: u64 = 2_000;
 /// Members that restart within this time of each other are in a rollout.
 const ROLLOUT_STEP: Micros = Micros::from_seconds(3_600);
 
@@ -235,9 +237,9 @@ fn cause_of(members: &[Member], former: Option<u8>, period: Period) -> ElectionC
     }
 }
 
-/// The elections that a majority of the scraped `members` has counted. One member alone also counts
-/// each time that it loses sight of the leader.
-fn elections(members: &[Member]) -> Vec<DatedElection> {
+/// How many elections a majority of the scraped `members` has counted in each interval. One member
+/// alone also counts each time that it loses sight of the leader.
+fn election_counts(members: &[Member]) -> Vec<(Period, u64)> {
     let mut counted = Vec::new();
     for member in members {
         let with_changes = member.intervals.iter().filter(|it| it.leader_changes > 0);
@@ -246,25 +248,39 @@ fn elections(members: &[Member]) -> Vec<DatedElection> {
     counted.sort_unstable();
 
     // The intervals in which the members have counted one election overlap.
-    let mut runs = Vec::<(Period, BTreeMap<u8, Vec<Period>>)>::new();
+    let mut runs = Vec::<(Period, BTreeMap<u8, Vec<(Period, u64)>>)>::new();
     for (period, rank, changes) in counted {
         if runs.last().is_none_or(|(all, _)| all.until + SECOND < period.from) {
             runs.push((period, BTreeMap::new()));
         }
         let (all, by_member) = runs.last_mut().expect("there is a run");
         *all = all.joined(period);
-        let changes = changes.min(period.length().0 / (SECOND.0 / 20) + 1).min(10_000);
-        by_member.entry(rank).or_default().extend((0..changes).map(|_| period));
+        let changes = changes.min(period.length().0 / (SECOND.0 / 20) + 1);
+        by_member.entry(rank).or_default().push((period, changes));
     }
 
-    let mut elections = Vec::<DatedElection>::new();
+    let sum = |list: &[(Period, u64)]| list.iter().map(|it| it.1).sum::<u64>();
+    let mut counts = Vec::new();
     for (all, by_member) in runs {
         let has_run = |it: &&Member| it.intervals.iter().any(|own| own.period.overlaps(all));
         let mut lists = Vec::from_iter(by_member.into_values());
-        lists.sort_by_key(|list| (std::cmp::Reverse(list.len()), list[0].length()));
+        lists.sort_by_key(|list| (std::cmp::Reverse(sum(list)), list[0].0.length()));
         let witnesses = members.iter().filter(has_run).count();
+        counts.extend(lists.into_iter().nth(witnesses / 2).unwrap_or_default());
+    }
+    counts
+}
 
-        for &period in lists.get(witnesses / 2).into_iter().flatten() {
+/// The latest elections of `members`, and the number of those before them.
+fn elections(members: &[Member]) -> (Vec<DatedElection>, u64) {
+    let counts = election_counts(members);
+    let undated = counts.iter().map(|it| it.1).sum::<u64>().saturating_sub(MAX_DATED_ELECTIONS);
+
+    let (mut elections, mut to_skip) = (Vec::<DatedElection>::new(), undated);
+    for (period, count) in counts {
+        let skipped = count.min(to_skip);
+        to_skip -= skipped;
+        for _ in skipped..count {
             let leaders = members.iter().filter_map(|it| Some((it.led_at(period.from)?, it.rank)));
             let is_first = elections.last().is_none_or(|last| last.period != period);
             let former = leaders.max().filter(|_| is_first).map(|(_, rank)| rank);
@@ -272,7 +288,7 @@ fn elections(members: &[Member]) -> Vec<DatedElection> {
             elections.push(DatedElection { period, former, cause, former_delay: None });
         }
     }
-    elections
+    (elections, undated)
 }
 
 /// Adds the elections and the silences of the metrics to those of the logs, which are more exact.
@@ -493,7 +509,9 @@ pub fn add_series(
     let etcd = evidence.etcd.get_or_insert_default();
     let of_member =
         |it: &Member| Vec::from_iter(it.intervals.iter().flat_map(|own| own.silences(it.rank)));
-    add_unlogged(etcd, elections(&members), members.iter().flat_map(of_member).collect());
+    let (dated, undated) = elections(&members);
+    etcd.undated_elections = undated;
+    add_unlogged(etcd, dated, members.iter().flat_map(of_member).collect());
     etcd.scraped = covered(&members);
     // If all members are down, none is left to miss the others.
     let late_end = asked_until.filter(|until| end + MAX_SCRAPE_AGE < *until);

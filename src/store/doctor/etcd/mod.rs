@@ -118,6 +118,10 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
         let length = about(etcd.scraped.iter().map(|period| period.seconds()).sum());
         words += &format!(" The series cover {length} from {}.", time_of_day(first.from));
     }
+    if etcd.undated_elections > 0 {
+        let changes = counted(etcd.undated_elections, "earlier change", "earlier changes");
+        words += &format!(" They also count {changes} of leader, which are too many to date.");
+    }
     if let Some(unscraped) = etcd.unscraped {
         let (length, last) = (about(unscraped.seconds()), time_of_day(unscraped.from));
         words += &format!(" No member was scraped in the {length} since {last}.");

@@ -111,7 +111,7 @@ impl Subject<'_> {
 
     /// The changes of leader that only a counter shows: those of unknown cause, and the transfers.
     fn undated_changes(&self) -> (u64, u64) {
-        let Some(life) = self.witness else { return (0, 0) };
+        let Some(life) = self.witness else { return (self.etcd.undated_elections, 0) };
         let dated = || self.etcd.elections.iter().filter(|it| it.period.overlaps(life.period()));
         let changes = life.leader_changes.saturating_sub(dated().count() as u64);
 

@@ -261,3 +261,19 @@ fn a_level_that_only_the_last_pages_have_has_not_risen() {
     let changes = diagnose(answer(rows)).changes;
     assert!(changes.is_empty(), "{changes:?}");
 }
+
+#[test]
+fn countless_elections_are_counted_but_not_all_dated() {
+    let mut rows = Vec::new();
+    for rank in 0..3 {
+        let mut own = calm_rows(rank, 600);
+        own[0] = row(rank, 600, own[0]["metric"].clone(), |now| 1 + 10 * now);
+        rows.extend(own);
+    }
+    let evidence = read(answer(rows)).unwrap();
+    let etcd = evidence.etcd.as_ref().unwrap();
+    assert_eq!((etcd.elections.len(), etcd.undated_elections), (2_000, 4_000));
+
+    let advice = timer_advice(&evidence, Period::ALWAYS, TimerFlags::default()).unwrap();
+    assert_eq!(advice.measured.elections, 6_000);
+}
