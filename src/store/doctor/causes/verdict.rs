@@ -83,6 +83,7 @@ fn first_sentence(
     let is_wrong_now = troubles.iter().any(Trouble::is_current);
     let is_silent = troubles.iter().any(|it| it.kind == Kind::SilentClients && it.is_ongoing);
     let has = |kind| troubles.iter().any(|trouble| trouble.kind == kind);
+    let lacks_logs = context.etcd().is_some_and(|etcd| etcd.logged.is_empty());
     match status {
         Status::Unknown => match context.etcd().filter(|_| context.period.length() > Micros(0)) {
             Some(etcd) => crate::etcd::inconclusive_first_sentence(context, etcd),
@@ -114,7 +115,9 @@ fn first_sentence(
         Status::Healthy if has(Kind::UnknownMessages) => {
             "The logs show no known fault, but a few warnings that the doctor cannot judge."
         }
-        Status::Healthy if has(Kind::SlowRequests) => "The logs show only a few slow requests.",
+        Status::Healthy if has(Kind::SlowRequests) && !lacks_logs => {
+            "The logs show only a few slow requests."
+        }
         Status::Healthy if failed > 0 => "The cluster has refused only a few wrong requests.",
         Status::Healthy => context
             .etcd()

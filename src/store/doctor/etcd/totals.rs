@@ -183,6 +183,11 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
     let is_serious = |it: &Suspect| it.base_severity() > Some(Severity::Note);
     let in_period = |it: &Suspect| it.was_seen_in(context.period);
     let has_times = !etcd.scraped.is_empty() || !etcd.elections.is_empty();
+    // A live sample shows how the cluster is now. What its counters have gathered since the start
+    // must not fail a regular check for days.
+    let is_only_sampled = etcd.sampled.is_some() && etcd.scraped.is_empty();
+    let severity = Some(if is_only_sampled { Severity::Note } else { Severity::Warning });
+    let rated = |suspect| Suspect { severity, ..suspect };
 
     for (rank, totals) in &etcd.totals {
         if !suspects.iter().any(|it| it.members.contains(rank) && is_serious(it)) {
@@ -190,12 +195,12 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
         }
     }
     if !has_times && !suspects.iter().any(|it| it.kind == Kind::Unknown) {
-        suspects.extend(elections(context, etcd).filter(in_period));
+        suspects.extend(elections(context, etcd).filter(in_period).map(rated));
     }
     // Any of the faults above also makes requests slow, or fail.
     if !suspects.iter().any(is_serious) {
         let all = etcd.totals.iter().filter_map(|(rank, it)| delays(context, etcd, *rank, it));
-        suspects.extend(all.filter(in_period));
+        suspects.extend(all.filter(in_period).map(rated));
     }
     if etcd.sampled.is_none() {
         // The series of a missing member can also show since when it is missing.

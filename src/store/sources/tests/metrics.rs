@@ -277,3 +277,15 @@ fn countless_elections_are_counted_but_not_all_dated() {
     let advice = timer_advice(&evidence, Period::ALWAYS, TimerFlags::default()).unwrap();
     assert_eq!(advice.measured.elections, 6_000);
 }
+
+#[test]
+fn past_elections_are_only_a_note_in_a_live_sample() {
+    let page = Story { elections: (1..=612).collect(), ..Story::default() }.page(0, 48 * HOUR);
+    let now = format!("go_memstats_last_gc_time_seconds {}\n", START + 48 * HOUR);
+    let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
+    let mut evidence = read(lines.chain([now]).collect::<String>()).unwrap();
+    evidence.etcd.as_mut().unwrap().sampled = Some(evidence.period());
+
+    let diagnosis = Diagnosis::of(&evidence, Period::ALWAYS);
+    assert_eq!((diagnosis.verdict.status, diagnosis.troubles.len()), (Status::Healthy, 1));
+}
