@@ -77,6 +77,8 @@ pub struct Etcd {
     pub has_assumed_times: bool,
     /// Whether the database is in a data directory, whose WAL was not read.
     pub has_unread_wal: bool,
+    /// Whether the timed reads were all made before the sample, so that its bytes lack them.
+    pub has_only_early_reads: bool,
     /// The earlier elections in the series, if there were too many to keep each in `elections`.
     pub undated_elections: u64,
     /// The end of the period that Prometheus was asked for, if no member was scraped in it.

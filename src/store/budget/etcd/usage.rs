@@ -115,7 +115,7 @@ impl Usage {
             usage.members.extend((!slices.is_empty()).then(|| MemberCosts::of(member, slices)));
             for slice in slices {
                 usage.add_calls(slice, slice.standing.leader != Some(member.state.rank));
-                usage.has_own_reads |= !slice.latencies.is_empty();
+                usage.has_own_reads |= !slice.latencies.is_empty() && !etcd.has_only_early_reads;
             }
         }
         usage.calls.sort_by_key(|calls| std::cmp::Reverse(calls.count));
@@ -169,5 +169,26 @@ impl Usage {
             blocks.extend([heading("Calls by method"), table(&head, 1, rows.collect())]);
         }
         blocks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use laconic_raft::Micros;
+
+    use super::*;
+
+    #[test]
+    fn reads_before_the_sample_are_not_among_its_bytes() {
+        let period = Period::new(Micros(0), Micros::from_seconds(2));
+        let mut slice = Slice { period, ..Slice::default() };
+        slice.add_latency(500);
+        let member = MemberHistory { slices: vec![slice], ..MemberHistory::default() };
+        let evidence = Evidence { members: vec![member], ..Evidence::default() };
+
+        let mut etcd = Etcd { sampled: Some(period), measured: vec![0], ..Etcd::default() };
+        assert!(Usage::of(&evidence, &etcd, period).has_own_reads);
+        etcd.has_only_early_reads = true;
+        assert!(!Usage::of(&evidence, &etcd, period).has_own_reads);
     }
 }

@@ -225,6 +225,7 @@ impl State {
         };
         let etcd = evidence.etcd.get_or_insert_default();
         etcd.measured_heartbeat = heartbeat;
+        etcd.has_only_early_reads = true;
         etcd.writes = self.watch.as_ref().filter(|_| failure.is_none()).map(|it| it.writes.clone());
         let problem =
             |cause| format!("The writers are unknown, because the watch has failed: {cause}");
