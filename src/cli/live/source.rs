@@ -180,6 +180,9 @@ impl Source {
             Err(NoCluster { failure, .. }) if has_more => {
                 let mut evidence = inputs.into_evidence()?;
                 evidence.problems.push(failure.message);
+                if has_prometheus {
+                    evidence.etcd.get_or_insert_default().has_failed_sample = true;
+                }
                 evidence
             }
             // Without a leader, members cannot check a login. They report the outage to anyone.
@@ -220,13 +223,15 @@ impl Reading<'_> {
             return Source::open_whole(self)?.load(self.past);
         };
         let period = period(self.past, unix_now(), DEFAULT_HISTORY)?;
-        let (mut evidence, _) = Source::open_whole(self)?.load(PeriodFlags::default())?;
-
         let past = Period::new(period.from, period.until.min(unix_now()));
         if past.from >= past.until {
             return Err(Failure::input("--since must be in the past"));
         }
-        prometheus.add_to(&mut evidence, past)?;
+
+        // The history comes first, so that a mistake in its flags does not waste a whole sample.
+        let series = prometheus.read(past)?;
+        let (mut evidence, _) = Source::open_whole(self)?.load(PeriodFlags::default())?;
+        series.add_to(&mut evidence)?;
         Ok((Evidence { asked: Some(period), ..evidence }, period))
     }
 }

@@ -77,6 +77,14 @@ pub struct Etcd {
     pub has_assumed_times: bool,
     /// Whether the database is in a data directory, whose WAL was not read.
     pub has_unread_wal: bool,
+    /// Whether the timed reads were all made before the sample, so that its bytes lack them.
+    pub has_only_early_reads: bool,
+    /// The earlier elections in the series, if there were too many to keep each in `elections`.
+    pub undated_elections: u64,
+    /// The end of the period that Prometheus was asked for, if no member was scraped in it.
+    pub unscraped: Option<Period>,
+    /// Whether the running members were to be sampled beside Prometheus, but could not be.
+    pub has_failed_sample: bool,
 }
 
 /// The counters in an etcd member's metrics, since the member's start.
@@ -105,6 +113,8 @@ pub struct MetricTotals {
     pub slow_requests: u64,
     /// The IDs of the members to which this member has no connection.
     pub missing_peers: Vec<u64>,
+    /// Further such IDs, which may be those of removed members.
+    pub doubtful_peers: Vec<u64>,
 }
 
 impl MetricTotals {

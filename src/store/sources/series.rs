@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use laconic_history::counts::{Observation, Peer};
 use laconic_history::{
     DatedElection, ElectionCause, ErrorKind, Etcd, Event, Evidence, ExitKind, Failures,
-    LifetimeMetrics, Link, MemberHistory, Period, Silence, SilenceKind, Slice,
+    LifetimeMetrics, Link, MemberHistory, MetricTotals, Period, Silence, SilenceKind, Slice,
 };
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
@@ -15,7 +15,7 @@ use crate::coarsening::coarsen;
 use crate::figures::Pages;
 use crate::lifetime::{lifetime, totals};
 use crate::metrics::{ACTIVE_PEERS, HAS_LEADER, Metrics, SYNCS, micros};
-use crate::pages::{add_alarms, add_levels, add_missing_leader};
+use crate::pages::{add_alarms, add_levels, add_missing_leader, is_whole};
 use crate::registry::Registry;
 use crate::samples::{SCRAPE_TIME, Target};
 
@@ -28,6 +28,10 @@ const CALM_PAGES: u64 = 400;
 /// A member is gone if the others were scraped for this much longer. Likewise, a link is down only
 /// after this time, because each restart of a peer closes it for a moment.
 const MIN_ABSENCE: Micros = Micros::from_seconds(60);
+/// The longest usual time between two scrapes. Prometheus itself drops a series after this time.
+const MAX_SCRAPE_AGE: Micros = Micros::from_seconds(300);
+/// The most elections that get a time. A counter can claim any number, and each takes memory.
+const MAX_DATED_ELECTIONS: u64 = 2_000;
 /// Members that restart within this time of each other are in a rollout.
 const ROLLOUT_STEP: Micros = Micros::from_seconds(3_600);
 
@@ -111,14 +115,14 @@ impl<'a> Interval<'a> {
         }
     }
 
-    fn slice(&self, rank: u8, registry: &mut Registry) -> Slice {
+    fn slice(&self, member: &Member, registry: &mut Registry) -> Slice {
+        let rank = member.rank;
         let mut slice = Slice { period: self.period, ..Slice::default() };
         let peers = || self.after.by_peer(ACTIVE_PEERS).filter(|it| !self.after.is_removed(it.0));
         slice.links = peers().map(|(id, _)| (registry.rank_of(id), Link::default())).collect();
         Pages { current: self.after, increase: &self.increase }.fill(&mut slice, 0, registry);
         for (id, _) in peers() {
-            let was_down = self.before.by_peer(ACTIVE_PEERS).any(|it| it == (id, 0.0));
-            if !was_down || self.period.length() < MIN_ABSENCE {
+            if !member.misses(id, self.period) {
                 slice.links.entry(registry.rank_of(id)).or_default().down_us = 0;
             }
         }
@@ -158,15 +162,42 @@ fn is_leader(page: &Metrics) -> bool {
     page.count("etcd_server_is_leader") > Some(0)
 }
 
+/// The times in which the member of `intervals` had no connection to a peer, by the peer's ID. Each
+/// is measured as a whole, because the scrapes divide it into short intervals.
+fn absences(intervals: &[Interval]) -> BTreeMap<u64, Vec<Period>> {
+    let mut all = BTreeMap::<u64, Vec<Period>>::new();
+    for Interval { period, before, after, .. } in intervals {
+        let was_down = |id| before.by_peer(ACTIVE_PEERS).any(|it| it == (id, 0.0));
+        for (id, _) in after.by_peer(ACTIVE_PEERS).filter(|it| it.1 == 0.0 && was_down(it.0)) {
+            let runs = all.entry(id).or_default();
+            let earlier = runs.pop_if(|run| run.until >= period.from);
+            runs.push(earlier.map_or(*period, |run| run.joined(*period)));
+        }
+    }
+
+    // An absence that fills a short history may have any length.
+    let whole = intervals.iter().map(|it| it.period).reduce(Period::joined);
+    for runs in all.values_mut() {
+        runs.retain(|run| run.length() >= MIN_ABSENCE || Some(*run) == whole);
+    }
+    all
+}
+
 /// One member's part of the history.
 struct Member<'a> {
     rank: u8,
     intervals: Vec<Interval<'a>>,
+    absences: BTreeMap<u64, Vec<Period>>,
     /// When it was last scraped, if it is gone since.
     gone_at: Option<Micros>,
 }
 
 impl Member<'_> {
+    /// Whether the interval with this `period` is part of a long absence of the peer `id`.
+    fn misses(&self, id: u64, period: Period) -> bool {
+        self.absences.get(&id).is_some_and(|runs| runs.iter().any(|run| run.overlaps(period)))
+    }
+
     fn downtimes(&self) -> impl Iterator<Item = Period> {
         let gone = self.gone_at.map(|at| Period::new(at, Micros::NEVER));
         self.intervals.iter().filter_map(|it| it.downtime).chain(gone)
@@ -206,9 +237,9 @@ fn cause_of(members: &[Member], former: Option<u8>, period: Period) -> ElectionC
     }
 }
 
-/// The elections that a majority of the scraped `members` has counted. One member alone also counts
-/// each time that it loses sight of the leader.
-fn elections(members: &[Member]) -> Vec<DatedElection> {
+/// How many elections a majority of the scraped `members` has counted in each interval. One member
+/// alone also counts each time that it loses sight of the leader.
+fn election_counts(members: &[Member]) -> Vec<(Period, u64)> {
     let mut counted = Vec::new();
     for member in members {
         let with_changes = member.intervals.iter().filter(|it| it.leader_changes > 0);
@@ -217,25 +248,39 @@ fn elections(members: &[Member]) -> Vec<DatedElection> {
     counted.sort_unstable();
 
     // The intervals in which the members have counted one election overlap.
-    let mut runs = Vec::<(Period, BTreeMap<u8, Vec<Period>>)>::new();
+    let mut runs = Vec::<(Period, BTreeMap<u8, Vec<(Period, u64)>>)>::new();
     for (period, rank, changes) in counted {
         if runs.last().is_none_or(|(all, _)| all.until + SECOND < period.from) {
             runs.push((period, BTreeMap::new()));
         }
         let (all, by_member) = runs.last_mut().expect("there is a run");
         *all = all.joined(period);
-        let changes = changes.min(period.length().0 / (SECOND.0 / 20) + 1).min(10_000);
-        by_member.entry(rank).or_default().extend((0..changes).map(|_| period));
+        let changes = changes.min(period.length().0 / (SECOND.0 / 20) + 1);
+        by_member.entry(rank).or_default().push((period, changes));
     }
 
-    let mut elections = Vec::<DatedElection>::new();
+    let sum = |list: &[(Period, u64)]| list.iter().map(|it| it.1).sum::<u64>();
+    let mut counts = Vec::new();
     for (all, by_member) in runs {
         let has_run = |it: &&Member| it.intervals.iter().any(|own| own.period.overlaps(all));
         let mut lists = Vec::from_iter(by_member.into_values());
-        lists.sort_by_key(|list| (std::cmp::Reverse(list.len()), list[0].length()));
+        lists.sort_by_key(|list| (std::cmp::Reverse(sum(list)), list[0].0.length()));
         let witnesses = members.iter().filter(has_run).count();
+        counts.extend(lists.into_iter().nth(witnesses / 2).unwrap_or_default());
+    }
+    counts
+}
 
-        for &period in lists.get(witnesses / 2).into_iter().flatten() {
+/// The latest elections of `members`, and the number of those before them.
+fn elections(members: &[Member]) -> (Vec<DatedElection>, u64) {
+    let counts = election_counts(members);
+    let undated = counts.iter().map(|it| it.1).sum::<u64>().saturating_sub(MAX_DATED_ELECTIONS);
+
+    let (mut elections, mut to_skip) = (Vec::<DatedElection>::new(), undated);
+    for (period, count) in counts {
+        let skipped = count.min(to_skip);
+        to_skip -= skipped;
+        for _ in skipped..count {
             let leaders = members.iter().filter_map(|it| Some((it.led_at(period.from)?, it.rank)));
             let is_first = elections.last().is_none_or(|last| last.period != period);
             let former = leaders.max().filter(|_| is_first).map(|(_, rank)| rank);
@@ -243,7 +288,7 @@ fn elections(members: &[Member]) -> Vec<DatedElection> {
             elections.push(DatedElection { period, former, cause, former_delay: None });
         }
     }
-    elections
+    (elections, undated)
 }
 
 /// Adds the elections and the silences of the metrics to those of the logs, which are more exact.
@@ -324,6 +369,14 @@ fn add_slices(evidence: &mut Evidence, rank: u8, mut slices: Vec<Slice>) {
         *slice = Slice { period, levels: std::mem::take(&mut slice.levels), ..Slice::default() };
     }
     slices.retain(|slice| slice.period.length() > Micros(0));
+    // A live sample begins a little after the last scrape, which is no downtime either.
+    if let Some((last, known)) = slices.last().zip(known).filter(|_| evidence.is_live) {
+        let from = last.period.until;
+        if from < known.from && known.from <= from + MAX_SCRAPE_AGE {
+            let (period, levels) = (Period::new(from, known.from), last.levels.clone());
+            slices.push(Slice { period, levels, ..Slice::default() });
+        }
+    }
     member.slices.extend(slices);
     member.slices.sort_by_key(|slice| slice.period);
     coarsen(&mut member.slices);
@@ -354,7 +407,22 @@ fn add_sums(evidence: &mut Evidence, member: &Member) {
         ..lifetime(last.after, period.until, flags)
     };
     etcd.lifetimes.insert(member.rank, life);
-    etcd.totals.insert(member.rank, totals(&increase, period.until.since(SECOND)));
+
+    // Only the last page shows the present, and only if its member is still there.
+    let at = period.until.since(SECOND);
+    let now =
+        if member.gone_at.is_none() { totals(last.after, at) } else { MetricTotals::default() };
+    let lasting = |mut peers: Vec<u64>| {
+        peers.retain(|id| member.misses(*id, last.period));
+        peers
+    };
+    let counters = MetricTotals {
+        unapplied_entries: now.unapplied_entries,
+        missing_peers: lasting(now.missing_peers),
+        doubtful_peers: lasting(now.doubtful_peers),
+        ..totals(&increase, at)
+    };
+    etcd.totals.insert(member.rank, counters);
     if !etcd.measured.contains(&member.rank) {
         etcd.measured.push(member.rank);
     }
@@ -375,13 +443,14 @@ fn covered(members: &[Member]) -> Vec<Period> {
     all
 }
 
-/// Adds the members of these `histories` to `evidence`.
+/// Adds the members of these `histories` to `evidence`. They should reach to `asked_until`.
 ///
 /// # Errors
 /// If no member has two pages, or if the other evidence is of another cluster.
 pub fn add_series(
     evidence: &mut Evidence,
     histories: BTreeMap<Target, BTreeMap<Micros, Metrics>>,
+    asked_until: Option<Micros>,
 ) -> Result<(), String> {
     let mut all = Vec::from_iter(by_member(histories));
     all.retain(|(_, scrapes)| scrapes.pages.len() > 1);
@@ -396,18 +465,26 @@ pub fn add_series(
         return Err("the series are of another cluster than --endpoints".to_owned());
     }
 
+    let is_gone = |scrapes: &Scrapes| last_at(scrapes) + MIN_ABSENCE + MIN_ABSENCE < end;
+    let present = all.iter().map(|(_, scrapes)| scrapes).filter(|scrapes| !is_gone(scrapes));
+    let latest = Vec::from_iter(present.map(|it| totals(&it.pages[&last_at(it)], end)));
+
     let mut registry = Registry::of(evidence);
     let (mut members, mut own_peers) = (Vec::new(), Vec::new());
     for (id, scrapes) in &all {
         let pairs = scrapes.pages.iter().zip(scrapes.pages.iter().skip(1));
-        let intervals = pairs.map(|(before, after)| Interval::between(before, after)).collect();
-        let gone_at = Some(last_at(scrapes)).filter(|at| *at + MIN_ABSENCE + MIN_ABSENCE < end);
+        let intervals = Vec::from_iter(pairs.map(|(one, next)| Interval::between(one, next)));
+        let gone_at = is_gone(scrapes).then(|| last_at(scrapes));
         let rank = registry.rank_of(*id);
-        members.push(Member { rank, intervals, gone_at });
+        members.push(Member { rank, absences: absences(&intervals), intervals, gone_at });
 
         // A member that is gone still belongs to the cluster while the others wait for it.
-        let mut latest = all.iter().filter_map(|(_, other)| other.pages.get(&end));
-        let is_awaited = latest.any(|page| totals(page, end).missing_peers.contains(id));
+        // Older versions wait for a removed member too. But a member whose series have ended,
+        // and left an even number, has no successor.
+        let is_awaited = latest.iter().any(|it| {
+            it.missing_peers.contains(id)
+                || (it.doubtful_peers.contains(id) && latest.len().is_multiple_of(2))
+        });
         let peer = Peer { id: *id, name: scrapes.name.clone(), ..Peer::default() };
         if (gone_at.is_none() || is_awaited) && !evidence.is_live {
             peers.entry(rank).or_insert_with(|| peer.clone());
@@ -416,7 +493,7 @@ pub fn add_series(
     }
 
     for member in &members {
-        let slices = member.intervals.iter().map(|it| it.slice(member.rank, &mut registry));
+        let slices = member.intervals.iter().map(|it| it.slice(member, &mut registry));
         add_slices(evidence, member.rank, slices.collect());
         add_sums(evidence, member);
     }
@@ -432,8 +509,14 @@ pub fn add_series(
     let etcd = evidence.etcd.get_or_insert_default();
     let of_member =
         |it: &Member| Vec::from_iter(it.intervals.iter().flat_map(|own| own.silences(it.rank)));
-    add_unlogged(etcd, elections(&members), members.iter().flat_map(of_member).collect());
+    let (dated, undated) = elections(&members);
+    etcd.undated_elections = undated;
+    add_unlogged(etcd, dated, members.iter().flat_map(of_member).collect());
     etcd.scraped = covered(&members);
-    etcd.is_inconclusive = false;
+    // If all members are down, none is left to miss the others.
+    let late_end = asked_until.filter(|until| end + MAX_SCRAPE_AGE < *until);
+    etcd.unscraped = late_end.map(|until| Period::new(end, until));
+    let shows_health = all.iter().all(|(_, scrapes)| scrapes.pages.values().any(is_whole));
+    etcd.is_inconclusive = !shows_health && (etcd.is_inconclusive || etcd.logged.is_empty());
     Ok(())
 }

@@ -145,11 +145,17 @@ fn delays(context: &Context, etcd: &Etcd, rank: u8, totals: &MetricTotals) -> Op
     Some(suspect)
 }
 
-/// What a saved page shows of the present. A running member is watched for longer.
+/// Whether some source shows that `id` belongs to the cluster, as its own page does.
+pub fn is_member(context: &Context, id: u64) -> bool {
+    context.peers().any(|(_, peer)| peer.id == id)
+}
+
+/// What the last page shows of the present. A running member is watched for longer.
 fn present_faults(context: &Context, rank: u8, totals: &MetricTotals) -> Vec<Suspect> {
     let name = context.name(rank);
     let mut found = Vec::new();
-    for id in &totals.missing_peers {
+    let members = totals.doubtful_peers.iter().filter(|id| is_member(context, **id));
+    for id in totals.missing_peers.iter().chain(members) {
         let known = context.peers().find(|(_, peer)| peer.id == *id);
         let peer = known.map_or(format!("{id:x}"), |(other, _)| context.name(other));
         found.push(Suspect {
@@ -177,6 +183,11 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
     let is_serious = |it: &Suspect| it.base_severity() > Some(Severity::Note);
     let in_period = |it: &Suspect| it.was_seen_in(context.period);
     let has_times = !etcd.scraped.is_empty() || !etcd.elections.is_empty();
+    // A live sample shows how the cluster is now. What its counters have gathered since the start
+    // must not fail a regular check for days.
+    let is_only_sampled = etcd.sampled.is_some() && etcd.scraped.is_empty();
+    let severity = Some(if is_only_sampled { Severity::Note } else { Severity::Warning });
+    let rated = |suspect| Suspect { severity, ..suspect };
 
     for (rank, totals) in &etcd.totals {
         if !suspects.iter().any(|it| it.members.contains(rank) && is_serious(it)) {
@@ -184,15 +195,22 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
         }
     }
     if !has_times && !suspects.iter().any(|it| it.kind == Kind::Unknown) {
-        suspects.extend(elections(context, etcd).filter(in_period));
+        suspects.extend(elections(context, etcd).filter(in_period).map(rated));
     }
     // Any of the faults above also makes requests slow, or fail.
     if !suspects.iter().any(is_serious) {
         let all = etcd.totals.iter().filter_map(|(rank, it)| delays(context, etcd, *rank, it));
-        suspects.extend(all.filter(in_period));
+        suspects.extend(all.filter(in_period).map(rated));
     }
-    if etcd.sampled.is_none() && etcd.scraped.is_empty() {
+    if etcd.sampled.is_none() {
+        // The series of a missing member can also show since when it is missing.
+        let is_dated = |new: &Suspect| {
+            let same = |it: &&Suspect| new.members.iter().any(|rank| it.members.contains(rank));
+            let mut serious = suspects.iter().filter(same).filter(|it| is_serious(it));
+            !etcd.scraped.is_empty() && serious.any(|it| it.was_seen_in(new.span()))
+        };
         let all = etcd.totals.iter().flat_map(|(rank, it)| present_faults(context, *rank, it));
-        suspects.extend(all.filter(in_period));
+        let new = Vec::from_iter(all.filter(|it| in_period(it) && !is_dated(it)));
+        suspects.extend(new);
     }
 }

@@ -1,11 +1,14 @@
 //! Saved pages, and answers of Prometheus's query API.
 
 use laconic_doctor::{Diagnosis, Status, timer_advice};
-use laconic_history::{ElectionCause, Period, TimerFlags};
+use laconic_history::{ElectionCause, Evidence, Period, TimerFlags};
+use laconic_raft::Micros;
 use laconic_timers::{TimerAdvice, Verdict};
 use serde_json::{Value, json};
 
 use super::logs::{accused, diagnose, read};
+use crate::samples::Samples;
+use crate::series::add_series;
 
 const START: u64 = 1_700_000_000;
 const HOUR: u64 = 3_600;
@@ -162,4 +165,127 @@ fn the_counters_of_one_page_show_hundreds_of_elections() {
     };
     assert_eq!(status((1..=612).collect()), Status::Warning);
     assert_eq!(status(vec![1, 2]), Status::Healthy);
+}
+
+/// A row of the member `rank`, scraped each 15 s up to `end`, with the `value` at each second.
+fn row(rank: u64, end: u64, mut metric: Value, value: impl Fn(u64) -> u64) -> Value {
+    metric["instance"] = format!("m{rank}").into();
+    let values = (0..=end).step_by(15).map(|now| json!([START + now, value(now).to_string()]));
+    json!({"metric": metric, "values": Vec::from_iter(values)})
+}
+
+/// The fewest rows that show the member `rank` to be well.
+fn calm_rows(rank: u64, end: u64) -> Vec<Value> {
+    let id = json!({"__name__": "etcd_server_id", "server_id": format!("a{rank}")});
+    vec![
+        row(rank, end, json!({"__name__": "etcd_server_leader_changes_seen_total"}), |_| 1),
+        row(rank, end, id, |_| 1),
+        row(rank, end, json!({"__name__": "etcd_server_has_leader"}), |_| 1),
+        row(rank, end, json!({"__name__": format!("{SYNCS}_count")}), |now| now + 1),
+        row(rank, end, json!({"__name__": format!("{SYNCS}_sum")}), |_| 0),
+    ]
+}
+
+#[test]
+fn the_series_of_one_metric_cannot_show_health() {
+    let size = row(0, HOUR, json!({"__name__": "etcd_mvcc_db_total_size_in_bytes"}), |_| 1_000);
+    assert_eq!(diagnose(answer(vec![size])).verdict.status, Status::Unknown);
+    assert_eq!(diagnose(answer(calm_rows(0, HOUR))).verdict.status, Status::Healthy);
+}
+
+#[test]
+fn a_cluster_that_is_no_longer_scraped_or_refuses_the_doctor_is_not_healthy() {
+    let verdict = |unscraped: u64, has_failed_sample| {
+        let (mut samples, mut evidence) = (Samples::default(), Evidence::default());
+        samples.take_answer(serde_json::from_str(&answer(calm_rows(0, HOUR))).unwrap(), "");
+        evidence.etcd.get_or_insert_default().has_failed_sample = has_failed_sample;
+        let until = Micros::from_seconds(START + HOUR + unscraped);
+        add_series(&mut evidence, samples.histories, Some(until)).unwrap();
+        Diagnosis::of(&evidence, Period::ALWAYS).verdict
+    };
+    assert_eq!(verdict(60, false).status, Status::Healthy);
+    assert_eq!(verdict(60, true).status, Status::Unknown);
+
+    let silent = verdict(HOUR, false);
+    assert_eq!(silent.status, Status::Unknown);
+    assert!(silent.words.contains("No member was scraped"), "{}", silent.words);
+}
+
+#[test]
+fn a_peer_that_may_have_been_removed_is_no_warning() {
+    let judged = |more: &str| {
+        let page = Story::default().page(0, HOUR);
+        let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
+        let peers = [("a1", 1), ("a2", 1), ("b1", 0), ("b2", 0)].map(|(id, active)| {
+            format!("etcd_network_active_peers{{Local=\"a0\",Remote=\"{id}\"}} {active}\n")
+        });
+        diagnose(lines.chain(peers).collect::<String>() + more)
+    };
+    let old = judged("");
+    assert_eq!(old.verdict.status, Status::Healthy);
+    assert!(old.unseen.iter().any(|line| line.contains("b1 and b2")), "{:?}", old.unseen);
+
+    let new = judged("etcd_network_known_peers{Local=\"a0\",Remote=\"b1\"} 1\n");
+    assert_eq!(accused(&new), ["peer_unreachable b1"]);
+}
+
+#[test]
+fn a_member_that_is_down_now_is_found_between_frequent_scrapes() {
+    let accused_after = |down_at: u64, marks_removals: bool| {
+        let mut rows = if down_at > 0 { calm_rows(2, down_at) } else { Vec::new() };
+        for rank in 0..2 {
+            let link = |name| json!({"__name__": name, "Remote": "a2"});
+            let is_active = |now| u64::from(now < down_at);
+            rows.extend(calm_rows(rank, HOUR));
+            rows.push(row(rank, HOUR, link("etcd_network_active_peers"), is_active));
+            let known = row(rank, HOUR, link("etcd_network_known_peers"), |_| 1);
+            rows.extend(marks_removals.then_some(known));
+        }
+        accused(&diagnose(answer(rows)))
+    };
+    assert_eq!(accused_after(HOUR / 2, true), ["missing_member m2"]);
+    assert_eq!(accused_after(HOUR / 2, false), ["missing_member m2"]);
+    assert_eq!(accused_after(0, true), ["peer_unreachable a2"]);
+    // It may just be restarting.
+    assert_eq!(accused_after(HOUR - 30, true), [""; 0]);
+}
+
+#[test]
+fn a_level_that_only_the_last_pages_have_has_not_risen() {
+    let mut rows = calm_rows(0, HOUR);
+    for name in ["process_open_fds", "etcd_debugging_mvcc_watcher_total"] {
+        let mut level = row(0, HOUR, json!({"__name__": name}), |_| 1_500);
+        level["values"].as_array_mut().unwrap().drain(..220);
+        rows.push(level);
+    }
+    let changes = diagnose(answer(rows)).changes;
+    assert!(changes.is_empty(), "{changes:?}");
+}
+
+#[test]
+fn countless_elections_are_counted_but_not_all_dated() {
+    let mut rows = Vec::new();
+    for rank in 0..3 {
+        let mut own = calm_rows(rank, 600);
+        own[0] = row(rank, 600, own[0]["metric"].clone(), |now| 1 + 10 * now);
+        rows.extend(own);
+    }
+    let evidence = read(answer(rows)).unwrap();
+    let etcd = evidence.etcd.as_ref().unwrap();
+    assert_eq!((etcd.elections.len(), etcd.undated_elections), (2_000, 4_000));
+
+    let advice = timer_advice(&evidence, Period::ALWAYS, TimerFlags::default()).unwrap();
+    assert_eq!(advice.measured.elections, 6_000);
+}
+
+#[test]
+fn past_elections_are_only_a_note_in_a_live_sample() {
+    let page = Story { elections: (1..=612).collect(), ..Story::default() }.page(0, 48 * HOUR);
+    let now = format!("go_memstats_last_gc_time_seconds {}\n", START + 48 * HOUR);
+    let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
+    let mut evidence = read(lines.chain([now]).collect::<String>()).unwrap();
+    evidence.etcd.as_mut().unwrap().sampled = Some(evidence.period());
+
+    let diagnosis = Diagnosis::of(&evidence, Period::ALWAYS);
+    assert_eq!((diagnosis.verdict.status, diagnosis.troubles.len()), (Status::Healthy, 1));
 }
