@@ -237,6 +237,8 @@ pub struct Cluster {
     pub max_events: u64,
     /// Inputs that arrive within this time are handled in the same turn of a node's event loop.
     pub turn_length: Micros,
+    /// Frames arrive only at multiples of this time, so those that are close come together.
+    pub link_tick: Micros,
     /// How late a node's timer fires.
     pub timer_delay: Micros,
     /// How many real bytes each byte of a write to a measured disk stands for.

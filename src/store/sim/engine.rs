@@ -23,6 +23,7 @@ impl Cluster {
             serial: 0,
             max_events: 300_000,
             turn_length: TURN_LENGTH,
+            link_tick: Micros(0),
             timer_delay: Micros(0),
             size_factor: 1,
             hosts: Vec::new(),

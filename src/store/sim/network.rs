@@ -15,6 +15,7 @@ use laconic_mvcc::state::{Members, RANKS};
 use laconic_raft::{Member, Message, Micros};
 
 use crate::cluster::{Cluster, Host, Link, LogEnd, Path, ProcessId};
+use crate::times::nearest_tick;
 
 const REDIAL_AFTER: Micros = Micros::from_millis(500);
 /// A frame that has waited this long for a connection is dropped.
@@ -360,8 +361,10 @@ impl Cluster {
         if frame.extension.early_commit_index.is_some() {
             self.count("appends of announcing leaders");
         }
-        if matches!(frame.body, Body::Survey(..)) {
-            self.count("messages of surveys");
+        match frame.body {
+            Body::Survey(..) => self.count("messages of surveys"),
+            Body::Forward(_) => self.count("forwards"),
+            _ => {}
         }
 
         let link = &mut self.process(host).links[to.rank()];
@@ -392,9 +395,11 @@ impl Cluster {
         }
         let takes = self.sending_time(bytes.len(), self.path(host, to));
         let latency = self.latency(host, to) + self.loss_delay(host, to, bytes.len());
+        let tick = self.link_tick;
         let link = self.link(host, to);
         link.free_at = link.free_at.max(leaves) + takes;
-        let arrival = (link.free_at + latency).max(link.last_arrival);
+        let arrival = nearest_tick(link.free_at + latency, tick).max(link.free_at);
+        let arrival = arrival.max(link.last_arrival);
         let rank = self.hosts[host].rank;
         // The receiver of a large frame sees its bytes arrive before the frame is complete.
         for before in (0..takes.0).step_by(Node::PARTIAL_FRAME_INTERVAL.0 as usize).skip(1) {

@@ -21,6 +21,12 @@ const OUTLIERS: f64 = 2.0;
 const MIN_SAMPLES_OF_SIZE: u64 = 5;
 const MIN_SIZE_DIFFERENCE: u64 = 32 << 10;
 
+/// The multiple of `tick` that is nearest to `time`. A tick of 0 changes nothing.
+pub(crate) fn nearest_tick(time: Micros, tick: Micros) -> Micros {
+    let tick = tick.0.max(1);
+    Micros((time.0 + tick / 2) / tick * tick)
+}
+
 /// A distribution of durations, as equally likely samples in ascending order. There is at least one
 /// sample.
 #[derive(Clone, Debug)]

@@ -77,6 +77,7 @@ fn replay(measured: &Conditions, load: Load) -> Replay {
         settings: Settings::new(measured.timers.timeout),
         load,
         turn: Replay::SHORTEST_TURN,
+        link_tick: Micros(0),
     }
 }
 

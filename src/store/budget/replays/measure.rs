@@ -8,13 +8,16 @@ use laconic_store_sim::{Replay, ReplayResult};
 use laconic_util::percentile::of_sorted;
 use serde::Serialize;
 
-use super::clients::{Sample, sends_much_at_once};
+use super::clients::Sample;
 use super::figures::{Figures, median_range};
 use super::observed::ObservedCluster;
 use crate::price::SlowestRequests;
 
-/// TCP needs at most this many more round trips to send a burst or a large value.
-const MAX_EXTRA_ROUND_TRIPS: f64 = 4.0;
+/// TCP's initial window (RFC 6928), which doubles with each round trip.
+const FIRST_WINDOW_BYTES: f64 = 14_600.0;
+/// A steady stream of large values keeps the window open, so they wait for at most this many round
+/// trips.
+const MAX_WINDOW_TRIPS: f64 = 4.0;
 /// A replay counts as accurate if its numbers of messages and fsyncs are within this share of the
 /// observed ones.
 const COUNT_ERROR: f64 = 0.1;
@@ -49,9 +52,9 @@ pub struct Accuracy {
     pub usual_extra_us: i64,
     /// The same at the 99th percentile.
     pub p99_extra_us: i64,
-    /// The observed round trip, if the load sends enough at once to wait for TCP's window.
+    /// The wait for TCP's window that the observed times include.
     #[serde(skip)]
-    limiting_round_trip_us: Option<f64>,
+    window_wait_us: f64,
     /// The two times between which a few requests would move the median, if those are far apart.
     /// The median of a true replay can then be either.
     pub unsteady_median_us: Option<(Micros, Micros)>,
@@ -71,11 +74,16 @@ fn is_near(times: Option<(Micros, Micros)>, (factor, slack): (f64, Micros)) -> b
     })
 }
 
-/// The longest usual round trip of the leader, in microseconds.
-fn round_trip_us(replay: &Replay) -> f64 {
+/// How long the slowest requests of `replay` wait for TCP's window, which the simulator lacks.
+///
+/// A window is small after a pause, and whenever BBR measures the round trip. The estimate is the
+/// time in which a new window lets a burst or a large value through.
+fn window_wait_us(replay: &Replay) -> f64 {
     let own =
         replay.links.iter().filter(|((one, other), _)| [*one, *other].contains(&replay.leader));
-    own.map(|(_, link)| link.round_trips.median().0).max().unwrap_or(0) as f64
+    let round_trip = own.map(|(_, link)| link.round_trips.median()).max().unwrap_or_default();
+    let trips = (1.0 + replay.load.bytes_at_once() as f64 / FIRST_WINDOW_BYTES).log2();
+    trips.min(MAX_WINDOW_TRIPS) * round_trip.0 as f64
 }
 
 /// By how much the `real` times exceed `ours` at this percentile, in microseconds.
@@ -156,8 +164,7 @@ impl Accuracy {
             reason: None,
             usual_extra_us: extras[2],
             p99_extra_us: extra(0.99),
-            limiting_round_trip_us: Some(round_trip_us(&observed.replay))
-                .filter(|time| *time > 0.0 && sends_much_at_once(&observed.replay.load)),
+            window_wait_us: window_wait_us(&observed.replay),
             unsteady_median_us: range
                 .map(|(low, high)| (plus(low, extras[2]), plus(high, extras[2])))
                 .filter(|range| !is_near(Some(*range), MEDIAN_ERROR)),
@@ -169,7 +176,8 @@ impl Accuracy {
     /// The figures of a replay, with the time that the replay of the unchanged cluster lacked.
     ///
     /// The range of a median allows for chance. That of a p99 reaches from a machine that is as
-    /// quiet as the replay, to one that is as noisy as the observed one.
+    /// quiet as the replay, to one that is as noisy as the observed one and waits twice as long for
+    /// TCP's window.
     pub(super) fn predicted(&self, replay: &Replay, replayed: &ReplayResult) -> Figures {
         let figures = Figures::replayed(replay, replayed);
         let Some(((median, tail), range)) =
@@ -181,19 +189,14 @@ impl Accuracy {
         let usual = |time| plus(time, self.usual_extra_us);
         let noisy = plus(tail, self.p99_extra_us).max(usual(median));
 
-        // The slowest requests of such a load may have waited for further round trips, as after a
-        // pause in which TCP has forgotten its window. That time would grow with the distance.
-        let farther_us = self.limiting_round_trip_us.map_or(0.0, |before| {
-            let trips = (self.p99_extra_us - self.usual_extra_us) as f64 / before;
-            trips.clamp(0.0, MAX_EXTRA_ROUND_TRIPS) * (round_trip_us(replay) - before)
-        });
-        let farther = plus(noisy, farther_us as i64).max(usual(median));
+        let window_us = window_wait_us(replay) - self.window_wait_us;
+        let with_window = |factor: f64| plus(noisy, (factor * window_us) as i64).max(usual(median));
 
-        let mut tails = [usual(tail), noisy, farther];
+        let mut tails = [usual(tail), noisy, with_window(2.0)];
         tails.sort_unstable();
         Figures {
             p50_us: Some(usual(median)),
-            p99_us: Some(Micros((noisy.0 as f64 * farther.0 as f64).sqrt().round() as u64)),
+            p99_us: Some(with_window(1.0)),
             p50_range_us: Some([*range.start(), *range.end()].map(usual)),
             p99_range_us: Some([tails[0], tails[2]]),
             ..figures

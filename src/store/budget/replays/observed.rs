@@ -137,6 +137,7 @@ impl ObservedCluster {
             settings,
             load,
             turn: Replay::SHORTEST_TURN,
+            link_tick: Micros(0),
         };
 
         let is_probed = |(one, other): (usize, usize)| {

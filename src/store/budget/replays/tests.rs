@@ -154,6 +154,18 @@ fn slow_a_replay_that_is_far_from_the_observation_still_predicts_the_change_of_l
     assert!(words(&all).contains("waiting for a CPU"), "{}", words(&all));
 }
 
+#[test]
+#[ignore = "slow"]
+fn slow_the_slowest_large_writes_wait_for_the_window_of_a_long_link() {
+    let tail = |bytes| {
+        let mut all = cluster([1, 1, 1], 0);
+        all[0].arrivals.iter_mut().for_each(|(_, size)| *size = Some(bytes));
+        predicted(&with_true_counts(all), "round-trip=41ms").figures.p99_us.unwrap()
+    };
+    assert!((ms(43)..ms(50)).contains(&tail(100)), "{}", tail(100));
+    assert!((ms(100)..ms(120)).contains(&tail(30_000)), "{}", tail(30_000));
+}
+
 /// A cluster with this many clients at the leader. The first one pauses for 5 ms after each answer,
 /// and the others for longer.
 fn with_waiting_clients(clients: u32) -> Vec<Observation> {

@@ -3,6 +3,7 @@
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::{MemberSet, Micros};
+use laconic_util::percentile::of_unsorted;
 
 /// The requests of a burst are at most this far apart.
 const MAX_GAP_IN_BURST: Micros = Micros::from_millis(1);
@@ -115,6 +116,20 @@ impl Load {
         let gap = self.gap_in_bursts();
         let in_bursts = self.arrivals.windows(2).filter(|pair| pair[1].at <= pair[0].at + gap);
         in_bursts.count() as f64 / self.requests().count().max(1) as f64
+    }
+
+    /// How many bytes are written at once, for a usual write: its own, and those of its burst.
+    pub fn bytes_at_once(&self) -> u64 {
+        let gap = self.gap_in_bursts();
+        let bursts = self.arrivals.chunk_by(|one, next| next.at <= one.at + gap);
+        let alone = self.waiting_requests().map(std::slice::from_ref);
+
+        let mut sizes = Vec::new();
+        for burst in bursts.chain(alone) {
+            let writes = || burst.iter().filter_map(|it| it.request.write_bytes());
+            sizes.extend(std::iter::repeat_n(writes().sum::<u64>(), writes().count()));
+        }
+        of_unsorted(&mut sizes, 0.5).unwrap_or(0)
     }
 
     /// A gap between requests that is too short to be usual at their rate.

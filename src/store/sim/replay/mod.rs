@@ -87,6 +87,9 @@ pub struct Replay {
     /// together, so a longer time gives larger batches. [`Replay::SHORTEST_TURN`] suits a fast and
     /// idle machine.
     pub turn: Micros,
+    /// Frames arrive only at multiples of this time, because real links and kernels deliver them in
+    /// clumps. It is 0 if each arrives by itself.
+    pub link_tick: Micros,
 }
 
 /// What a [`Replay`] has cost.
@@ -96,6 +99,8 @@ pub struct ReplayResult {
     pub length: Micros,
     /// The messages between the members.
     pub messages: u64,
+    /// Those of them with which followers have forwarded writes.
+    pub forwards: u64,
     /// The syncs of their logs.
     pub syncs: u64,
     /// The bytes that each machine has sent to each other one.
@@ -143,6 +148,7 @@ impl Replay {
         let mut cluster = Cluster::new(seed, setup);
         cluster.max_events = u64::MAX;
         cluster.turn_length = self.turn;
+        cluster.link_tick = self.link_tick;
         cluster.timer_delay = TIMER_RESOLUTION + self.turn;
         cluster.size_factor = scale.0;
 
@@ -257,6 +263,7 @@ impl Replay {
             let spent = ReplayResult {
                 length: played.length.max(Micros(1)),
                 messages: cluster.count_of("messages"),
+                forwards: cluster.count_of("forwards"),
                 syncs: cluster.count_of("syncs"),
                 bytes: self.bytes(&cluster, &played),
                 waiting_requests: played.waiting_requests,

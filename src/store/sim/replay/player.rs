@@ -10,6 +10,7 @@ use super::load::{Arrival, Load, Pause};
 use super::sizes::Scale;
 use crate::cluster::{Cluster, FinishedRequest};
 use crate::judge::Sender;
+use crate::times::nearest_tick;
 
 /// Whose request is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -133,9 +134,8 @@ impl<'a> Player<'a> {
             if let Pause::AfterAnswers(pause) = self.next_pause(place)
                 && self.clients[place].unanswered == 0
             {
-                let tick = self.load.client_tick.0.max(1);
-                let nearest_tick = Micros(((cluster.now + pause).0 + tick / 2) / tick * tick);
-                self.due.push(Reverse((nearest_tick, Turn::Client(place))));
+                let at = nearest_tick(cluster.now + pause, self.load.client_tick);
+                self.due.push(Reverse((at, Turn::Client(place))));
             }
         }
     }

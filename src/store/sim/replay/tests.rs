@@ -154,6 +154,12 @@ fn more_load_has_more_bursts_and_more_clients() {
 }
 
 #[test]
+fn the_writes_of_a_burst_are_sent_at_once() {
+    let bytes = |count| Sample::new(1).at_random(&[0], count, ms(200)).load().bytes_at_once();
+    assert_eq!([bytes(1), bytes(20)], [100, 2_000]);
+}
+
+#[test]
 fn a_disk_takes_longer_for_more_bytes() {
     let times = |time| {
         let mut times = Histogram::default();
@@ -179,6 +185,7 @@ fn replay(load: Load, round_trip: Micros) -> Replay {
         settings: Settings::for_goals(Goals::FAILOVER, Micros(0)),
         load,
         turn: Replay::SHORTEST_TURN,
+        link_tick: Micros(0),
     }
 }
 
