@@ -109,14 +109,13 @@ def shape(network: Network, settings: dict[str, str]) -> None:
 def observe(case: Case, change: str, saved: Path) -> None:
     """Builds the cluster with this change, and saves what its members count."""
     isolate()
-    # The router is a thread, and must not wait long for the load's.
-    sys.setswitchinterval(0.000_2)
     settings = settings_of(f"members=3 load=1 leader=m1 {case.base} {change}")
 
     with lab_in_memory() as lab:
         network = Network(lab, size=int(settings["members"]))
         members = network.members
         shape(network, settings)
+        network.route_apart(lab)
 
         flags = [f"--{name}={settings[name]}" for name in FLAGS if name in settings]
         flags += [f"--{name}={milliseconds(settings[name])}" for name in TIMERS if name in settings]

@@ -8,6 +8,7 @@ import heapq
 import os
 import random
 import select
+import signal
 import struct
 import threading
 import time
@@ -45,10 +46,26 @@ class Network:
         """The words that run a command in each member's namespace."""
         self.members = [self.attach(lab, rank) for rank in range(size)]
         self.stopped = threading.Event()
-        router = threading.Thread(target=self.route)
-        router.start()
-        lab.cleanup.callback(router.join)
-        lab.cleanup.callback(self.stopped.set)
+        self.router = threading.Thread(target=self.route)
+        self.router.start()
+        lab.cleanup.callback(self.stop_router)
+
+    def stop_router(self) -> None:
+        self.stopped.set()
+        self.router.join()
+
+    def route_apart(self, lab: Lab) -> None:
+        """Moves the router to a process of its own, where no load in Python can hold its packets
+        back. Later changes of the links have no effect."""
+        self.stop_router()
+        if (child := os.fork()) == 0:
+            try:
+                self.stopped.clear()
+                self.route()
+            finally:
+                os._exit(1)
+        lab.cleanup.callback(os.waitpid, child, 0)
+        lab.cleanup.callback(os.kill, child, signal.SIGKILL)
 
     def attach(self, lab: Lab, rank: int) -> Member:
         holder = lab.spawn(f"net{rank}", "unshare", "-n", "sh", "-c", "echo up; exec sleep 900")
