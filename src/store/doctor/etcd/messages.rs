@@ -49,6 +49,9 @@ pub struct Row {
     /// Whether etcd logs the messages at the level info.
     #[serde(default)]
     is_info: bool,
+    /// Whether the trouble is only worth a note.
+    #[serde(default)]
+    pub(crate) is_note: bool,
     /// The fewest consecutive lines that count. Fewer are part of normal work.
     #[serde(default)]
     pub(crate) min_lines: u64,
@@ -107,6 +110,8 @@ static MATCHER: LazyLock<PatternMatcher> = LazyLock::new(|| {
 });
 
 impl Row {
+    /// The name of the row for a long wait for a leader, which a start or a join explains.
+    pub const PLANNED_WAIT: &str = "planned_wait";
     /// The name of the row for a member without a leader.
     pub const NO_LEADER: &str = "no_leader";
     /// The name of the row for a member without a leader, if its cluster waits for new members.

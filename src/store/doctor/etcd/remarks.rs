@@ -79,6 +79,7 @@ fn suspect_for_known_message(
     let mut suspect = base_suspect(context, row.trouble?, remark);
     suspect.subject.clone_from(&row.name);
     suspect.merges_with_same_kind = remark.level < LogLevel::Fatal;
+    suspect.is_normal = row.is_note;
     suspect.description = filled(&row.cause);
     suspect.add_sentence(&quote_logged_message(context, remark));
 

@@ -125,8 +125,8 @@ pub fn missing_evidence_notes(context: &Context, etcd: &Etcd) -> Vec<String> {
     }
     if etcd.unknown_writer.is_some() {
         lines.push(
-            "The lines of several members are mixed, and those without an ID count for \"some \
-             member\". To learn which member, give the doctor one log for each."
+            "The lines may be of several members, so some without an ID count for \"some \
+             member\". To learn which member, give the doctor one whole log for each."
                 .to_owned(),
         );
     }

@@ -15,6 +15,8 @@ use crate::model::thresholds::MANY_RESTARTS;
 
 /// A running member notices that another has ended within this time.
 const MAX_DETECTION_TIME: Micros = Micros::from_seconds(5);
+/// The upgrade or the reboot of a machine takes less time than this.
+const LONG_ABSENCE: Micros = Micros::from_seconds(3_600);
 /// A member that ends while it uses this share of its memory limit was probably killed for a lack
 /// of memory.
 const OOM_SUSPICION_SHARE: f64 = 0.7;
@@ -224,6 +226,16 @@ fn add_memory(suspect: &mut Suspect, last: &Restart) {
     }
 }
 
+/// Whether some member has missed `rank` for a long time during `restart`. A gap in the member's
+/// own history can also be a gap in the scrapes.
+fn was_missed_for_long(context: &Context, rank: u8, restart: &Restart) -> bool {
+    context.members().any(|witness| {
+        let slices = witness.during(Period::new(restart.period.from, restart.started_at));
+        let links = slices.iter().filter_map(|slice| slice.links.get(&rank));
+        links.map(|link| link.down_us).sum::<u64>() >= LONG_ABSENCE.0
+    })
+}
+
 fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
     let last = restarts.last()?;
     let name = context.name(rank);
@@ -254,6 +266,16 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
             } else {
                 suspect.advice = "Find what stops it, such as a failing liveness probe.".into();
             }
+        }
+        ExitKind::Unknown
+            if is_scraped && restarts.iter().any(|it| was_missed_for_long(context, rank, it)) =>
+        {
+            suspect.kind = Kind::Restart;
+            suspect.description = format!(
+                "{name} restarted{how_often}. The cluster could survive one failure less meanwhile."
+            );
+            suspect.advice = "Look into its log for why it ended, and alert on absences.".into();
+            suspect.severity = Some(Severity::Warning);
         }
         // Treat a single start without a recorded exit as a restart. It may be an upgrade from a
         // version that kept no history.

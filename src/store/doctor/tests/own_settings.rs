@@ -121,6 +121,19 @@ fn the_advised_limit_on_files_has_room_for_the_refused_connections() {
 }
 
 #[test]
+fn connections_that_fill_the_limit_are_only_a_note_while_idle_ones_make_room() {
+    let mut world = World::new();
+    world.level(ResourceKind::Connections, |_| held(128, 128, 128));
+    assert_eq!(world.trouble().severity, Severity::Warning);
+
+    world.load(Operation::Connect, requests(1));
+    assert_eq!(world.trouble().severity, Severity::Note);
+
+    world.fail(90..100, CLIENT, ErrorKind::TooManyConnections, "");
+    assert!(world.trouble().severity > Severity::Note);
+}
+
+#[test]
 fn a_gate_is_blamed_before_a_link_that_is_mostly_idle() {
     let hurting = |backlog_every: usize| {
         let mut world = World::new();

@@ -13,7 +13,7 @@ use crate::model::baseline::{BASELINE_AGE, is_new};
 use crate::model::context::{Context, MAX_INCIDENT_GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, under};
-use crate::model::suspect::{Suspect, span};
+use crate::model::suspect::{Severity, Suspect, span};
 use crate::model::thresholds::*;
 use crate::model::trend::{Growth, growth, time_above};
 
@@ -304,6 +304,21 @@ impl LeakKind {
         peak.level.limit.max(peak.level.peak) + refused.unwrap_or(0)
     }
 
+    /// Whether `member` has kept taking new things at its limit, and has refused none. It does so
+    /// for connections, if it can close idle ones.
+    fn makes_room(&self, context: &Context, member: &MemberHistory) -> bool {
+        let slices = member.during(context.period);
+        let is_full = |slice: &Slice| {
+            slice.levels.get(&self.resource_kind).is_some_and(|it| it.value >= it.limit)
+        };
+        let has_new = |slice: &Slice| {
+            slice.sources.iter().any(|row| Some(row.operation) == self.creating_operation)
+        };
+        let mut errors = slices.iter().flat_map(|slice| &slice.errors);
+        slices.windows(2).any(|pair| is_full(&pair[0]) && has_new(&pair[1]))
+            && !errors.any(|failures| self.errors.contains(&failures.kind))
+    }
+
     fn suspect(&self, context: &Context, member: &MemberHistory) -> Option<Suspect> {
         let peak = self.peak(context, member)?;
         let (kind, advice) = if peak.has_no_main_holder {
@@ -330,6 +345,10 @@ impl LeakKind {
             peak.level.holders.first().filter(|_| self.resource_kind == ResourceKind::Waiters)
         {
             suspect.advice.push_step(holder_step(&holder.what));
+        }
+        if peak.is_nearly_full && self.makes_room(context, member) {
+            suspect.add_sentence("No client is refused, because idle connections make room.");
+            return Some(Suspect { severity: Some(Severity::Note), ..suspect });
         }
         let has_limit = context.etcd().is_none() || member.open_files.is_some();
         let Some(flag) = self.flag.filter(|_| peak.is_nearly_full && has_limit) else {

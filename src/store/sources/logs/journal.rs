@@ -2,12 +2,15 @@
 
 use std::mem::{Discriminant, discriminant};
 
+use laconic_history::LogLevel;
 use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 
 use super::entry::LogEvent;
 
 pub const SECOND: Micros = Micros::from_seconds(1);
+/// A process that stops writes its last lines within this time.
+pub const SHUTDOWN_TIME: Micros = Micros::from_seconds(30);
 /// Beyond this many different events in one interval, requests lose their keys and clients, and
 /// unknown messages count as one.
 const MAX_SUBJECTS: usize = 200;
@@ -138,6 +141,24 @@ impl Journal {
             }
             _ => self.records.push(record),
         }
+    }
+
+    /// Takes out an excerpt that ends in a failure, if nothing shows that the later lines are of
+    /// the same member: no line of it has an ID, and no start follows. Those lines would otherwise
+    /// make the failure look as if it had ended.
+    pub fn take_unrelated_failure(&mut self) -> Vec<Record> {
+        let is_fatal =
+            |it: &Record| matches!(&it.entry, LogEvent::Message(it) if it.level == LogLevel::Fatal);
+        let Some(last) = self.records.iter().rposition(is_fatal) else { return Vec::new() };
+        let is_jump = |pair: &[Record]| pair[1].last_at + SECOND < pair[0].last_at;
+        let first = self.records[..=last].windows(2).rposition(is_jump).map_or(0, |it| it + 1);
+
+        let failed_at = self.records[last].last_at;
+        let later = || self.records.iter().filter(|it| it.last_at >= failed_at);
+        let is_unrelated = later().any(|it| it.last_at > failed_at + SHUTDOWN_TIME)
+            && !later().any(|it| matches!(it.entry, LogEvent::Start { .. } | LogEvent::Ready))
+            && !self.records[first..=last].iter().any(|it| it.has_writer_id);
+        if is_unrelated { self.records.drain(first..=last).collect() } else { Vec::new() }
     }
 
     /// Makes the times of all but the newest records coarser, until about a quarter of the records

@@ -13,7 +13,7 @@ use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
 
 use super::entry::LogEvent;
-use super::journal::{Journal, Record, SECOND};
+use super::journal::{Journal, Record, SECOND, SHUTDOWN_TIME};
 use super::members::Members;
 use super::message::Message;
 use super::overview::{HealthEvidence, first_leader, without_preambles};
@@ -30,8 +30,6 @@ const PROBE_VALIDITY: Micros = Micros::from_seconds(7);
 const STALE_PROBE: Micros = Micros::from_seconds(10);
 /// A transfer of the leadership ends within this time.
 const TRANSFER_TIME: Micros = Micros::from_seconds(3);
-/// A process that stops writes its last lines within this time.
-const SHUTDOWN_TIME: Micros = Micros::from_seconds(30);
 /// Most of the last lines of a process that stops come within this time.
 const LAST_LINES_WINDOW: Micros = Micros::from_seconds(5);
 /// A member that is removed ends within this time, and one that starts learns of its removal.
@@ -40,6 +38,8 @@ const REMOVAL_TIME: Micros = Micros::from_seconds(3);
 const FIRST_ELECTION: Micros = Micros::from_seconds(3);
 /// A start that takes longer is a trouble.
 const LONG_START: Micros = Micros::from_seconds(10);
+/// Clients notice a longer wait for a leader, even if a planned step explains it.
+const LONG_WAIT: Micros = Micros::from_seconds(15);
 
 /// The member's state at the current line of its log.
 pub struct Replay<'a> {
@@ -147,7 +147,7 @@ impl Replay<'_> {
         replay.end_slice();
         replay.message_runs.on_end(last, has_stopped);
         let lacks_leader = replay.leaderless_since.is_some() || replay.message_runs.lacks_leader();
-        replay.etcd.remarks.extend(replay.message_runs.into_all());
+        replay.etcd.remarks.extend(std::mem::take(&mut replay.message_runs).into_all());
 
         if lacks_leader && !has_stopped {
             proof = HealthEvidence::Waiting;
@@ -155,14 +155,7 @@ impl Replay<'_> {
         if let Some(since) = replay.starting_since {
             proof = HealthEvidence::Waiting;
             if since + LONG_START <= last {
-                let (row, period) = (Some(Row::NEVER_READY.to_owned()), Period::new(since, last));
-                replay.etcd.remarks.push(LoggedMessage {
-                    rank,
-                    row,
-                    period,
-                    is_open: true,
-                    ..LoggedMessage::default()
-                });
+                replay.add_remark(Row::NEVER_READY, Period::new(since, last), true);
             }
         }
         (replay.slices, proof)
@@ -287,7 +280,20 @@ impl Replay<'_> {
         self.message_runs.on_leader();
     }
 
+    /// Adds a remark without a line of its own.
+    fn add_remark(&mut self, row: &str, period: Period, is_open: bool) {
+        let (rank, row) = (self.rank, Some(row.to_owned()));
+        self.etcd.remarks.push(LoggedMessage { rank, row, period, is_open, ..Default::default() });
+    }
+
     fn on_leader(&mut self, at: Micros, id: u64, term: u64) -> Option<Event> {
+        let start = self.starting_since.filter(|_| self.leader.is_none());
+        if let Some(since) = start.or(self.leaderless_since).filter(|it| *it + LONG_WAIT <= at)
+            && self.planned_operations.is_waiting(at)
+        {
+            self.add_remark(Row::PLANNED_WAIT, Period::new(since, at), false);
+        }
+
         let to = self.members.rank_of(id);
         let silence = self.leaderless_since.map(|since| at.since(since)).unwrap_or_default();
         self.forming_until = Micros(0);

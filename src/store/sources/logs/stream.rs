@@ -124,13 +124,16 @@ impl Stream {
         let mut journals = self.other_journals;
         journals.push(self.current_journal);
 
-        if self.is_interleaved {
-            let unnamed = journals
-                .iter_mut()
-                .flat_map(|journal| journal.records.extract_if(.., |it| !it.has_writer_id));
-            let records = unnamed.filter(|record| !record.entry.needs_writer()).collect();
-            journals.push(Journal { id: Some(Journal::UNKNOWN_WRITER), records });
+        let mut records = Vec::new();
+        for journal in &mut journals {
+            if self.is_interleaved {
+                let unnamed = journal.records.extract_if(.., |it| !it.has_writer_id);
+                records.extend(unnamed.filter(|record| !record.entry.needs_writer()));
+            } else if self.origin.labels.is_empty() {
+                records.extend(journal.take_unrelated_failure());
+            }
         }
+        journals.push(Journal { id: Some(Journal::UNKNOWN_WRITER), records });
         journals.into_iter().filter(|journal| !journal.records.is_empty())
     }
 

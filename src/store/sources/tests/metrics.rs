@@ -251,6 +251,29 @@ fn a_member_that_is_down_now_is_found_between_frequent_scrapes() {
 }
 
 #[test]
+fn a_member_that_was_missed_for_hours_is_a_warning_after_its_return() {
+    let accused_after = |absence: u64, is_missed: bool| {
+        let (end, away) = (6 * HOUR, HOUR..HOUR + absence);
+        let start = json!({"__name__": "process_start_time_seconds"});
+        let mut rows = calm_rows(2, end);
+        rows.push(row(2, end, start, |now| START + if now < away.end { 0 } else { away.end - 1 }));
+        for row in &mut rows {
+            let is_there = |point: &Value| !away.contains(&(point[0].as_u64().unwrap() - START));
+            row["values"].as_array_mut().unwrap().retain(is_there);
+        }
+        for rank in 0..2 {
+            let link = json!({"__name__": "etcd_network_active_peers", "Remote": "a2"});
+            rows.extend(calm_rows(rank, end));
+            rows.push(row(rank, end, link, |now| u64::from(!is_missed || !away.contains(&now))));
+        }
+        accused(&diagnose(answer(rows)))
+    };
+    assert_eq!(accused_after(3 * HOUR, true), ["restart m2"]);
+    // A reboot, and a target that Prometheus could not reach.
+    assert_eq!([accused_after(600, true), accused_after(3 * HOUR, false)], [[""; 0]; 2]);
+}
+
+#[test]
 fn a_level_that_only_the_last_pages_have_has_not_risen() {
     let mut rows = calm_rows(0, HOUR);
     for name in ["process_open_fds", "etcd_debugging_mvcc_watcher_total"] {

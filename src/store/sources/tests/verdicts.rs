@@ -214,3 +214,28 @@ fn a_transfer_explains_only_one_election() {
     let causes = Vec::from_iter(elections.iter().map(|election| election.cause));
     assert_eq!(causes, [ElectionCause::Transfer, ElectionCause::Unknown]);
 }
+
+#[test]
+fn the_later_lines_of_an_excerpt_without_ids_do_not_end_a_failure() {
+    let failed = failure(100, "fatal", "discovery failed", "walpb: crc mismatch");
+    let other = slow_put(0, "101ms") + &slow_put(900, "101ms");
+    for log in [failed.clone() + &other, other + &failed, failed.clone() + &slow_put(900, "101ms")]
+    {
+        let troubles = diagnose(log.clone()).troubles;
+        let failure = troubles.iter().find(|it| it.kind == Kind::DamagedFiles).unwrap();
+        assert!(failure.is_ongoing, "{log}");
+    }
+    assert!(!diagnose(failed + &start(200) + &ready(201) + &ready(900)).verdict.is_ongoing);
+}
+
+#[test]
+fn a_long_wait_for_the_other_members_to_start_is_a_note() {
+    let kinds = |seconds: u64| {
+        let elected = format!("raft.node: {OWN_ID} elected leader b2b2b2b2b2b2b2b2 at term 3");
+        let log = start(0) + &elections(1..seconds) + &line(seconds, "info", &elected, "");
+        let diagnosis = diagnose(log + &ready(seconds) + &ready(999));
+        assert_eq!(diagnosis.verdict.status, Status::Healthy);
+        Vec::from_iter(diagnosis.troubles.iter().map(|trouble| trouble.kind))
+    };
+    assert_eq!([kinds(5), kinds(45)], [vec![], vec![Kind::NoLeader]]);
+}
