@@ -8,7 +8,6 @@ mod page;
 mod reader;
 mod writer;
 
-use std::cell::Cell;
 use std::io::{self, Read, Seek};
 
 use prost::Message;
@@ -18,6 +17,7 @@ use crate::command::Lease;
 use crate::state::{Auth, NEVER_COMPACTED, Revision};
 use page::{HEADER_BYTES, MAGIC, Meta, corruption_error};
 use reader::Reader;
+pub use writer::PAGE_BYTES;
 use writer::{Pair, Writer};
 
 /// No revision gets this large. Larger ones could overflow later.
@@ -58,8 +58,11 @@ pub fn is_database(start: &[u8]) -> bool {
     start.get(HEADER_BYTES..).is_some_and(|rest| rest.starts_with(&MAGIC))
 }
 
-fn revision_key(revision: Revision, place: u64) -> Vec<u8> {
-    [&revision.to_be_bytes()[..], b"_", &place.to_be_bytes()].concat()
+fn revision_key(revision: Revision, place: u64) -> [u8; REVISION_BYTES] {
+    let mut key = [b'_'; REVISION_BYTES];
+    key[..8].copy_from_slice(&revision.to_be_bytes());
+    key[9..].copy_from_slice(&place.to_be_bytes());
+    key
 }
 
 fn revision_of(key: &[u8]) -> io::Result<Revision> {
@@ -78,7 +81,7 @@ fn decode<T: Message + Default>(bytes: Vec<u8>) -> io::Result<T> {
 pub struct Layout(Meta);
 
 impl Layout {
-    /// Measures the file for [`write()`], without writing it.
+    /// Measures the file for [`write()`], without writing it. Of the values, only the sizes matter.
     ///
     /// # Errors
     /// The first error of `versions`, or if they are out of order.
@@ -107,40 +110,48 @@ pub fn write(
     mut out: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<Layout> {
     let mut file = Writer::new(layout.0, &mut out)?;
-    // The main revision and the sub-revision of the last version.
-    let last = Cell::new((0, 0));
-    let pairs = versions.map(|version| {
-        let version = version?;
-        let revision = version.mod_revision;
-        let (previous, place) = last.get();
-        if revision < previous {
-            return Err(io::Error::other("the versions are out of order"));
-        }
-        let place = if revision == previous { place + 1 } else { 0 };
-        last.set((revision, place));
-        let mut key = revision_key(revision, place);
-        if version.version > 0 {
-            return Ok((key, version.encode_to_vec()));
-        }
-        key.push(b't');
-        Ok((key, KeyValue { key: version.key, ..KeyValue::default() }.encode_to_vec()))
-    });
-    // etcd's tools take the store's revision from the last key. If no real version has that
-    // revision, add an empty one.
-    let mark = std::iter::once_with(|| {
-        let is_needed = last.get().0.max(1) < head.compacted;
-        is_needed.then(|| Ok((revision_key(head.compacted, 0), Vec::new())))
-    });
-    file.bucket("key", pairs.chain(mark.flatten()))?;
-    for (name, mut pairs) in small_buckets(head) {
-        pairs.sort();
-        file.bucket(name, pairs.into_iter().map(Ok))?;
-    }
-    if !head.limits.is_empty() {
-        let pair = |limit: &Limit| Ok((limit.prefix.to_vec(), limit.encode_to_vec()));
-        file.bucket(LIMITS_BUCKET, head.limits.iter().map(pair))?;
+    add_versions(&mut file, versions, head.compacted)?;
+    file.end_bucket("key")?;
+
+    let limits = head.limits.iter().map(|limit| (limit.prefix.to_vec(), limit.encode_to_vec()));
+    let limits = (!head.limits.is_empty()).then(|| (LIMITS_BUCKET, limits.collect()));
+    for (name, pairs) in small_buckets(head).into_iter().chain(limits) {
+        file.add_all(pairs)?;
+        file.end_bucket(name)?;
     }
     file.finish().map(Layout)
+}
+
+fn add_versions(
+    file: &mut Writer<'_>,
+    versions: impl Iterator<Item = io::Result<KeyValue>>,
+    compacted: Revision,
+) -> io::Result<()> {
+    // The main revision and the sub-revision of the last version.
+    let (mut revision, mut place) = (0, 0);
+    for version in versions {
+        let version = version?;
+        if version.mod_revision < revision {
+            return Err(io::Error::other("the versions are out of order"));
+        }
+        place = if version.mod_revision == revision { place + 1 } else { 0 };
+        revision = version.mod_revision;
+
+        let key = revision_key(revision, place);
+        if version.version > 0 {
+            file.add(&key, |data| version.encode_raw(data))?;
+        } else {
+            let deletion = KeyValue { key: version.key, ..KeyValue::default() };
+            file.add(&[&key[..], b"t"].concat(), |data| deletion.encode_raw(data))?;
+        }
+    }
+
+    // etcd's tools take the store's revision from the last key. If no real version has that
+    // revision, add an empty one.
+    if revision.max(1) < compacted {
+        file.add(&revision_key(compacted, 0), |_| ())?;
+    }
+    Ok(())
 }
 
 fn small_buckets(head: &DatabaseMetadata) -> [(&'static str, Vec<Pair>); 9] {

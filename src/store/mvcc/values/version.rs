@@ -157,6 +157,11 @@ impl Version {
         self.metadata().create_revision
     }
 
+    /// The size of the version's value.
+    pub fn value_bytes(&self) -> usize {
+        self.metadata().value_bytes as usize
+    }
+
     /// The version's lease, or 0.
     pub fn lease(&self) -> i64 {
         self.metadata().lease

@@ -44,6 +44,12 @@ impl Keys {
         Ok(version.with_value(self.values.read(version)?))
     }
 
+    /// The first few of `versions` with their values, if a single read of the disk gets those.
+    pub fn load_run(&self, versions: &[&Version]) -> Vec<KeyValue> {
+        let values = self.values.read_run(versions);
+        versions.iter().zip(values).map(|(version, value)| version.with_value(value)).collect()
+    }
+
     /// Like [`Keys::load`], unless that would wait for the disk.
     pub fn load_if_quick(&self, version: &Version) -> Option<KeyValue> {
         let from_cache = || self.values.storage()?.read_cached(version);

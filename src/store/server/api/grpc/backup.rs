@@ -1,6 +1,5 @@
 //! `Maintenance/Snapshot`: a backup in etcd's format, as a stream.
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use laconic_mvcc::recovery::with_whole_log;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Auth, Keys, State, Version};
 use ring::digest::{Context, SHA256};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 
 use super::access;
 use super::stream::{Requests, Responses};
@@ -27,7 +26,8 @@ use crate::member::values::RepairWait;
 use crate::tasks;
 use crate::telemetry::{account, damage};
 
-const BLOB_BYTES: usize = 32 << 10;
+/// Each message costs a change of threads. gRPC's clients accept up to 4 MiB by default.
+const BLOB_BYTES: usize = 256 << 10;
 /// A backup whose reader has taken nothing for this long is ended, if it keeps old files.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limits the concurrent backups, because each holds a clone of the state and a thread.
@@ -94,7 +94,7 @@ pub async fn snapshot(
     if requests.has_failed() {
         return Ok(());
     }
-    let _permit = BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?;
+    let permit = BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?;
     let snapshot = if request.allow_stale {
         snapshot_of_own_log(&api).await?.pin()
     } else {
@@ -108,22 +108,37 @@ pub async fn snapshot(
     let who = printable(account::client().as_bytes());
     api.profiler.record(Event::Acted { who, act: AdminAction::Backup });
     let header = api.header_at(snapshot.state.keys.revision());
+
+    // One thread makes the next blob, while this task hashes and sends the last one.
+    let (blobs, mut made) = mpsc::channel(2);
     let own = api.clone();
-    let send = move |blob: &[u8], remaining: usize| {
+    let making = tasks::blocking(move || {
+        let _permit = permit;
+        make_backup(&own, &snapshot.state, &blobs)
+    });
+    let send = |blob: Blob| {
         let response = SnapshotResponse {
             header: header.clone(),
-            remaining_bytes: remaining as u64,
-            blob: Bytes::copy_from_slice(blob),
+            remaining_bytes: blob.remaining_bytes as u64,
+            blob: blob.bytes.into(),
             version: ETCD_VERSION.to_owned(),
         };
-        let sent = send_unless_stalled(&own, &responses, response);
-        tokio::runtime::Handle::current().block_on(sent).map_err(io::Error::other)
+        send_unless_stalled(&api, &responses, response)
     };
-    let meters = api.meters.clone();
-    let sent = tasks::blocking(move || send_backup(&api, &snapshot.state, send)).await;
+    let sending = async {
+        let mut hash = Context::new(&SHA256);
+        while let Some(blob) = made.recv().await {
+            hash.update(&blob.bytes);
+            send(blob).await?;
+        }
+        Ok(hash.finish())
+    };
     let cause = |error: io::Error| error.downcast::<Error>().unwrap_or(Error::Unreadable);
-    sent.ok_or(Error::Stopped)?.map_err(cause)?;
-    meters.set_last_backup(unix_now());
+    let making = async { making.await.ok_or(Error::Stopped)?.map_err(cause) };
+
+    let ((), hash) = tokio::try_join!(making, sending)?;
+    send(Blob { bytes: hash.as_ref().into(), remaining_bytes: 0 }).await?;
+    api.meters.set_last_backup(unix_now());
     Ok(())
 }
 
@@ -144,46 +159,81 @@ async fn send_unless_stalled(
     }
 }
 
-/// Reads the versions of a backup twice: to measure it, and to send it.
+/// A part of the database.
+struct Blob {
+    bytes: Vec<u8>,
+    remaining_bytes: usize,
+}
+
+/// The versions of a backup.
 struct BackupReader<'a> {
     api: &'a Api,
     keys: &'a Keys,
-    /// Whether a lost value may still be left out. The second pass must match the first.
-    may_omit_lost_values: Cell<bool>,
+    versions: Vec<&'a Version>,
     /// The positions of the versions that are left out because their values are lost.
-    omitted_positions: RefCell<BTreeSet<usize>>,
+    omitted_positions: BTreeSet<usize>,
 }
 
 impl BackupReader<'_> {
-    fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
-        let all = self.keys.versions_by_revision().enumerate();
-        let loaded = all.map(|(position, version)| self.load(position, version));
-        loaded.filter_map(|result| result.map_err(io::Error::other).transpose())
+    /// Reads each version, together with its neighbours on the disk.
+    fn load_all(&self) -> impl Iterator<Item = Result<KeyValue, Error>> {
+        let mut run = Vec::new().into_iter();
+        self.versions.iter().enumerate().map(move |(position, version)| {
+            if run.len() == 0 {
+                run = self.keys.load_run(&self.versions[position..]).into_iter();
+            }
+            match run.next() {
+                Some(whole) => Ok(whole),
+                // The version is not used, so do not wait for its repair again.
+                None if self.omitted_positions.contains(&position) => Err(Error::Unreadable),
+                None => RepairWait::new(&self.api.node).load(self.keys, version),
+            }
+        })
     }
 
-    fn load(&self, position: usize, version: &Version) -> Result<Option<KeyValue>, Error> {
-        if !self.omitted_positions.borrow().contains(&position) {
-            match RepairWait::new(&self.api.node).load(self.keys, version) {
-                Err(Error::Unreadable) if self.may_omit_lost_values.get() => {}
-                loaded => return loaded.map(Some),
+    fn omit_lost_values(&mut self) -> Result<(), Error> {
+        let mut lost = BTreeSet::new();
+        for (position, loaded) in self.load_all().enumerate() {
+            if loaded == Err(Error::Unreadable) {
+                let version = self.versions[position];
+                let key = damage::printable_key(version.key());
+                tracing::warn!("a backup lacks the key {key} of revision {}", version.revision());
+                lost.insert(position);
+            } else {
+                loaded?;
             }
-            self.omitted_positions.borrow_mut().insert(position);
-            let key = damage::printable_key(version.key());
-            tracing::warn!("a backup lacks the key {key} of revision {}", version.revision());
         }
-        // Replace the lost version with a deletion, or the key's earlier value would come back.
-        let key = Bytes::copy_from_slice(version.key());
-        let deletion = KeyValue { key, mod_revision: version.revision(), ..KeyValue::default() };
-        Ok((version.revision() >= self.keys.compacted()).then_some(deletion))
+        self.omitted_positions = lost;
+        Ok(())
+    }
+
+    /// The versions with zeros for values. They give the layout without a read of the disk.
+    fn placeholders(&self) -> impl Iterator<Item = Result<KeyValue, Error>> {
+        let longest = self.versions.iter().map(|version| version.value_bytes()).max();
+        let zeros = Bytes::from(vec![0; longest.unwrap_or(0)]);
+        self.versions.iter().map(move |it| Ok(it.with_value(zeros.slice(..it.value_bytes()))))
+    }
+
+    /// `all` versions, with a deletion for each omitted one. Otherwise the key's earlier value
+    /// would come back.
+    fn without_omitted(
+        &self,
+        all: impl Iterator<Item = Result<KeyValue, Error>>,
+    ) -> impl Iterator<Item = io::Result<KeyValue>> {
+        all.enumerate().filter_map(|(position, whole)| {
+            if !self.omitted_positions.contains(&position) {
+                return Some(whole.map_err(io::Error::other));
+            }
+            let version = self.versions[position];
+            let (key, mod_revision) = (Bytes::copy_from_slice(version.key()), version.revision());
+            let deletion = KeyValue { key, mod_revision, ..KeyValue::default() };
+            (mod_revision >= self.keys.compacted()).then_some(Ok(deletion))
+        })
     }
 }
 
-/// Sends the database, and then its SHA-256. `send` also gets the number of bytes that remain.
-fn send_backup(
-    api: &Api,
-    state: &State,
-    send: impl Fn(&[u8], usize) -> io::Result<()>,
-) -> io::Result<()> {
+/// Passes the database to `blobs`, until it ends or their receiver is gone.
+fn make_backup(api: &Api, state: &State, blobs: &mpsc::Sender<Blob>) -> io::Result<()> {
     let head = DatabaseMetadata {
         compacted: state.keys.compacted(),
         leases: state.leases.iter().collect(),
@@ -191,30 +241,30 @@ fn send_backup(
         limits: state.limits.all().iter().map(|used| used.limit.clone()).collect(),
         is_closed: state.alarms.is_closed(),
     };
-    let may_omit_lost_values = api.flags.backup_without_lost_values.into();
-    let reader = BackupReader {
+    let mut reader = BackupReader {
         api,
         keys: &state.keys,
-        may_omit_lost_values,
-        omitted_positions: RefCell::default(),
+        versions: state.keys.versions_by_revision().collect(),
+        omitted_positions: BTreeSet::new(),
     };
-    let layout = Layout::of(&head, reader.versions())?;
-    reader.may_omit_lost_values.set(false);
-    let mut remaining = layout.bytes() as usize;
-    let mut hash = Context::new(&SHA256);
-    // Single pages are much smaller than a message should be, so they are collected.
-    let mut unsent = Vec::new();
-    etcd_file::write(&head, reader.versions(), layout, |pages| {
-        hash.update(pages);
-        for piece in pages.chunks(BLOB_BYTES) {
-            unsent.extend_from_slice(piece);
-            remaining -= piece.len();
-            if unsent.len() >= BLOB_BYTES || remaining == 0 {
-                send(&unsent, remaining)?;
-                unsent.clear();
+    if api.flags.backup_without_lost_values {
+        reader.omit_lost_values().map_err(io::Error::other)?;
+    }
+    let layout = Layout::of(&head, reader.without_omitted(reader.placeholders()))?;
+
+    let mut remaining_bytes = layout.bytes() as usize;
+    let mut unsent = Vec::with_capacity(BLOB_BYTES);
+    etcd_file::write(&head, reader.without_omitted(reader.load_all()), layout, |pages| {
+        for page in pages.chunks(etcd_file::PAGE_BYTES) {
+            unsent.extend_from_slice(page);
+            remaining_bytes -= page.len();
+            if unsent.len() == BLOB_BYTES || remaining_bytes == 0 {
+                let bytes = std::mem::replace(&mut unsent, Vec::with_capacity(BLOB_BYTES));
+                let sent = blobs.blocking_send(Blob { bytes, remaining_bytes });
+                sent.map_err(|_| io::Error::other(Error::Stopped))?;
             }
         }
         Ok(())
     })?;
-    send(hash.finish().as_ref(), 0)
+    Ok(())
 }
