@@ -133,6 +133,10 @@ class Trial:
                 elections += self.leader_and_term()[1] > term
         return elections
 
+    def mean_elections(self) -> float:
+        """The same in two rounds, for a timeout with which chance decides each election."""
+        return statistics.mean(self.needless_elections() for _ in range(2))
+
     def advice(self) -> Any:
         words = "budget", f"--endpoints={self.members[0].url}", "--for=4s", "--format=json"
         is_paused = self.condition.stalled_call == "pause"
@@ -173,9 +177,9 @@ def uncertain_point(advice: Any, condition: Condition) -> Any:
     return point if point["election_timeout_us"] > DEFAULT_TIMEOUT_MS * 1_000 else None
 
 
-def forecast_words(point: Any, count: int) -> str:
+def forecast_words(point: Any, count: float) -> str:
     forecast = "unknown" if point["elections"] is None else f"{point['elections']:.1f}"
-    return f"{point['election_timeout_us'] / 1e6:g} s: {forecast}, {count}"
+    return f"{point['election_timeout_us'] / 1e6:g} s: {forecast}, {count:g}"
 
 
 def measure(condition: Condition) -> tuple[str, bool]:
@@ -190,10 +194,10 @@ def measure(condition: Condition) -> tuple[str, bool]:
         timeout_ms = advice["advised"]["election_timeout_us"] // 1_000
 
         # Each forecast, with the elections that its timers have then had.
-        forecasts = [(advice["present"], before)]
+        forecasts: list[tuple[Any, float]] = [(advice["present"], before)]
         if point := uncertain_point(advice, condition):
             trial.restart(point["election_timeout_us"] // 1_000)
-            forecasts.append((point, trial.needless_elections()))
+            forecasts.append((point, trial.mean_elections()))
 
         after: int | None = None
         with_half: float | None = None
@@ -201,8 +205,7 @@ def measure(condition: Condition) -> tuple[str, bool]:
             # If half the timeout does not suffice, the advised one is less than twice too long.
             if timeout_ms // 2 > DEFAULT_TIMEOUT_MS:
                 trial.restart(timeout_ms // 2)
-                # Half can be just too short, and chance then decides a small count.
-                with_half = statistics.mean(trial.needless_elections() for _ in range(2))
+                with_half = trial.mean_elections()
             trial.restart(timeout_ms)
             after = trial.needless_elections()
             forecasts.append((advice["advised"], after))

@@ -27,6 +27,8 @@ from network import Network
 
 FLAGS = "batch-wait", "failover-goal", "budget-syncs-per-second"
 TIMERS = "election-timeout", "heartbeat-interval"
+BUDGET_SECONDS = 95
+"""A leader keeps its first, cautious gap between batches for 75 s, and then settles (rule R85)."""
 COUNTS = "messages_per_second", "syncs_per_second", "answers_per_second"
 
 
@@ -125,8 +127,7 @@ def observe(case: Case, change: str, saved: Path) -> None:
             move_leader(members, leader)
 
         with LOADS[case.load](members[:3], float(settings["load"])):
-            # A budget's controller needs a few windows to settle.
-            time.sleep(max(case.warm_up_seconds, 16 * ("budget" in change)))
+            time.sleep(BUDGET_SECONDS if "budget" in change else case.warm_up_seconds)
             words = f"--endpoints={leader.url}", f"--for={case.seconds}s", f"--out={saved}"
             budget(*words, "--seeds=0")
 
@@ -154,20 +155,29 @@ def has_right_count(key: str, predicted: Any, real: Any) -> bool:
     return bool(abs(predicted[key] / real[key] - 1) <= 0.1)
 
 
-def report(case: Case, change: str, predicted: Any, real: Any, is_right: bool) -> bool:
+def agree(predicted: Any, real: Any) -> bool:
+    has_counts = all(has_right_count(key, predicted, real) for key in COUNTS)
+    return has_counts and has_right_latency(predicted, real)
+
+
+def report(case: Case, change: str, predicted: Any, real: Any, verdict: str) -> bool:
     counts = [f"{predicted[key]:.0f} / {real[key]:.0f}" for key in COUNTS]
     times = [f"{predicted[key] / 1e3:.1f} / {real[key] / 1e3:.1f}" for key in ("p50_us", "p99_us")]
-    print_row(case.load, case.base, f"`{change}`", *counts, *times, "yes" if is_right else "no")
-    return is_right
+    print_row(case.load, case.base, f"`{change}`", *counts, *times, verdict)
+    return verdict == "yes"
 
 
 def prediction_holds(case: Case, change: str, directory: Path) -> bool:
     sets = [f"--set={word}" for word in change.split()]
     predicted = budget(observed(case, "", directory), *sets)["replays"]["what_if"]["figures"]
     real = really(observed(case, change, directory))
+    if agree(predicted, real):
+        return report(case, change, predicted, real, "yes")
 
-    has_counts = all(has_right_count(key, predicted, real) for key in COUNTS)
-    return report(case, change, predicted, real, has_counts and has_right_latency(predicted, real))
+    # A miss still counts if two real clusters differ as much, but no replay could have avoided it.
+    again = really(observed(case, change, directory / "again"))
+    verdict = "no" if agree(again, real) else "no, nor does a second cluster agree"
+    return report(case, change, predicted, real, verdict)
 
 
 def advice_holds(case: Case, directory: Path) -> bool:
@@ -183,7 +193,8 @@ def advice_holds(case: Case, directory: Path) -> bool:
     before, replayed = replays["observed"], replays["unchanged"]
     errors = (promised[key] / replayed[key] - real[key] / before[key] for key in COUNTS)
     is_right = all(abs(error) <= 0.1 for error in errors) and has_right_latency(promised, real)
-    return report(case, " ".join(["advice:", *changes]), promised, real, is_right)
+    change = " ".join(["advice:", *changes])
+    return report(case, change, promised, real, "yes" if is_right else "no")
 
 
 def is_named(case: Case, names: tuple[str, ...]) -> bool:

@@ -204,17 +204,15 @@ impl Conditions {
 
     /// For each of some equally likely terms, the seconds of silence that end that term.
     fn fatal_silences(&self, timers: Timers) -> impl Iterator<Item = f64> {
-        let [timeout, interval] = [timers.timeout, timers.heartbeat].map(Micros::as_seconds);
+        let timeout = timers.timeout.as_seconds();
         let grace = if self.has_pre_vote { self.round_trip_seconds() } else { 0.0 };
-        // A stall begins up to an interval after the last heartbeat, and a follower's first tick
-        // can follow that heartbeat at once.
-        let shortest = timeout - 2.0 * interval + grace;
+        let shortest = timeout - timers.heartbeat.as_seconds() + grace;
 
         // The first follower to time out decides.
         let exponent = 1.0 / self.followers() as f64;
         (0..DRAWS).map(move |draw| {
             let share_of_terms = (f64::from(draw) + 0.5) / f64::from(DRAWS);
-            shortest + (timeout + interval) * (1.0 - share_of_terms.powf(exponent))
+            shortest + timeout * (1.0 - share_of_terms.powf(exponent))
         })
     }
 

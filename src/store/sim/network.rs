@@ -9,6 +9,7 @@ use std::sync::Arc;
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
 use laconic_mvcc::frame::{Body, Frame};
+use laconic_mvcc::measure::Purpose;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS};
@@ -364,6 +365,7 @@ impl Cluster {
         match frame.body {
             Body::Survey(..) => self.count("messages of surveys"),
             Body::Forward(_) => self.count("forwards"),
+            _ if Purpose::of(&frame.body) == Purpose::Notice => self.count("notices"),
             _ => {}
         }
 

@@ -7,7 +7,7 @@ use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{capital, number, percent, rough, size};
 
 use super::answer::Replays;
-use super::figures::{FAILING_SHARE, Figures};
+use super::figures::{FAILING_SHARE, Figures, LinkBytes};
 use super::measure::Accuracy;
 use super::what_if::WhatIf;
 
@@ -41,8 +41,8 @@ impl Accuracy {
                 None => "The reason is unknown.".to_owned(),
             });
         }
-        if !self.has_true_latency {
-            sentences.push("The predicted times allow for that difference.".to_owned());
+        if self.p50.is_some() {
+            sentences.push("All replayed times are corrected for that difference.".to_owned());
         }
         if let Some((low, high)) = self.unsteady_median_us {
             let [low, high] = [low, high].map(|time| rough(time.0 as f64));
@@ -92,6 +92,13 @@ impl WhatIf {
         if figures.failed_share >= FAILING_SHARE {
             let share = percent(figures.failed_share);
             return format!("With {changes}, {share} of the requests would fail.");
+        }
+        if let Some(LinkBytes { from, to, bytes_per_second }) = self.overloaded_links.first() {
+            return format!(
+                "With {changes}, the link from {from} to {to} could not keep up, because it would \
+                 need {} Mbit/s. Its queue would keep growing, so the figures hold only at first.",
+                number(bytes_per_second * 8.0 / 1e6, 1)
+            );
         }
 
         let mut sentences = vec![format!(
@@ -195,8 +202,8 @@ pub fn price(replays: &Replays) -> Vec<Block> {
     let mut blocks = vec![heading(&replays.title()), scorecard_table(&columns)];
     blocks.push(Block::Paragraph(sentences.join(" ")));
     if let Some(what_if) = &replays.what_if {
-        let spots = what_if.blind_spots.iter().map(|spot| (*spot).to_owned());
-        blocks.extend([heading("What the replay cannot predict"), Block::List(spots.collect())]);
+        let spots = Block::List(what_if.blind_spots.clone());
+        blocks.extend([heading("What the replay cannot predict"), spots]);
     }
     blocks
 }

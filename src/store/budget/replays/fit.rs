@@ -16,6 +16,8 @@ use super::observed::ObservedCluster;
 const FITTED_ERROR: f64 = 0.025;
 /// The search for a time halves its range this often.
 const HALVINGS: usize = 4;
+/// A replay that lacks more than this share of the notices may lack a watcher.
+const MIN_LACKING_NOTICES: f64 = 0.1;
 /// The fewest forwards that show how long a member's turn is.
 const MIN_FORWARDS: u64 = 100;
 /// A fitted replay may be this much slower than the observed median.
@@ -42,6 +44,7 @@ const CLIENT_TICK: HiddenTime =
 #[derive(Clone, Copy)]
 enum Cost {
     Forwards,
+    Notices,
     MessagesAndSyncs,
 }
 
@@ -62,6 +65,7 @@ impl<'a> Fit<'a> {
         let (ours, real) = (&self.result, &self.real.totals);
         let (own_cost, real_cost) = match cost {
             Cost::Forwards => (ours.forwards, real.messages(&[Purpose::Forward])),
+            Cost::Notices => (ours.notices, real.messages(&[Purpose::Notice])),
             Cost::MessagesAndSyncs => (
                 ours.messages + ours.syncs,
                 real.sent.iter().map(|row| row.messages).sum::<u64>() + real.spent.log_syncs,
@@ -124,6 +128,27 @@ impl<'a> Fit<'a> {
         Fit::of(self.real, self.replay)
     }
 
+    /// Lets followers watch every write, if that explains the notices. A watcher shows in the sums
+    /// only by its events, but that of a key without a slash costs a notice for every write. An API
+    /// server of Kubernetes has one.
+    fn with_silent_watchers(mut self) -> Result<Fit<'a>, String> {
+        let leader = self.replay.leader;
+        for place in (0..self.replay.machines.len()).filter(|place| *place != leader) {
+            let lack = -self.excess(Cost::Notices);
+            if lack.is_nan() || lack <= MIN_LACKING_NOTICES {
+                break;
+            }
+
+            let mut replay = self.replay.clone();
+            replay.load.watch_all_at(place);
+            let next = Fit::of(self.real, replay)?;
+            if next.excess(Cost::Notices).abs() < lack - MIN_LACKING_NOTICES / 2.0 {
+                self = next;
+            }
+        }
+        Ok(self)
+    }
+
     /// Gives the waiting clients the pace that they had in the real cluster.
     fn with_observed_pace(mut self) -> Result<Fit<'a>, String> {
         let load = &mut self.replay.load;
@@ -141,7 +166,8 @@ impl<'a> Fit<'a> {
 
 /// Adjusts the replay of `observed`, and returns its result.
 pub fn fit(observed: &mut ObservedCluster) -> Result<ReplayResult, String> {
-    let mut fit = Fit::of(observed, observed.replay.clone())?.with_bandwidth()?;
+    let mut fit = Fit::of(observed, observed.replay.clone())?;
+    fit = fit.with_silent_watchers()?.with_bandwidth()?;
 
     // A real member needs time for each input, and handles together those that have arrived by
     // then. So bursts share more messages and syncs than they would on an infinitely fast CPU.

@@ -166,6 +166,19 @@ fn slow_the_slowest_large_writes_wait_for_the_window_of_a_long_link() {
     assert!((ms(100)..ms(120)).contains(&tail(30_000)), "{}", tail(30_000));
 }
 
+#[test]
+#[ignore = "slow"]
+fn slow_a_link_that_is_too_thin_is_named_even_if_the_replay_ends_before_a_timeout() {
+    let mut all = cluster([1, 1, 1], 0);
+    all[0].arrivals.iter_mut().for_each(|(_, size)| *size = Some(30_000));
+    let all = with_true_counts(all);
+
+    // The writes take 12 Mbit/s.
+    let verdict = |change| asked_about(&all, change).replays.unwrap().gain(0);
+    assert!(verdict("bandwidth=10Mbit").contains("from m0 to m1 could not keep up"));
+    assert!(verdict("bandwidth=15Mbit").contains("the cluster would send"));
+}
+
 /// A cluster with this many clients at the leader. The first one pauses for 5 ms after each answer,
 /// and the others for longer.
 fn with_waiting_clients(clients: u32) -> Vec<Observation> {
@@ -297,6 +310,17 @@ fn slow_watchers_at_followers_cost_a_notice_for_each_write_under_their_prefix() 
         what_if(&all, "load=1").unwrap().messages_per_second
     };
     assert!(messages("/nodes/") > messages("/other/") + 60.0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_watcher_without_events_is_found_by_its_notices() {
+    let mut all = with_true_counts(cluster([1, 1, 1], 0));
+    let messages = |all: &[Observation]| predicted(all, "load=1").figures.messages_per_second;
+    let without = messages(&all);
+
+    all[0].sent.push(sent(Purpose::Notice, WRITES));
+    assert!((35.0..55.0).contains(&(messages(&all) - without)), "{without}");
 }
 
 #[test]

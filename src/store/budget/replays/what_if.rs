@@ -9,10 +9,11 @@ use laconic_raft::Micros;
 use laconic_store_sim::{LatencyDistribution, Machine, MeasuredLink, Replay};
 use laconic_util::bandwidth::Bandwidth;
 use laconic_util::times::{Unit, with_unit};
+use laconic_util::words::number;
 use serde::Serialize;
 
 use super::clients::sends_much_at_once;
-use super::figures::Figures;
+use super::figures::{Figures, LinkBytes};
 use super::observed::with_goals;
 use super::replayer::Replayer;
 
@@ -255,7 +256,26 @@ pub struct WhatIf {
     /// How it would keep each limit of its budget.
     pub budget: Vec<LimitCompliance>,
     /// What that replay cannot predict.
-    pub blind_spots: Vec<&'static str>,
+    pub blind_spots: Vec<String>,
+    /// The links that could not carry their bytes. A replay ends before their queues are full.
+    pub overloaded_links: Vec<LinkBytes>,
+}
+
+/// The links of `replay` whose traffic in `figures` exceeds their bandwidth.
+fn overloaded_links(replay: &Replay, figures: &Figures) -> Vec<LinkBytes> {
+    let is_overloaded = |traffic: &&LinkBytes| {
+        let [from, to] = [&traffic.from, &traffic.to].map(|name| place_of(replay, name).ok());
+        let link = from.min(to).zip(from.max(to)).and_then(|pair| replay.links.get(&pair));
+        let bandwidth = link.and_then(|link| link.bandwidth);
+        bandwidth.is_some_and(|it| traffic.bytes_per_second > it.bytes_per_second() as f64)
+    };
+    figures.links.iter().filter(is_overloaded).cloned().collect()
+}
+
+/// The bandwidth that the `changed` replay still has from the fit of the `observed` one.
+fn estimated_bandwidth(observed: &Replay, changed: &Replay) -> Option<Bandwidth> {
+    let estimate = observed.links.values().find_map(|link| link.bandwidth);
+    estimate.filter(|_| changed.links.values().any(|link| link.bandwidth == estimate))
 }
 
 impl WhatIf {
@@ -265,24 +285,43 @@ impl WhatIf {
         let result = replay.run()?;
         let figures = replayer.accuracy.predicted(&replay, &result);
 
-        let mut blind_spots = vec!["A replay has no CPU that could be saturated."];
+        let observed = &replayer.observed;
+        let mut spots = vec!["A replay has no CPU that could be saturated."];
         if result.is_unsettled {
-            blind_spots.push("The load is too heavy to replay until the leader has settled.");
+            spots.push("The load is too heavy to replay until the leader has settled.");
         }
         if sends_much_at_once(&replay.load) {
-            blind_spots.push("TCP can delay bursts and large values by further round trips.");
+            spots.push(
+                "The p99 has only an estimate of how long TCP delays bursts and large values.",
+            );
         }
-        if !replayer.observed.has_all_links {
-            blind_spots.push("Some links were not measured, and are estimated from the leader's.");
+        if !observed.has_all_links {
+            spots.push("Some links were not measured, and are estimated from the leader's.");
         }
         for spot in changes.iter().filter_map(|change| change.edit.blind_spot()) {
-            if !blind_spots.contains(&spot) {
-                blind_spots.push(spot);
+            if !spots.contains(&spot) {
+                spots.push(spot);
             }
+        }
+
+        let mut blind_spots = Vec::from_iter(spots.into_iter().map(str::to_owned));
+        if let Some(bandwidth) = estimated_bandwidth(&observed.replay, &replay) {
+            blind_spots.push(format!(
+                "The links are assumed to carry {} Mbit/s, which would explain the time of the \
+                 large writes. A CPU can cause that time too, so use `--set bandwidth`.",
+                number(bandwidth.megabits(), 0)
+            ));
+        }
+        let [before, after] = [&observed.replay, &replay].map(|it| it.load.clients.len());
+        if before > 0 && changes.iter().any(|change| matches!(change.edit, Edit::Load(_))) {
+            blind_spots.push(format!(
+                "The number of waiting clients goes from {before} to {after}, the nearest whole one."
+            ));
         }
 
         Ok(WhatIf {
             changes: changes.iter().map(|change| change.text.clone()).collect(),
+            overloaded_links: overloaded_links(&replay, &figures),
             figures: Figures { failover_us: replay.failover(), ..figures },
             budget: result.compliance,
             blind_spots,

@@ -257,6 +257,7 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
     suspect.has_unknown_start = end != ExitTime::Recorded;
     let has_looped = is_loop(restarts.iter().map(|restart| restart.started_at), MANY_RESTARTS);
     let is_scraped = context.etcd().is_some_and(|etcd| !etcd.scraped.is_empty());
+    let was_missed = |restart: &&Restart| was_missed_for_long(context, rank, restart);
     match &last.exit_kind {
         ExitKind::Stop => {
             suspect.kind = Kind::Restart;
@@ -267,9 +268,7 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
                 suspect.advice = "Find what stops it, such as a failing liveness probe.".into();
             }
         }
-        ExitKind::Unknown
-            if is_scraped && restarts.iter().any(|it| was_missed_for_long(context, rank, it)) =>
-        {
+        ExitKind::Unknown if is_scraped && !has_looped && restarts.iter().any(was_missed) => {
             suspect.kind = Kind::Restart;
             suspect.description = format!(
                 "{name} restarted{how_often}. The cluster could survive one failure less meanwhile."

@@ -2,7 +2,7 @@
 //! wait for their answers.
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_raft::{MemberSet, Micros};
+use laconic_raft::{Member, MemberSet, Micros};
 use laconic_util::percentile::of_unsorted;
 
 /// The requests of a burst are at most this far apart.
@@ -138,11 +138,22 @@ impl Load {
         MAX_GAP_IN_BURST.min(Micros(mean_gap / 10))
     }
 
+    fn requests_mut(&mut self) -> impl Iterator<Item = &mut Arrival> {
+        let steps = self.clients.iter_mut().flat_map(|client| &mut client.steps);
+        steps.map(|(_, arrival)| arrival).chain(&mut self.arrivals)
+    }
+
     /// Sends each request to the member that `moved` returns for its present one.
     pub fn move_requests(&mut self, moved: impl Fn(usize) -> usize) {
-        let steps = self.clients.iter_mut().flat_map(|client| &mut client.steps);
-        for arrival in steps.map(|(_, arrival)| arrival).chain(&mut self.arrivals) {
-            arrival.member = moved(arrival.member);
+        self.requests_mut().for_each(|arrival| arrival.member = moved(arrival.member));
+    }
+
+    /// Gives the member at this `place` a watcher for every write.
+    pub fn watch_all_at(&mut self, place: usize) {
+        for arrival in self.requests_mut() {
+            if let Request::Write { watchers, .. } = &mut arrival.request {
+                watchers.insert(Member(place as u8));
+            }
         }
     }
 

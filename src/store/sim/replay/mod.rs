@@ -101,6 +101,8 @@ pub struct ReplayResult {
     pub messages: u64,
     /// Those of them with which followers have forwarded writes.
     pub forwards: u64,
+    /// Those that only tell a follower of a commit.
+    pub notices: u64,
     /// The syncs of their logs.
     pub syncs: u64,
     /// The bytes that each machine has sent to each other one.
@@ -264,6 +266,7 @@ impl Replay {
                 length: played.length.max(Micros(1)),
                 messages: cluster.count_of("messages"),
                 forwards: cluster.count_of("forwards"),
+                notices: cluster.count_of("notices"),
                 syncs: cluster.count_of("syncs"),
                 bytes: self.bytes(&cluster, &played),
                 waiting_requests: played.waiting_requests,

@@ -58,7 +58,7 @@ impl Log {
 
     /// Whether `other` belongs to the same member. One member does not write two files at a time.
     fn is_continued_by(&self, other: &Log) -> bool {
-        if other.setup.id.is_some() {
+        if other.setup.id.is_some() || self.setup.id == Some(Journal::UNKNOWN_WRITER) {
             return self.setup.id == other.setup.id;
         }
         let names = self.setup.name.as_ref().zip(other.setup.name.as_ref());

@@ -143,22 +143,30 @@ impl Journal {
         }
     }
 
-    /// Takes out an excerpt that ends in a failure, if nothing shows that the later lines are of
-    /// the same member: no line of it has an ID, and no start follows. Those lines would otherwise
-    /// make the failure look as if it had ended.
-    pub fn take_unrelated_failure(&mut self) -> Vec<Record> {
+    /// Takes out an excerpt without IDs that has a failure, if another excerpt runs through the time
+    /// of that failure. That one is of another member, and would seem to end the failure.
+    pub fn take_failure_of_other_member(&mut self) -> Vec<Record> {
         let is_fatal =
             |it: &Record| matches!(&it.entry, LogEvent::Message(it) if it.level == LogLevel::Fatal);
-        let Some(last) = self.records.iter().rposition(is_fatal) else { return Vec::new() };
-        let is_jump = |pair: &[Record]| pair[1].last_at + SECOND < pair[0].last_at;
-        let first = self.records[..=last].windows(2).rposition(is_jump).map_or(0, |it| it + 1);
+        let excerpts = || self.records.chunk_by(|one, next| one.last_at <= next.last_at + SECOND);
+        let runs_through = |excerpt: &[Record], at: Micros| {
+            let is_start = |it: &Record| matches!(it.entry, LogEvent::Start { .. });
+            excerpt[0].first_at + SECOND < at
+                && at + SHUTDOWN_TIME < excerpt[excerpt.len() - 1].last_at
+                && !excerpt.iter().any(|it| it.last_at >= at && (is_start(it) || is_fatal(it)))
+        };
 
-        let failed_at = self.records[last].last_at;
-        let later = || self.records.iter().filter(|it| it.last_at >= failed_at);
-        let is_unrelated = later().any(|it| it.last_at > failed_at + SHUTDOWN_TIME)
-            && !later().any(|it| matches!(it.entry, LogEvent::Start { .. } | LogEvent::Ready))
-            && !self.records[first..=last].iter().any(|it| it.has_writer_id);
-        if is_unrelated { self.records.drain(first..=last).collect() } else { Vec::new() }
+        let mut first = 0;
+        for excerpt in excerpts() {
+            let failure = excerpt.iter().rfind(|it| is_fatal(it));
+            if failure.is_some_and(|it| excerpts().any(|other| runs_through(other, it.last_at)))
+                && !excerpt.iter().any(|it| it.has_writer_id)
+            {
+                return self.records.drain(first..first + excerpt.len()).collect();
+            }
+            first += excerpt.len();
+        }
+        Vec::new()
     }
 
     /// Makes the times of all but the newest records coarser, until about a quarter of the records

@@ -84,13 +84,13 @@ pub fn silences(rank: u8, records: &[Record], peers: u64) -> Vec<Silence> {
     for record in records {
         let (kind, count, mean_us, longest_us) = match &record.entry {
             LogEvent::SlowSyncs(it) => (SilenceKind::Sync, it.count, it.mean_us(), it.longest_us),
-            // A leader logs a late heartbeat once for each follower.
-            &LogEvent::LateHeartbeat { delay_us, .. } => (
-                SilenceKind::LateHeartbeat,
-                record.count.div_ceil(peers.max(1)),
-                delay_us,
-                delay_us,
-            ),
+            // A leader logs a late heartbeat once for each follower. They have heard nothing since
+            // the heartbeat before.
+            &LogEvent::LateHeartbeat { delay_us, interval_us } => {
+                let silence_us = delay_us + interval_us;
+                let count = record.count.div_ceil(peers.max(1));
+                (SilenceKind::LateHeartbeat, count, silence_us, silence_us)
+            }
             _ => continue,
         };
         let up_to = Micros(longest_us);

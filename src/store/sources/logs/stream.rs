@@ -130,7 +130,7 @@ impl Stream {
                 let unnamed = journal.records.extract_if(.., |it| !it.has_writer_id);
                 records.extend(unnamed.filter(|record| !record.entry.needs_writer()));
             } else if self.origin.labels.is_empty() {
-                records.extend(journal.take_unrelated_failure());
+                records.extend(journal.take_failure_of_other_member());
             }
         }
         journals.push(Journal { id: Some(Journal::UNKNOWN_WRITER), records });

@@ -216,16 +216,19 @@ fn a_transfer_explains_only_one_election() {
 }
 
 #[test]
-fn the_later_lines_of_an_excerpt_without_ids_do_not_end_a_failure() {
+fn the_excerpt_of_another_member_does_not_end_a_failure() {
+    let lasts = |log: String| {
+        let troubles = diagnose(log).troubles;
+        troubles.iter().find(|it| it.kind == Kind::DamagedFiles).unwrap().is_ongoing
+    };
     let failed = failure(100, "fatal", "discovery failed", "walpb: crc mismatch");
-    let other = slow_put(0, "101ms") + &slow_put(900, "101ms");
-    for log in [failed.clone() + &other, other + &failed, failed.clone() + &slow_put(900, "101ms")]
-    {
-        let troubles = diagnose(log.clone()).troubles;
-        let failure = troubles.iter().find(|it| it.kind == Kind::DamagedFiles).unwrap();
-        assert!(failure.is_ongoing, "{log}");
-    }
-    assert!(!diagnose(failed + &start(200) + &ready(201) + &ready(900)).verdict.is_ongoing);
+    let [before, after] = [0, 900].map(|second| slow_put(second, "101ms"));
+    assert!(lasts([&*failed, &before, &after].concat()));
+    assert!(lasts([&*before, &after, &failed].concat()));
+
+    // One member's log of warnings, also with its rotated files in the wrong order.
+    assert!(!lasts([&*before, &failed, &after].concat()));
+    assert!(!lasts([&*after, &before, &failed].concat()));
 }
 
 #[test]
@@ -238,4 +241,12 @@ fn a_long_wait_for_the_other_members_to_start_is_a_note() {
         Vec::from_iter(diagnosis.troubles.iter().map(|trouble| trouble.kind))
     };
     assert_eq!([kinds(5), kinds(45)], [vec![], vec![Kind::NoLeader]]);
+}
+
+#[test]
+fn a_silence_begins_at_the_heartbeat_before_the_late_one() {
+    let message = "leader failed to send out heartbeat on time; took too long";
+    let fields = r#","heartbeat-interval":"100ms","exceeded-duration":"1.25s""#;
+    let log = start(0) + &ready(1) + &line(9, "warn", message, fields);
+    assert_eq!(read(log).unwrap().etcd.unwrap().silences[0].up_to.0, 1_450_000);
 }
