@@ -12,6 +12,7 @@ use crate::protobuf::{bytes, fields, number};
 
 const SMALL_BYTES: u64 = 256;
 const OBJECT_BYTES: u64 = 4_096;
+const HASH_BYTES: usize = 32;
 const PAGE_KEYS: u64 = 500;
 const WRITTEN_KEYS: u64 = 100_003;
 const READ_KEYS: u64 = 10_000;
@@ -85,8 +86,8 @@ async fn watch(to: &Connection, keys: Vec<u64>) -> Option<()> {
 pub async fn prepare(name: &str, size: u64, members: &[Connection]) {
     match name {
         "get" => fill(&members[0], 0..READ_KEYS, size).await,
-        "list" | "keys" => fill(&members[0], 0..size, SMALL_BYTES).await,
-        "objects" => fill(&members[0], 0..size, OBJECT_BYTES).await,
+        "list" | "keys" | "snapshot" => fill(&members[0], 0..size, SMALL_BYTES).await,
+        "objects" | "backup" => fill(&members[0], 0..size, OBJECT_BYTES).await,
         "grow" => fill(&members[0], size / 10..size, OBJECT_BYTES).await,
         "watchers" | "fan-out" => {
             for (stream, member) in (0..size / WATCHERS_PER_STREAM).zip(members.iter().cycle()) {
@@ -125,6 +126,7 @@ impl Client {
             "read" => self.get(drawn % size).await,
             "page" => self.page(drawn % (size - PAGE_KEYS)).await,
             "list" => self.list(size).await,
+            "snapshot" | "backup" => self.snapshot().await,
             "update" => self.update(size).await,
             "fan-out" => self.put_for_watchers(size).await,
             _ => panic!("there is no workload {name}"),
@@ -151,6 +153,16 @@ impl Client {
             self.page(first).await?;
         }
         Some(())
+    }
+
+    /// Reads a snapshot up to its hash.
+    async fn snapshot(&self) -> Option<()> {
+        let mut stream = Stream::open(&self.member, "Maintenance/Snapshot", &[], true).await?;
+        let mut last = stream.next().await?;
+        while let Some(response) = stream.next().await {
+            last = response;
+        }
+        (fields(&last, 3).first()?.bytes.len() == HASH_BYTES).then_some(())
     }
 
     /// Kubernetes' compare-and-swap, on this client's own key.

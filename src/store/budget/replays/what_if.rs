@@ -315,7 +315,7 @@ impl WhatIf {
         let [before, after] = [&observed.replay, &replay].map(|it| it.load.clients.len());
         if before > 0 && changes.iter().any(|change| matches!(change.edit, Edit::Load(_))) {
             blind_spots.push(format!(
-                "The number of waiting clients goes from {before} to {after}, the nearest whole one."
+                "The number of waiting clients goes from {before} to {after}, after rounding."
             ));
         }
 

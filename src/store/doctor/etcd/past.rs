@@ -123,7 +123,12 @@ impl Subject<'_> {
     }
 
     /// Adds the `silences` that have a time, and have caused none of the elections that have one.
-    fn add_other_silences(&self, silences: &[Silence], outcome: Outcome, past: &mut Past) {
+    fn add_other_silences(
+        &self,
+        silences: &[Silence],
+        outcome_of: impl Fn(&Silence) -> Outcome,
+        past: &mut Past,
+    ) {
         let syncs = || silences.iter().filter(|it| it.kind == SilenceKind::Sync);
         for silence in silences.iter().filter(|it| it.kind != SilenceKind::Commit) {
             // In a longer period, stalls of different members may just have followed each other.
@@ -131,7 +136,7 @@ impl Subject<'_> {
             let at_once = syncs().filter(|it| it.period.overlaps(silence.period));
             let mut others = at_once.map(|it| it.rank).filter(|rank| *rank != silence.rank);
             match others.next().filter(|_| is_exact) {
-                None => past.stalls.push(self.stalls(silence, outcome)),
+                None => past.stalls.push(self.stalls(silence, outcome_of(silence))),
                 Some(other) if others.chain([other]).all(|rank| rank > silence.rank) => {
                     past.shared_stalls += silence.count;
                 }
@@ -147,9 +152,12 @@ impl Subject<'_> {
         let in_period = self.etcd.silences.iter().filter(|it| it.period.overlaps(self.period));
         let mut silences = Vec::from_iter(in_period.copied());
 
+        let mut has_unlogged_silence = false;
         for election in self.etcd.elections.iter().filter(|it| it.period.overlaps(self.period)) {
             let is_needless = election.cause.is_needless();
             let silence = is_needless.then(|| self.take_cause(election, &mut silences)).flatten();
+            has_unlogged_silence |=
+                is_needless && silence.is_none() && election.former_delay.is_some();
             past.elections += u64::from(is_needless);
             past.other_changes += u64::from(!is_needless);
             past.stalls.extend(silence.map(|it| self.stalls(&it, Outcome::Election)));
@@ -168,7 +176,13 @@ impl Subject<'_> {
         let outcome = if undated > 0 { Outcome::Unknown } else { Outcome::NoElection };
         let counts = |it: &Silence| it.count > 0 && self.voters.contains(&it.rank);
         silences.retain(counts);
-        self.add_other_silences(&silences, outcome, &mut past);
+
+        // A leader that is deposed at once logs no late heartbeat. Its silences were probably like
+        // those that other leaders have survived.
+        let is_sample =
+            |it: &Silence| has_unlogged_silence && it.kind == SilenceKind::LateHeartbeat;
+        let outcome_of = |it: &Silence| if is_sample(it) { Outcome::Unknown } else { outcome };
+        self.add_other_silences(&silences, outcome_of, &mut past);
         for silence in undated_silences(self.etcd).into_iter().filter(counts) {
             let is_commit = silence.kind == SilenceKind::Commit;
             let list = if is_commit { &mut past.long_commits } else { &mut past.stalls };

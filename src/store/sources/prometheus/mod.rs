@@ -23,8 +23,11 @@ use client::Client;
 pub use client::PrometheusAccess;
 pub use selector::Selector;
 
-/// The most moments in one query.
+/// The most moments in the first look at a period.
 const MAX_POINTS: u64 = 720;
+/// The most steps in a query of that look. The time that Prometheus 2.42 takes for `timestamp`
+/// grows with the square of their number.
+const STEPS_IN_QUERY: u64 = 32;
 /// A closer look divides a step into this many.
 const ZOOM: u64 = 16;
 /// No step of this many seconds or fewer gets a closer look.
@@ -47,6 +50,13 @@ impl Grid {
         let (from, until) = (period.from.0 / 1_000_000, period.until.0.div_ceil(1_000_000));
         let step = (until - from).div_ceil(MAX_POINTS).next_power_of_two();
         Grid { step, from: from / step * step, until: until.next_multiple_of(step) }
+    }
+
+    /// The same moments in short grids. Each begins with the last moment of the one before.
+    fn pieces(self) -> Vec<Grid> {
+        let length = STEPS_IN_QUERY * self.step;
+        let starts = (self.from..self.until.max(self.from + 1)).step_by(length as usize);
+        starts.map(|from| Grid { from, until: self.until.min(from + length), ..self }).collect()
     }
 
     const fn fields(self) -> [u64; 3] {
@@ -150,9 +160,11 @@ impl Prometheus {
 
         let mut samples = Samples::default();
         let mut looks = BinaryHeap::new();
-        let mut grids = vec![Grid::around(period)];
+        let mut grids = Grid::around(period).pieces();
         for _ in 0..=MAX_LOOKS / LOOKS_AT_ONCE {
-            self.fetch(&targets, &CHANGING, &grids, &mut samples).await?;
+            for some in grids.chunks(LOOKS_AT_ONCE) {
+                self.fetch(&targets, &CHANGING, some, &mut samples).await?;
+            }
             keep_within(asked, &mut samples);
             looks.extend(grids.iter().flat_map(|grid| closer_looks(&samples, *grid)));
             let next = std::iter::from_fn(|| looks.pop()).take(LOOKS_AT_ONCE);
@@ -235,4 +247,11 @@ fn closer_looks(samples: &Samples, grid: Grid) -> Vec<Look> {
         }
     };
     changed.map(look).collect()
+}
+
+#[test]
+fn the_pieces_of_a_grid_have_each_of_its_steps_once() {
+    let pieces = |until| Grid { step: 2, from: 10, until }.pieces().into_iter().map(Grid::fields);
+    assert!(pieces(140).eq([[10, 74, 2], [74, 138, 2], [138, 140, 2]]));
+    assert!(pieces(10).eq([[10, 10, 2]]));
 }

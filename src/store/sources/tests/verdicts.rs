@@ -1,7 +1,7 @@
 //! What the doctor says about logs.
 
-use laconic_doctor::{Diagnosis, Kind, Status};
-use laconic_history::{ElectionCause, Period};
+use laconic_doctor::{Diagnosis, Kind, Status, timer_advice};
+use laconic_history::{ElectionCause, Period, TimerFlags};
 
 use super::logs::*;
 
@@ -240,7 +240,7 @@ fn a_long_wait_for_the_other_members_to_start_is_a_note() {
         assert_eq!(diagnosis.verdict.status, Status::Healthy);
         Vec::from_iter(diagnosis.troubles.iter().map(|trouble| trouble.kind))
     };
-    assert_eq!([kinds(5), kinds(45)], [vec![], vec![Kind::NoLeader]]);
+    assert_eq!([kinds(5), kinds(45)], [vec![Kind::Restart], vec![Kind::Restart, Kind::NoLeader]]);
 }
 
 #[test]
@@ -249,4 +249,30 @@ fn a_silence_begins_at_the_heartbeat_before_the_late_one() {
     let fields = r#","heartbeat-interval":"100ms","exceeded-duration":"1.25s""#;
     let log = start(0) + &ready(1) + &line(9, "warn", message, fields);
     assert_eq!(read(log).unwrap().etcd.unwrap().silences[0].up_to.0, 1_450_000);
+}
+
+#[test]
+fn the_pauses_that_a_leader_has_survived_stand_for_those_that_it_could_not_log() {
+    let other = "b2b2b2b2b2b2b2b2";
+    let raft = |second, words: String| line(second, "info", &words, "");
+    let changed = |second, from, to| {
+        raft(
+            second,
+            format!("raft.node: {OWN_ID} changed leader from {from} to {to} at term {second}"),
+        )
+    };
+    let forecast = |exceeded: &str| {
+        let message = "leader failed to send out heartbeat on time; took too long";
+        let fields = format!(r#","heartbeat-interval":"100ms","exceeded-duration":"{exceeded}""#);
+        let mut log = start(0) + &ready(1);
+        for second in [100, 200, 300, 400] {
+            log += &raft(second, format!("{OWN_ID} [term 2] received MsgTimeoutNow from {other}"));
+            log += &changed(second, other, OWN_ID);
+            log += &line(second + 20, "warn", message, &fields);
+            log += &changed(second + 50, OWN_ID, other);
+        }
+        let advice = timer_advice(&read(log).unwrap(), Period::ALWAYS, TimerFlags::default());
+        advice.unwrap().curve.last().unwrap().elections
+    };
+    assert_eq!([forecast("1.3s"), forecast("10ms")], [Some(0.0), None]);
 }
