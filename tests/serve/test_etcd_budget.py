@@ -78,7 +78,15 @@ def test_each_election_in_prometheus_gets_its_cause(lab: Lab) -> None:
         move_leader(members, leader_first(members)[1])
 
     with steady_load(members, puts=10):
-        for step in (stall_leader, pause_leader, transfer, stall_leader, roll):
+        time.sleep(6)
+        stall_leader(members)
+
+    # Under load the pause could fall into a sync, which etcd's metrics then count as a stall.
+    time.sleep(6)
+    pause_leader(members)
+
+    with steady_load(members, puts=10):
+        for step in (transfer, stall_leader, roll):
             time.sleep(6)
             step(members)
         time.sleep(6)

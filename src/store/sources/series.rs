@@ -263,10 +263,14 @@ fn election_counts(members: &[Member]) -> Vec<(Period, u64)> {
     let mut counts = Vec::new();
     for (all, by_member) in runs {
         let has_run = |it: &&Member| it.intervals.iter().any(|own| own.period.overlaps(all));
-        let mut lists = Vec::from_iter(by_member.into_values());
-        lists.sort_by_key(|list| (std::cmp::Reverse(sum(list)), list[0].0.length()));
         let witnesses = members.iter().filter(has_run).count();
-        counts.extend(lists.into_iter().nth(witnesses / 2).unwrap_or_default());
+        let mut sums = Vec::from_iter(by_member.values().map(|list| sum(list)));
+        sums.sort_unstable();
+        let agreed = sums.into_iter().nth_back(witnesses / 2);
+
+        // A member whose disk stalls counts an election only afterwards.
+        let lists = by_member.into_values().filter(|list| Some(sum(list)) == agreed);
+        counts.extend(lists.min_by_key(|list| list[0].0.until).unwrap_or_default());
     }
     counts
 }

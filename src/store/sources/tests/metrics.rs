@@ -251,6 +251,23 @@ fn a_member_that_is_down_now_is_found_between_frequent_scrapes() {
 }
 
 #[test]
+fn a_member_that_counts_an_election_late_does_not_give_it_its_time() {
+    for late in 0..3 {
+        let mut rows = Vec::new();
+        for rank in 0..3 {
+            let seen_at = HOUR + if rank == late { 20 } else { 5 };
+            let name = json!({"__name__": "etcd_server_leader_changes_seen_total"});
+            rows.extend(calm_rows(rank, 2 * HOUR).split_off(1));
+            rows.push(row(rank, 2 * HOUR, name, |now| 1 + u64::from(now > seen_at)));
+        }
+
+        let elections = read(answer(rows)).unwrap().etcd.unwrap().elections;
+        let ends = Vec::from_iter(elections.iter().map(|it| it.period.until));
+        assert_eq!(ends, [Micros::from_seconds(START + HOUR + 15)]);
+    }
+}
+
+#[test]
 fn a_member_that_was_missed_for_hours_is_a_warning_after_its_return() {
     let accused_after = |absence: u64, is_missed: bool| {
         let (end, away) = (6 * HOUR, HOUR..HOUR + absence);
