@@ -5,6 +5,8 @@
 //! links a reply to the message that it answers. The ledger, the log exporter, traces and
 //! postmortems share these rules. They differ in how long they keep a message.
 
+use std::collections::BTreeMap;
+
 use laconic_raft::{Disposition, Kind, Member, Micros, To, Why};
 
 use super::fact::{Fact, Fate, Record, SIMULATOR};
@@ -35,11 +37,14 @@ pub struct Trigger<T> {
     handling: Option<T>,
     /// The newest append that was not rejected. A later step may acknowledge it.
     unacknowledged: Option<T>,
+    /// Each candidate's newest request. A later step may answer it too.
+    candidacies: BTreeMap<Member, T>,
 }
 
 impl<T: Clone> Trigger<T> {
     /// The state of a replica that has received nothing.
-    pub const NONE: Self = Trigger { handling: None, unacknowledged: None };
+    pub const NONE: Self =
+        Trigger { handling: None, unacknowledged: None, candidacies: BTreeMap::new() };
 
     /// The replica begins a new step.
     pub fn begin_step(&mut self) {
@@ -47,19 +52,28 @@ impl<T: Clone> Trigger<T> {
     }
 
     /// The replica received `message`. `receipt` is its record of that.
-    pub fn on_received(&mut self, message: T, kind: Kind, receipt: MessageEnd) {
-        if kind == Kind::Append && receipt != MessageEnd::Received(Disposition::Rejected) {
-            self.unacknowledged = Some(message.clone());
+    pub fn on_received(&mut self, message: T, from: Member, kind: Kind, receipt: MessageEnd) {
+        match kind {
+            Kind::Append if receipt != MessageEnd::Received(Disposition::Rejected) => {
+                self.unacknowledged = Some(message.clone());
+            }
+            Kind::PreVote | Kind::Vote => {
+                self.candidacies.insert(from, message.clone());
+            }
+            _ => {}
         }
         self.handling = Some(message);
     }
 
     /// The replica sends a message because of `why`. Returns the message that triggered it.
-    pub fn on_sent(&mut self, why: Why) -> Option<T> {
-        match why {
-            Why::Own(_) => None,
-            Why::Ack(_) => self.handling.clone().or_else(|| self.unacknowledged.take()),
-            Why::Relay(_) | Why::Reject(_) => self.handling.clone(),
+    pub fn on_sent(&mut self, to: To, kind: Kind, why: Why) -> Option<T> {
+        match (why, kind, to) {
+            (Why::Own(_), ..) => None,
+            (_, Kind::PreVoteReply | Kind::VoteReply, To::Member(candidate)) => {
+                self.candidacies.get(&candidate).cloned()
+            }
+            (Why::Ack(_), ..) => self.handling.clone().or_else(|| self.unacknowledged.take()),
+            (Why::Relay(_) | Why::Reject(_), ..) => self.handling.clone(),
         }
     }
 }
@@ -183,6 +197,19 @@ mod tests {
         assert_eq!(told(&[copy, Routed(Fate::Delivered)]), (Some(Fate::Duplicate), true));
         let seen = ends(&[first, Routed(Fate::Delivered), copy]).last_seen_at();
         assert_eq!(seen, Some(Micros(1)));
+    }
+
+    #[test]
+    fn a_late_vote_answers_its_request_and_no_append() {
+        let receipt = MessageEnd::Received(Disposition::Accepted);
+        let mut trigger = Trigger::NONE;
+        trigger.on_received("append", Member(0), Kind::Append, receipt);
+        trigger.on_received("request of 1", Member(1), Kind::PreVote, receipt);
+        trigger.on_received("request of 2", Member(2), Kind::PreVote, receipt);
+        trigger.begin_step();
+
+        let (to, yes) = (To::Member(Member(1)), Why::Ack(laconic_raft::Cause::Campaign));
+        assert_eq!(trigger.on_sent(to, Kind::PreVoteReply, yes), Some("request of 1"));
     }
 
     #[test]

@@ -139,7 +139,8 @@ impl Ledger {
 
         let (id, end) = MessageEnd::of(record)?;
         let hop = self.on_end(record.at, id, end)?;
-        self.senders[id.to.rank()].trigger.on_received(hop.clone(), hop.sending.kind, end);
+        let trigger = &mut self.senders[id.to.rank()].trigger;
+        trigger.on_received(hop.clone(), id.from, hop.sending.kind, end);
         Some(Delivery::Received(hop))
     }
 
@@ -170,7 +171,7 @@ impl Ledger {
             ));
         }
 
-        let before = sender.trigger.on_sent(sending.why);
+        let before = sender.trigger.on_sent(to, sending.kind, sending.why);
         if let Some(slot) = sender.slot(sending.number) {
             slot.sending = Some(sending);
             slot.addressed = addressed;

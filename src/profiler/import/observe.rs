@@ -88,7 +88,7 @@ impl LogExporter {
         };
         let from = record.source;
         let rank = from.rank();
-        let handled = self.triggers[rank].on_sent(why);
+        let handled = self.triggers[rank].on_sent(to, kind, why);
         let is_append = kind == Kind::Append;
         let commit = if let Why::Relay(_) = why {
             handled.map(|(_, commit)| commit)
@@ -137,7 +137,7 @@ impl LogExporter {
             ends.take_in(at, end);
             if let (MessageEnd::Received(_), Some(kind)) = (end, message.kind) {
                 let handled = (id.number, message.commit.unwrap_or_default());
-                self.triggers[id.to.rank()].on_received(handled, kind, end);
+                self.triggers[id.to.rank()].on_received(handled, id.from, kind, end);
             }
         }
     }
