@@ -1,7 +1,9 @@
 """`laconic console` and the HTML report: who may read them, and what they show in Chromium."""
 
 import contextlib
+import html
 import http.client
+import json
 import os
 import re
 import stat
@@ -14,6 +16,7 @@ import pytest
 
 from members import LACONIC, ROOT, TOOLS, Lab, run, until
 from rpc import PATIENCE, fails
+from steady import steady_load
 from users import CHEAP, enable
 
 EVIL = "/<img src=x onerror=alert(1)>\"'<i id=a>{{views}}/"
@@ -67,6 +70,43 @@ def test_a_full_quota_live_in_a_saved_file_and_in_a_report(lab: Lab) -> None:
     use_in_chromium(start_console(lab, endpoints))
     use_in_chromium(start_console(lab, saved))
     use_in_chromium(report.as_uri())
+
+
+@pytest.mark.extended
+def test_a_console_that_follows_a_crash_on_a_busy_machine_agrees_with_the_doctor(lab: Lab) -> None:
+    leader, *followers = members = lab.cluster()
+    endpoints = "--endpoints=" + ",".join(member.url for member in members)
+    link = start_console(lab, endpoints) + "view"
+    for core in range(os.cpu_count() or 1):
+        lab.spawn(f"busy{core}", "sh", "-c", "while :; do :; done")
+
+    def follow(seconds: int) -> str:
+        for _ in range(2 * seconds):
+            time.sleep(0.5)
+            page = ask(link)[1]
+        return page
+
+    began = int(time.time())
+    with steady_load(followers, puts=50):
+        follow(5)
+        leader.process.kill()
+        assert "the members that answer got" in follow(4)
+        leader.start()
+        leader.wait_until_ready()
+        follow(10)
+    ended = int(time.time())
+    follow(3)
+
+    page = html.unescape(ask(f"{link}?from={began}&to={ended}")[1])
+    since, until = (time.strftime("%FT%TZ", time.gmtime(it)) for it in (began, ended))
+    words = "doctor", endpoints, f"--since={since}", f"--until={until}", "--json"
+    doctor = json.loads(run(LACONIC, *words, status=None).splitlines()[0])
+
+    (requests,) = re.findall(r"the members got ([\d,]+) requests", page)
+    assert int(requests.replace(",", "")) == doctor["verdict"]["requests"] > 500
+    troubles = [f"{it['name']} {it['culprit']}" for it in doctor["troubles"]]
+    assert re.findall('data-trouble="([^"]*)"', page) == troubles
+    assert f"crash {leader.name}" in troubles
 
 
 def test_only_the_page_with_the_secret_may_read(lab: Lab) -> None:

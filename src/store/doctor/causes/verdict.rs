@@ -140,8 +140,10 @@ fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
     let failed = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
     // Logins and large requests may take longer before they count as slow.
     let longer = sum.requests_longer_than(Micros(context.latency_goal_us)).max(sum.total.slow);
+    // The requests at an absent member are unknown, and may have succeeded.
+    let which = if context.evidence.absent.is_empty() { "" } else { " that answer" };
     let mut words = format!(
-        " In {}, the members got {}: {} failed, and {} took longer than {}.",
+        " In {}, the members{which} got {}: {} failed, and {} took longer than {}.",
         about(context.period.seconds()),
         counted(sum.total.requests.max(failed), "request", "requests"),
         count(failed.max(sum.total.failed)),
@@ -194,7 +196,8 @@ impl Verdict {
         });
         if let Some(last) = earlier.max().filter(|_| status == Status::Healthy) {
             let ago = about(context.period.until.since(last).as_seconds());
-            words += &format!(" The last slow or failed request was {ago} earlier; see --since.");
+            words +=
+                &format!(" The last slow or failed request was {ago} earlier, before this period.");
         }
         Verdict {
             status,
