@@ -138,11 +138,17 @@ class Trial:
         return statistics.mean(self.needless_elections() for _ in range(2))
 
     def advice(self) -> Any:
-        words = "budget", f"--endpoints={self.members[0].url}", "--for=4s", "--format=json"
-        is_paused = self.condition.stalled_call == "pause"
-        logs = [member.process.path for member in self.members if is_paused]
-        output = run(LACONIC, *words, *logs, status=None)
-        return json.loads(output.splitlines()[0])[0]["timers"]
+        """From the metrics, and also from the logs if those leave a forecast unknown."""
+
+        def timers(*sources: object) -> Any:
+            words = f"--endpoints={self.members[0].url}", "--for=4s", "--format=json"
+            output = run(LACONIC, "budget", *words, *sources, status=None)
+            return json.loads(output.splitlines()[0])[0]["timers"]
+
+        advice = timers()
+        if all(point["elections"] is not None for point in advice["curve"]):
+            return advice
+        return timers(*(member.process.path for member in self.members))
 
     def failover_seconds(self) -> float:
         """Cuts the idle leader off, until another one has committed its first entry."""

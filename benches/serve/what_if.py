@@ -67,12 +67,24 @@ SLOW_DISKS = Case(
     warm_up_seconds=22,
     seconds=30,
 )
-CHANGES = "load=2", "members=5", "round-trip=40ms", "batch-wait=20ms", "budget-syncs-per-second=60"
+CHANGES = "load=2", "members=5", "round-trip=40ms", "batch-wait=20ms"
+BUDGET = "budget-syncs-per-second=60"
+
+
+def cases_of(load: str, base: str) -> list[Case]:
+    if load != "kubernetes":
+        return [Case(load, base, (*CHANGES, BUDGET) + ("bandwidth=40Mbit",) * (load == "large"))]
+
+    # The controllers write more after their start, so both clusters must have the same age.
+    return [Case(load, base, CHANGES), Case(load, f"{base} age=old", (BUDGET,), BUDGET_SECONDS)]
+
+
 CASES = [SLOW_DISKS] + [
-    Case(load, f"round-trip={trip}", CHANGES + ("bandwidth=40Mbit",) * (load == "large"))
+    case
     for load in LOADS
     if load != SLOW_DISKS.load
     for trip in ("2ms", "20ms")
+    for case in cases_of(load, f"round-trip={trip}")
 ]
 
 
