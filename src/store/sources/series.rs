@@ -32,6 +32,9 @@ const MIN_ABSENCE: Micros = Micros::from_seconds(60);
 const MAX_SCRAPE_AGE: Micros = Micros::from_seconds(300);
 /// The most elections that get a time. A counter can claim any number, and each takes memory.
 const MAX_DATED_ELECTIONS: u64 = 2_000;
+/// With the default timers, a leader that exits without a transfer is replaced within this time. It
+/// may be running again by then.
+const ELECTION_AFTER_EXIT: Micros = Micros::from_seconds(3);
 /// Members that restart within this time of each other are in a rollout.
 const ROLLOUT_STEP: Micros = Micros::from_seconds(3_600);
 
@@ -221,7 +224,9 @@ impl Member<'_> {
 fn cause_of(members: &[Member], former: Option<u8>, period: Period) -> ElectionCause {
     let suspects = || members.iter().filter(|it| former.is_none_or(|former| former == it.rank));
     let near = period.widened(SECOND, SECOND);
-    let Some(stopped) = suspects().find(|it| it.downtimes().any(|down| down.overlaps(near))) else {
+    let ended = period.widened(ELECTION_AFTER_EXIT, SECOND);
+    let Some(stopped) = suspects().find(|it| it.downtimes().any(|down| down.overlaps(ended)))
+    else {
         let mut intervals = suspects().flat_map(|member| &member.intervals);
         let is_moved = intervals.any(|it| it.period.overlaps(near) && it.increase.transfers() > 0);
         return if is_moved { ElectionCause::Transfer } else { ElectionCause::Unknown };

@@ -143,8 +143,8 @@ impl Journal {
         }
     }
 
-    /// Takes out an excerpt without IDs that has a failure, if another excerpt runs through the time
-    /// of that failure. That one is of another member, and would seem to end the failure.
+    /// Takes out an excerpt without IDs that has a failure, if another excerpt runs through the
+    /// time of that failure. That one is of another member, and would seem to end the failure.
     pub fn take_failure_of_other_member(&mut self) -> Vec<Record> {
         let is_fatal =
             |it: &Record| matches!(&it.entry, LogEvent::Message(it) if it.level == LogLevel::Fatal);

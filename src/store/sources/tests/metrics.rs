@@ -268,6 +268,22 @@ fn a_member_that_counts_an_election_late_does_not_give_it_its_time() {
 }
 
 #[test]
+fn a_restart_explains_an_election_that_ends_after_it() {
+    let (end, started) = (2 * HOUR, HOUR + 13);
+    let start = json!({"__name__": "process_start_time_seconds"});
+    let mut rows = calm_rows(0, end);
+    rows.push(row(0, end, start, |now| START + if now < started { 0 } else { started }));
+    for rank in 1..3 {
+        let name = json!({"__name__": "etcd_server_leader_changes_seen_total"});
+        rows.extend(calm_rows(rank, end).split_off(1));
+        rows.push(row(rank, end, name, |now| 1 + u64::from(now > started + 2)));
+    }
+
+    let elections = read(answer(rows)).unwrap().etcd.unwrap().elections;
+    assert_eq!(Vec::from_iter(elections.iter().map(|it| it.cause)), [ElectionCause::Restart]);
+}
+
+#[test]
 fn a_member_that_was_missed_for_hours_is_a_warning_after_its_return() {
     let accused_after = |absence: u64, is_missed: bool| {
         let (end, away) = (6 * HOUR, HOUR..HOUR + absence);
