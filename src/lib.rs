@@ -172,8 +172,7 @@
 //!
 //! The documentation cites three pages of the manual. "R7" is a rule in `docs/internals/rules.md`,
 //! "design §5" is a section of `docs/internals/design.md`, and "interface §4" is a section of
-//! `docs/reference/interface.md`. In the code, a setting is often called a *knob*, and a minimum a
-//! *floor*.
+//! `docs/reference/interface.md`. In the code, a minimum is often called a *floor*.
 
 // The program `laconic` calls this module, which is no part of the library.
 #[doc(hidden)]

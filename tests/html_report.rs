@@ -42,7 +42,7 @@ impl Runs {
         laconic(&["sim", scenario, "--seed", "1", "--out", path.to_str().unwrap()]);
     }
 
-    /// A run whose replicas have controllers, in which two leaders turn knobs.
+    /// A run whose replicas have controllers, in which two leaders change settings.
     fn of_controllers() -> Runs {
         let runs = Runs::of(&[]);
         let path = runs.directory.path().join("run");
@@ -221,7 +221,7 @@ fn check_charts(runs: &Runs, missing: &[&str]) {
     }
 }
 
-/// The decisions in a run's records: time, replica, knob and measurement.
+/// The decisions in a run's records: time, replica, setting and measurement.
 fn decided(runs: &Runs) -> Vec<[Value; 4]> {
     let lines = laconic(&["records", runs.paths[0].to_str().unwrap()]).1;
     let facts = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());

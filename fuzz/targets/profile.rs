@@ -1,4 +1,4 @@
-//! Text that is a profile: its knobs keep to their limits.
+//! Text that is a profile: its settings keep to their limits.
 #![no_main]
 
 use laconic_model::tuning_file;

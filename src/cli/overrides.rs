@@ -5,11 +5,11 @@ mod shared;
 use laconic_budget::{Adjusted, adjust, written};
 use laconic_model::shared_settings::SharedSetting;
 use laconic_raft::Tuning;
-use laconic_records::KnobChange;
+use laconic_records::SettingChange;
 use laconic_sim::scenario::{Scenario, Warning};
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::{printable, shell_word};
-use laconic_util::words::{knob_value, value};
+use laconic_util::words::{setting_value, value};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -72,8 +72,8 @@ impl Overrides {
         let Adjusted { tuning, moved } =
             adjusted.map_err(|rule| Failure::input(format!("--set: {rule}")))?;
 
-        let in_words = |KnobChange { name, before, after }: &KnobChange| {
-            format!("{name} {} → {}", knob_value(name, before), knob_value(name, after))
+        let in_words = |SettingChange { name, before, after }: &SettingChange| {
+            format!("{name} {} → {}", setting_value(name, before), setting_value(name, after))
         };
         if !moved.is_empty() {
             let moved = Vec::from_iter(moved.iter().map(in_words)).join(", ");

@@ -89,10 +89,12 @@ fn explained(profile: &ExplainedProfile) -> Vec<Block> {
         Block::Heading(profile.name.clone()),
         Block::Paragraph(profile.about.replace('\n', " ")),
     ];
-    let own = profile.own().map(|knob| format!("{} = {}: {}", knob.name, knob.value, knob.reason));
+    let own = profile
+        .own()
+        .map(|setting| format!("{} = {}: {}", setting.name, setting.value, setting.reason));
     match &profile.base {
         None => {
-            let count = profile.knobs.len();
+            let count = profile.settings.len();
             let words = format!("It sets all {count} settings, and is the base of the others.");
             blocks.push(Block::Paragraph(words));
         }

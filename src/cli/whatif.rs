@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_model::run_info::ChangedKnob;
+use laconic_model::run_info::ChangedSetting;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
 use laconic_sim::virtual_time::Retuning;
@@ -115,7 +115,7 @@ fn forked(
     let changes = describe_changes(arguments);
     with.run.profile = format!("{}, {changes}", facts.profile);
     with.run.command = format!("{}, {changes}", facts.command());
-    with.run.knobs = ChangedKnob::all_of(&retuning.tuning);
+    with.run.settings = ChangedSetting::all_of(&retuning.tuning);
     without.run.command = facts.command();
     without.run.profile = facts.profile;
     let scenario = experiment.scenario.to_json();

@@ -1,4 +1,4 @@
-//! Everything that the page can set: knobs and scenario keys with their limits and descriptions,
+//! Everything that the page can set: settings and scenario keys with their limits and descriptions,
 //! events and faults.
 
 use laconic_model::tuning_file::{EMBEDDED, TuningFileError, explain, load};
@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use super::lessons::{Lesson, lessons};
 use super::settings::{MAX_REQUESTS, MAX_SECONDS};
 
-/// A knob as the page offers it.
+/// A setting as the page offers it.
 #[derive(Debug, Serialize)]
-struct KnobRow {
+struct SettingRow {
     name: String,
     meaning: String,
     /// Its range, if it is a number.
@@ -95,9 +95,9 @@ pub(super) const KEYS: [Key; 14] = [
     key("pace", "slow simulator", "The simulator is as slow as that of the university course."),
 ];
 
-/// A knob's meaning from the table of knobs, without links and references.
-fn meaning(knob: &str) -> String {
-    let start = format!("| `{knob}` | ");
+/// A setting's meaning from the table of settings, without links and references.
+fn meaning(setting: &str) -> String {
+    let start = format!("| `{setting}` | ");
     let mut rows = include_str!("../../profiles/README.md").lines();
     let cell = rows.find_map(|row| row.strip_prefix(&start)?.split(" | ").next());
     let outside_parentheses = cell.unwrap_or_default().split(['(', ')']).step_by(2);
@@ -133,23 +133,23 @@ fn troubles() -> Value {
 /// # Errors
 /// If a built-in profile or lesson cannot be read. A test makes sure that they can.
 pub(super) fn catalogue() -> Result<Value, TuningFileError> {
-    let knobs = explain("course")?.knobs.into_iter().map(|explained| KnobRow {
+    let settings = explain("course")?.settings.into_iter().map(|explained| SettingRow {
         limits: limits_of(&explained.name),
         choices: choices_of(&explained.name),
         meaning: meaning(&explained.name),
         name: explained.name,
     });
-    let knobs: Vec<KnobRow> = knobs.collect();
+    let settings: Vec<SettingRow> = settings.collect();
     let profiles = EMBEDDED.iter().map(|(name, _)| {
         let about = explain(name)?.about;
-        Ok(json!({ "name": name, "about": about, "knobs": load(name)?.tuning }))
+        Ok(json!({ "name": name, "about": about, "settings": load(name)?.tuning }))
     });
     let profiles = profiles.collect::<Result<Vec<Value>, TuningFileError>>()?;
     let lessons: Vec<Lesson> = lessons();
     Ok(json!({
         "scenarios": names(),
         "profiles": profiles,
-        "knobs": knobs,
+        "settings": settings,
         "keys": KEYS,
         "troubles": troubles(),
         "lessons": lessons,
@@ -169,26 +169,26 @@ mod tests {
     }
 
     #[test]
-    fn every_knob_is_offered_as_what_it_is() {
+    fn every_setting_is_offered_as_what_it_is() {
         let catalogue = catalogue().unwrap();
-        let values = &catalogue["profiles"][0]["knobs"];
-        let knobs = catalogue["knobs"].as_array().unwrap();
-        assert_eq!(knobs.len(), values.as_object().unwrap().len());
-        for knob in knobs {
-            let name = knob["name"].as_str().unwrap();
-            assert_ne!(knob["meaning"], "", "{name}");
+        let values = &catalogue["profiles"][0]["settings"];
+        let settings = catalogue["settings"].as_array().unwrap();
+        assert_eq!(settings.len(), values.as_object().unwrap().len());
+        for setting in settings {
+            let name = setting["name"].as_str().unwrap();
+            assert_ne!(setting["meaning"], "", "{name}");
             match &values[name] {
                 Value::String(word) => {
-                    let choices = knob["choices"].as_array().unwrap();
+                    let choices = setting["choices"].as_array().unwrap();
                     assert!(choices.contains(&json!(word)), "{name}");
                     for choice in choices {
-                        // Some choices need other knobs too, but each is one that is known.
+                        // Some choices need other settings too, but each is one that is known.
                         let refused = parse(&[(&format!("set.{name}"), choice.as_str().unwrap())]);
                         assert!(!refused.is_err_and(|line| line.contains("variant")), "{name}");
                     }
                 }
                 Value::Number(_) if !name.starts_with("least_") && !name.starts_with("most_") => {
-                    assert!(knob["limits"].is_array(), "{name}");
+                    assert!(setting["limits"].is_array(), "{name}");
                 }
                 _ => {}
             }

@@ -70,6 +70,6 @@ fn trace(settings: &Settings) -> Result<Vec<u8>, String> {
 
 /// The profile as TOML: its base, and what differs.
 fn profile(settings: &Settings) -> String {
-    let set = settings.set.iter().map(|(knob, value)| format!("{knob} = {value}\n"));
+    let set = settings.set.iter().map(|(setting, value)| format!("{setting} = {value}\n"));
     format!("base = {:?}\n{}", settings.base, set.collect::<String>())
 }

@@ -1,4 +1,4 @@
-//! `laconic lab`: the simulator, the profiler and the knobs as a local web page.
+//! `laconic lab`: the simulator, the profiler and the settings as a local web page.
 //!
 //! - `settings`: the page's settings, parsed from its URL;
 //! - `animation`: the replicas' states over time, and the path of each request;

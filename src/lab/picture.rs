@@ -71,7 +71,7 @@ pub(super) struct Picture {
     outcome: Value,
     /// What went wrong, as the report says it.
     problems: Vec<String>,
-    knobs: Option<Tuning>,
+    settings: Option<Tuning>,
     /// Warnings about the scenario.
     remarks: Vec<String>,
     /// The run that it is compared with, and what changed, as HTML.
@@ -161,7 +161,7 @@ pub(super) fn picture(settings: &Settings, wanted: Wanted<'_>) -> Result<Picture
         drawn: drawn_run,
         command: settings.command(),
         outcome: json!(outcome),
-        knobs: Some(settings.experiment.tuning.clone()),
+        settings: Some(settings.experiment.tuning.clone()),
         remarks: settings.remarks.clone(),
         before,
         changes,
@@ -180,7 +180,7 @@ pub(super) fn of_kept(kept: Kept) -> Picture {
         problems: html::problems(&report.run),
         drawn: Drawn { headline, report, animation, scenario },
         outcome,
-        knobs: None,
+        settings: None,
         remarks: Vec::new(),
         before: None,
         changes: None,

@@ -4,8 +4,8 @@
 //! | --- | --- |
 //! | `scenario`, `profile` | the built-in ones from which the others differ |
 //! | `seed`, `precise` | as the flags of `laconic sim` |
-//! | `set.KNOB` | a knob that differs from the profile |
-//! | `from`, `then.KNOB` | a moment in seconds, and the knobs from then on |
+//! | `set.SETTING` | a setting that differs from the profile |
+//! | `from`, `then.SETTING` | a moment in seconds, and the settings from then on |
 //! | `against` | another link: the run to compare with |
 //! | any other | a key of a scenario file, with dots between its parts |
 
@@ -37,9 +37,9 @@ pub(super) struct Settings {
     pub experiment: Experiment,
     /// The base profile.
     pub base: String,
-    /// The knobs that differ from it.
+    /// The settings that differ from it.
     pub set: Vec<(String, Value)>,
-    /// A retuning during the run, and the knobs that it changes.
+    /// A retuning during the run, and the settings that it changes.
     pub fork: Option<(Retuning, Vec<(String, Value)>)>,
     /// Warnings about the scenario, one line each.
     pub remarks: Vec<String>,
@@ -58,7 +58,7 @@ impl Settings {
         let (mut set, mut then, mut keys) = (Vec::new(), Vec::new(), Vec::new());
         for (key, text) in form_urlencoded::parse(link.as_bytes()) {
             let wrong = |rule: &str| Err(format!("{key}: must be {rule}, is {text:?}"));
-            let knob = |name: &str| (name.to_owned(), written(&text));
+            let setting = |name: &str| (name.to_owned(), written(&text));
             match key.as_ref() {
                 "scenario" => scenario = text.into_owned(),
                 "profile" => base = text.into_owned(),
@@ -78,9 +78,9 @@ impl Settings {
                     _ => return wrong("a moment in seconds"),
                 },
                 other => match other.split_once('.') {
-                    Some(("set", name)) => set.push(knob(name)),
-                    Some(("then", name)) => then.push(knob(name)),
-                    _ => keys.push(knob(other)),
+                    Some(("set", name)) => set.push(setting(name)),
+                    Some(("then", name)) => then.push(setting(name)),
+                    _ => keys.push(setting(other)),
                 },
             }
         }
@@ -112,7 +112,7 @@ impl Settings {
         run.map_err(|error| error.to_string())
     }
 
-    /// The knobs that the replicas get while they run.
+    /// The settings that the replicas get while they run.
     pub fn retuning(&self) -> Option<&Retuning> {
         self.fork.as_ref().map(|(retuning, _)| retuning)
     }
@@ -135,18 +135,18 @@ impl Settings {
             command += &format!(" --profile {}", self.profile());
         }
         if let Some((retuning, then)) = &self.fork {
-            let knobs = then.iter().map(|(knob, value)| {
+            let settings = then.iter().map(|(setting, value)| {
                 let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                format!(" --set {knob}={}", shell_word(&value))
+                format!(" --set {setting}={}", shell_word(&value))
             });
-            let (at, knobs) = (retuning.at.as_seconds(), knobs.collect::<String>());
-            command += &format!(" --out run; laconic whatif run --at {at}{knobs}");
+            let (at, settings) = (retuning.at.as_seconds(), settings.collect::<String>());
+            command += &format!(" --out run; laconic whatif run --at {at}{settings}");
         }
         command
     }
 }
 
-/// The knobs of the built-in profile `name`. Files are not read.
+/// The settings of the built-in profile `name`. Files are not read.
 fn profile(name: &str) -> Result<Tuning, String> {
     // Every redraw needs the profile, and parsing it is slow.
     static PARSED: [OnceLock<Result<Tuning, String>>; EMBEDDED.len()] =

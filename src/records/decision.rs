@@ -1,4 +1,4 @@
-//! What a controller decides about a knob, and how the knobs of two tunings differ.
+//! What a controller decides about a setting, and how the settings of two tunings differ.
 
 use std::sync::LazyLock;
 
@@ -7,13 +7,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
-/// The default value of each knob, which shows its type.
+/// The default value of each setting, which shows its type.
 static DEFAULTS: LazyLock<Value> = LazyLock::new(|| json!(Tuning::default()));
 
-/// A knob with a value in two tunings.
+/// A setting with a value in two tunings.
 #[derive(Clone, Debug, PartialEq)]
-pub struct KnobChange {
-    /// The knob's name, as in a profile.
+pub struct SettingChange {
+    /// The setting's name, as in a profile.
     pub name: String,
     /// Its value in the one, as in a profile.
     pub before: Value,
@@ -21,17 +21,17 @@ pub struct KnobChange {
     pub after: Value,
 }
 
-/// The knobs of `after` that differ from `before`, by name.
-pub fn changed_knobs(before: &Tuning, after: &Tuning) -> Vec<KnobChange> {
+/// The settings of `after` that differ from `before`, by name.
+pub fn changed_settings(before: &Tuning, after: &Tuning) -> Vec<SettingChange> {
     let (Value::Object(before), Value::Object(after)) = (json!(before), json!(after)) else {
         return Vec::new();
     };
     // Both have the same names in the same order.
     let pairs = before.into_iter().zip(after).filter(|((_, before), (_, after))| before != after);
-    pairs.map(|((name, before), (_, after))| KnobChange { name, before, after }).collect()
+    pairs.map(|((name, before), (_, after))| SettingChange { name, before, after }).collect()
 }
 
-/// A knob that a controller turns.
+/// A setting that a controller changes.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, VariantArray, IntoStaticStr, EnumString,
 )]
@@ -39,7 +39,7 @@ pub fn changed_knobs(before: &Tuning, after: &Tuning) -> Vec<KnobChange> {
 #[strum(serialize_all = "snake_case")]
 #[repr(u8)]
 #[allow(missing_docs, reason = "each is documented where the tuning has it")]
-pub enum Knob {
+pub enum Setting {
     HeartbeatIntervalUs = 0,
     HeartbeatAlways = 1,
     HeartbeatAnswers = 2,
@@ -71,27 +71,27 @@ pub enum Knob {
     LingerBurstEntries = 28,
 }
 
-impl Knob {
-    /// Every knob that a controller turns.
-    pub const ALL: [Knob; Knob::VARIANTS.len()] = *Knob::VARIANTS.first_chunk().unwrap();
+impl Setting {
+    /// Every setting that a controller changes.
+    pub const ALL: [Setting; Setting::VARIANTS.len()] = *Setting::VARIANTS.first_chunk().unwrap();
 
-    /// The knob's name, as in a profile.
+    /// The setting's name, as in a profile.
     pub fn name(self) -> &'static str {
         self.into()
     }
 
-    /// Whether the knob's value is a time, in microseconds.
+    /// Whether the setting's value is a time, in microseconds.
     pub fn is_time(self) -> bool {
         self.name().ends_with("_us")
     }
 
-    /// The names of the choices that the knob has; none if its value is a number, or on or off.
+    /// The names of the choices that the setting has; none if its value is a number, or on or off.
     fn choices(self) -> &'static [&'static str] {
         choices_of(self.name()).unwrap_or_default()
     }
 
-    /// A value of the knob in a profile as the number that records have. A choice is the number of
-    /// its place, and what is on is 1.
+    /// A value of the setting in a profile as the number that records have. A choice is the number
+    /// of its place, and what is on is 1.
     pub fn to_number(self, value: &Value) -> u64 {
         let place = |name: &str| self.choices().iter().position(|choice| *choice == name);
         match value {
@@ -118,26 +118,26 @@ impl Knob {
         }
     }
 
-    /// What the knob follows.
+    /// What the setting follows.
     pub const fn reason(self) -> Reason {
         match self {
-            Knob::LingerUs
-            | Knob::LingerEnoughEntries
-            | Knob::LingerWaitedUs
-            | Knob::LingerPauseUs
-            | Knob::LingerBurstEntries => Reason::Arrivals,
-            Knob::MessagePriceUs | Knob::DetectionTargetUs => Reason::Spending,
-            Knob::FanOut | Knob::ChainLength => Reason::RoundTrip,
-            Knob::QuorumSpares
-            | Knob::Inquiries
-            | Knob::HeartbeatTo
-            | Knob::HeartbeatIntervalUs
-            | Knob::ElectionTimeoutMinUs
-            | Knob::ElectionTimeoutMaxUs
-            | Knob::PromiseUs
-            | Knob::PromiseUnderLoadUs
-            | Knob::ProbeIntervalUs
-            | Knob::ResendTimeoutUs => Reason::Loss,
+            Setting::LingerUs
+            | Setting::LingerEnoughEntries
+            | Setting::LingerWaitedUs
+            | Setting::LingerPauseUs
+            | Setting::LingerBurstEntries => Reason::Arrivals,
+            Setting::MessagePriceUs | Setting::DetectionTargetUs => Reason::Spending,
+            Setting::FanOut | Setting::ChainLength => Reason::RoundTrip,
+            Setting::QuorumSpares
+            | Setting::Inquiries
+            | Setting::HeartbeatTo
+            | Setting::HeartbeatIntervalUs
+            | Setting::ElectionTimeoutMinUs
+            | Setting::ElectionTimeoutMaxUs
+            | Setting::PromiseUs
+            | Setting::PromiseUnderLoadUs
+            | Setting::ProbeIntervalUs
+            | Setting::ResendTimeoutUs => Reason::Loss,
             _ => Reason::Always,
         }
     }
@@ -169,12 +169,13 @@ impl Reason {
     }
 }
 
-/// A knob was turned.
+/// A setting was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Decision {
     /// Which one.
-    pub knob: Knob,
-    /// Its value before, as [`Knob::to_number`] has it.
+    #[serde(rename = "knob")]
+    pub setting: Setting,
+    /// Its value before, as [`Setting::to_number`] has it.
     pub before: u64,
     /// Its value from now on.
     pub after: u64,
@@ -194,34 +195,40 @@ mod tests {
     }
 
     #[test]
-    fn the_value_of_every_knob_is_a_number_in_records_and_itself_again_in_profiles() {
+    fn the_value_of_every_setting_is_a_number_in_records_and_itself_again_in_profiles() {
         for name in &crate::test_profiles::names() {
             let values = json!(profile(name));
-            for knob in Knob::ALL {
-                let value = values.get(knob.name()).unwrap_or_else(|| panic!("{}", knob.name()));
-                assert_eq!(knob.of_number(knob.to_number(value)), *value, "{name} {}", knob.name());
-                assert_eq!(knob.name().parse(), Ok(knob));
+            for setting in Setting::ALL {
+                let value =
+                    values.get(setting.name()).unwrap_or_else(|| panic!("{}", setting.name()));
+                assert_eq!(
+                    setting.of_number(setting.to_number(value)),
+                    *value,
+                    "{name} {}",
+                    setting.name()
+                );
+                assert_eq!(setting.name().parse(), Ok(setting));
             }
         }
-        assert_eq!(Knob::HeartbeatIntervalUs.to_number(&json!(1_100_000)), 1_100_000);
-        assert_eq!(Knob::PreVote.to_number(&json!(true)), 1);
-        assert_eq!(Knob::FanOut.to_number(&json!("chain")), 3);
-        assert_eq!(Knob::ChainLength.of_number(1), 1);
+        assert_eq!(Setting::HeartbeatIntervalUs.to_number(&json!(1_100_000)), 1_100_000);
+        assert_eq!(Setting::PreVote.to_number(&json!(true)), 1);
+        assert_eq!(Setting::FanOut.to_number(&json!("chain")), 3);
+        assert_eq!(Setting::ChainLength.of_number(1), 1);
     }
 
     #[test]
-    fn only_knobs_that_differ_are_changed_and_each_has_both_values() {
+    fn only_settings_that_differ_are_changed_and_each_has_both_values() {
         let before = profile("course");
-        assert_eq!(changed_knobs(&before, &before), []);
+        assert_eq!(changed_settings(&before, &before), []);
         let after = Tuning { linger_us: 187, fan_out: FanOut::Star, ..before.clone() };
         let change = |name: &str, before, after| {
             let name = name.to_owned();
-            KnobChange { name, before, after }
+            SettingChange { name, before, after }
         };
         let wanted = [
             change("fan_out", json!(before.fan_out), json!("star")),
             change("linger_us", json!(before.linger_us), json!(187)),
         ];
-        assert_eq!(changed_knobs(&before, &after), wanted);
+        assert_eq!(changed_settings(&before, &after), wanted);
     }
 }

@@ -149,12 +149,13 @@ pub enum Fact {
     /// A replica's deadline had come: a step begins. Recorded only if the step records something
     /// else.
     Woken,
-    /// A replica's knobs were replaced: a step begins.
+    /// A replica's settings were replaced: a step begins.
     Retuned {
-        /// The number of knobs that changed.
-        knobs: u8,
+        /// The number of settings that changed.
+        #[serde(rename = "knobs")]
+        settings: u8,
     },
-    /// A replica's controller turned a knob (design §3).
+    /// A replica's controller changed a setting (design §3).
     Decided(Decision),
     /// A replica started from its disk. This starts a step.
     Began {

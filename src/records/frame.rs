@@ -154,9 +154,9 @@ fn lay_out(fact: &Fact) -> Cells {
         Fact::Refused { client, request, reason, bytes } => {
             cells(12, [reason as u8], client.0.into(), [request, bytes.into()])
         }
-        Fact::Retuned { knobs } => cells(13, [knobs], 0, []),
-        Fact::Decided(Decision { knob, before, after, reason, measured }) => {
-            cells(14, [knob as u8, reason as u8], 0, [before, after, measured])
+        Fact::Retuned { settings } => cells(13, [settings], 0, []),
+        Fact::Decided(Decision { setting, before, after, reason, measured }) => {
+            cells(14, [setting as u8, reason as u8], 0, [before, after, measured])
         }
         Fact::Began { life, term, last } => cells(15, [], life, [term, last]),
         Fact::Stored { entries, bytes, took } => cells(16, [], bytes, [entries.into(), took.0]),
@@ -245,9 +245,9 @@ fn read(cells: &Cells) -> Option<Fact> {
             reason: variant(small[0])?,
             bytes: words[1].try_into().ok()?,
         },
-        13 => Fact::Retuned { knobs: small[0] },
+        13 => Fact::Retuned { settings: small[0] },
         14 => Fact::Decided(Decision {
-            knob: variant(small[0])?,
+            setting: variant(small[0])?,
             reason: variant(small[1])?,
             before: words[0],
             after: words[1],

@@ -4,7 +4,7 @@
 //! - `fact`: what can be recorded, and where it goes; `ends`: what is recorded about one message;
 //! - `address`, `membership`, `request`, `garbage`: how facts name members, requests and drops;
 //! - [`message_type`]: the types of messages, including those of the store;
-//! - `decision`: what a controller decides about a knob, and how two tunings differ;
+//! - `decision`: what a controller decides about a setting, and how two tunings differ;
 //! - [`frame`]: a record in 64 bytes with a checksum; `text`: as a sentence, and as a line of JSON;
 //!   `version_3`: older records;
 //! - `history`: what a client saw, which no replica knows; `observable`: what gauges read;
@@ -32,7 +32,7 @@ mod version_3;
 
 pub use address::{Address, BadAddress};
 pub use clock::MonotonicClock;
-pub use decision::{Decision, Knob, KnobChange, Reason, changed_knobs};
+pub use decision::{Decision, Reason, Setting, SettingChange, changed_settings};
 pub use ends::{Ends, MessageEnd, MessageId, Trigger, incarnation_of, numbers_before};
 pub use fact::{Fact, Fate, Record, SIMULATOR, Sink, Work};
 pub use frame::VERSION;

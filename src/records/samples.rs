@@ -5,7 +5,7 @@ use laconic_raft::{Cause, Deposed, Disposition, Event, Kind, Member, MemberSet, 
 use super::address::Address;
 use super::garbage::Garbage;
 use super::request::OperationKind;
-use super::{AnswerKind, Decision, Fact, Fate, Knob, Reason};
+use super::{AnswerKind, Decision, Fact, Fate, Reason, Setting};
 
 /// One of each fact. Every field has a value that is not its default.
 pub fn one_of_each() -> Vec<Fact> {
@@ -57,9 +57,9 @@ pub fn one_of_each() -> Vec<Fact> {
         Fact::Garbage { reason: Garbage::Stranger, bytes: 12 },
         Fact::Asked { client, request: 1 << 63, operation: OperationKind::Put },
         Fact::Woken,
-        Fact::Retuned { knobs: 3 },
+        Fact::Retuned { settings: 3 },
         Fact::Decided(Decision {
-            knob: Knob::LingerUs,
+            setting: Setting::LingerUs,
             before: 0,
             after: 300,
             reason: Reason::Arrivals,

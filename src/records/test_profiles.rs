@@ -20,14 +20,15 @@ pub fn names() -> Vec<String> {
 }
 
 pub fn load(name: &str) -> Tuning {
-    knobs(name).try_into().unwrap()
+    settings(name).try_into().unwrap()
 }
 
-fn knobs(name: &str) -> toml::Table {
+fn settings(name: &str) -> toml::Table {
     let text = fs::read_to_string(directory().join(format!("{name}.toml"))).unwrap();
     let mut own: toml::Table = text.parse().unwrap();
     own.remove("budget");
-    let mut all = own.remove("base").map(|base| knobs(base.as_str().unwrap())).unwrap_or_default();
+    let mut all =
+        own.remove("base").map(|base| settings(base.as_str().unwrap())).unwrap_or_default();
     all.extend(own);
     all
 }

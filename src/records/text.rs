@@ -70,13 +70,13 @@ impl fmt::Display for Fact {
                 write!(f, "receives {kind} {number} from {from}: {why}, term {term}, {came_of_it}")
             }
             Fact::Woken => write!(f, "wakes"),
-            Fact::Decided(Decision { knob, before, after, reason, measured }) => {
-                let [before, after] = [before, after].map(|number| knob.word(number));
-                let (knob, reason) = (knob.name(), reason.name());
-                write!(f, "turns {knob} from {before} to {after}: {reason}, {measured}")
+            Fact::Decided(Decision { setting, before, after, reason, measured }) => {
+                let [before, after] = [before, after].map(|number| setting.word(number));
+                let (setting, reason) = (setting.name(), reason.name());
+                write!(f, "turns {setting} from {before} to {after}: {reason}, {measured}")
             }
-            Fact::Retuned { knobs: 1 } => write!(f, "is retuned: 1 setting"),
-            Fact::Retuned { knobs } => write!(f, "is retuned: {knobs} settings"),
+            Fact::Retuned { settings: 1 } => write!(f, "is retuned: 1 setting"),
+            Fact::Retuned { settings } => write!(f, "is retuned: {settings} settings"),
             Fact::Began { life, term, last } => {
                 write!(f, "starts incarnation {life}: term {term}, log through {last}")
             }

@@ -81,7 +81,7 @@ async function trouble() {
   return { moved_s: moved - first, events, left: await page.locator(".lanes button").count() };
 }
 
-/** Forks the run, turns a knob from there on, and undoes it. */
+/** Forks the run, changes a setting from there on, and undoes it. */
 async function fork() {
   await open("?scenario=simple-2");
   await page.evaluate(() => watch.seek(12_000_000));

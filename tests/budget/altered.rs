@@ -2,7 +2,7 @@
 
 use laconic_budget::{BudgetReport, chart, diff, document};
 use laconic_raft::{Event, Member, MemberSet, Micros};
-use laconic_records::{AnswerKind, Decision, Fact, Fate, Knob, Reason, Record, SIMULATOR};
+use laconic_records::{AnswerKind, Decision, Fact, Fate, Reason, Record, SIMULATOR, Setting};
 use laconic_util::terminal::text;
 
 use crate::kept::Kept;
@@ -89,7 +89,8 @@ fn long_lists_of_decisions_and_events_are_truncated() {
         let mut members = MemberSet::all(3).iter();
         let source = members.find(|member| !led.contains(member)).unwrap();
         let reason = Reason::Always;
-        let decision = Decision { knob: Knob::LingerUs, before: 1, after: 2, reason, measured: 0 };
+        let decision =
+            Decision { setting: Setting::LingerUs, before: 1, after: 2, reason, measured: 0 };
         kept.records.extend((0..count).map(|place| {
             let at = Micros(4_000_000 + place);
             Record { at, source, fact: Fact::Decided(decision) }

@@ -121,10 +121,10 @@ fn slow_no_run_undercuts_its_floor() {
     check_floors(&laconic_sim::scenario::COURSE);
 }
 
-/// The idle message rate follows from the knobs. It must be the same on every seed, even with only
-/// a few idle seconds, or it could not have a limit.
+/// The idle message rate follows from the settings. It must be the same on every seed, even with
+/// only a few idle seconds, or it could not have a limit.
 #[test]
-fn idle_messages_are_those_of_the_knobs_on_every_seed() {
+fn idle_messages_are_those_of_the_settings_on_every_seed() {
     // Three messages each 1.27 s; to four followers each 433 ms, of whom two answer; and so on.
     for (profile, wanted, most) in
         [("course", 3.0 / 1.27, 0.01), ("fast", 15.0, 0.02), ("quiet", 0.0, 0.0)]

@@ -149,7 +149,7 @@ fn the_terminals_form_fits_80_columns() {
 }
 
 #[test]
-fn a_run_does_not_differ_from_itself_and_one_knob_is_named_first() {
+fn a_run_does_not_differ_from_itself_and_one_setting_is_named_first() {
     let scenario = scenario("simple-2");
     let fast = tuning("fast");
     let plain = analysed(&scenario, &fast, false, 1).report;

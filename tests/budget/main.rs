@@ -18,7 +18,7 @@ use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::Scenario;
 use laconic_tune::{Experiment, Rerun};
 
-/// The knobs of an embedded profile.
+/// The settings of an embedded profile.
 fn tuning(profile: &str) -> Tuning {
     tuning_file::load(profile).unwrap().tuning
 }

@@ -5,7 +5,7 @@ use laconic_budget::report::FindingVerdict;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Control;
-use laconic_records::Knob;
+use laconic_records::Setting;
 use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_tune::Experiment;
 use serde_json::json;
@@ -106,10 +106,10 @@ fn check_recommended_changes(scenarios: &[&str]) {
             let report = analysed(&scenario(name), &tuning, false, 1).report;
             for finding in &report.findings {
                 let what = format!("{name} {profile}: {finding:?}");
-                assert!(!finding.summary.contains("The other knobs do not let"), "{what}");
+                assert!(!finding.summary.contains("The other settings do not let"), "{what}");
                 assert!(apply(&tuning, &finding.changes).is_ok(), "{what}");
-                let is_controllers = |knob: &str| knob.parse::<Knob>().is_ok();
-                let first = finding.changes.first().filter(|first| is_controllers(first.knob));
+                let is_controllers = |setting: &str| setting.parse::<Setting>().is_ok();
+                let first = finding.changes.first().filter(|first| is_controllers(first.setting));
                 assert!(tuning.control == Control::Static || first.is_none(), "{what}");
             }
         }
@@ -127,10 +127,10 @@ fn slow_a_recommended_change_is_valid() {
     check_recommended_changes(&[&COURSE[..], &["wan", "lossy"]].concat());
 }
 
-/// These need further knobs or a smaller change, and then save the expected amount.
+/// These need further settings or a smaller change, and then save the expected amount.
 #[test]
 #[ignore = "slow"]
-fn slow_a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_needs() {
+fn slow_a_change_goes_as_far_as_the_other_settings_allow_and_takes_along_what_it_needs() {
     let cases = [
         (
             "wan",
@@ -154,7 +154,7 @@ fn slow_a_change_goes_as_far_as_the_other_knobs_allow_and_takes_along_what_it_ne
         let report = analysed(&scenario, &tuning, false, 1).report;
         let changes = &finding(&report, finding_name).changes;
         let turned: serde_json::Map<_, _> =
-            changes.iter().map(|change| (change.knob.to_owned(), change.to.clone())).collect();
+            changes.iter().map(|change| (change.setting.to_owned(), change.to.clone())).collect();
         assert_eq!(serde_json::Value::from(turned), wanted);
         assert!(seen_of_expected(&scenario, &tuning, finding_name) > 0.85, "{finding_name}");
     }

@@ -24,20 +24,20 @@ pub const ONE_WAY: Micros = Micros(250);
 /// How often a replica may ask to be woken at one instant.
 const MAX_WAKES_AN_INSTANT: u32 = 4;
 
-/// The knobs of the profile `course`: the default, made for the course's scenarios.
+/// The settings of the profile `course`: the default, made for the course's scenarios.
 pub fn course() -> Tuning {
     static TUNING: LazyLock<Tuning> = LazyLock::new(|| profile("course"));
     TUNING.clone()
 }
 
-/// The knobs of the profile `fast`: batches go to f followers directly, and all get heartbeats.
+/// The settings of the profile `fast`: batches go to f followers directly, and all get heartbeats.
 /// Most rule tests use it.
 pub fn fast() -> Tuning {
     static TUNING: LazyLock<Tuning> = LazyLock::new(|| profile("fast"));
     TUNING.clone()
 }
 
-/// The knobs of the profile `textbook`: Raft as in the paper.
+/// The settings of the profile `textbook`: Raft as in the paper.
 pub fn textbook() -> Tuning {
     profile("textbook")
 }

@@ -52,7 +52,7 @@ fn leader_with_a_put() -> (Durable, Vec<Append>) {
     leader_tuned(fast())
 }
 
-/// The same with these knobs.
+/// The same with these settings.
 fn leader_tuned(tuning: Tuning) -> (Durable, Vec<Append>) {
     let mut durable =
         Durable::new(Tuning { fan_out: laconic_raft::tuning::FanOut::Star, ..tuning });

@@ -635,7 +635,7 @@ fn r31_each_round_brings_the_lease_that_it_asked_for() {
 }
 
 #[test]
-fn a_knob_that_needs_inquiries_is_refused_without_them() {
+fn a_setting_that_needs_inquiries_is_refused_without_them() {
     let key = |tuning: Tuning| tuning.check().expect_err("refused").key;
     assert_eq!(key(Tuning { inquiries: 0, ..quiet() }), "quiet");
     let patient = Tuning {

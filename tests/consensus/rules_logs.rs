@@ -264,8 +264,8 @@ fn r13_appends_of_one_drain_share_one_acknowledgement() {
     assert_eq!(solo.wait(ms(0)), []);
 }
 
-/// The same load with and without the knob: with it, half of the acknowledgements are saved and no
-/// put waits longer.
+/// The same load with and without the setting: with it, half of the acknowledgements are saved and
+/// no put waits longer.
 #[test]
 fn r13_shared_acknowledgements_cost_no_time() {
     let cost = |shared_acknowledgements| {

@@ -1,4 +1,4 @@
-//! What is explored: the cluster, its knobs, its clocks, and how often each thing may happen.
+//! What is explored: the cluster, its settings, its clocks, and how often each thing may happen.
 
 use std::fmt;
 
@@ -175,8 +175,8 @@ impl Bounds {
         vec![number; bytes]
     }
 
-    /// The knobs. Nothing measured decides anything but the choice of a quorum: resend timeouts are
-    /// fixed and silence is never taken for loss. Election timeouts are all the same, since the
+    /// The settings. Nothing measured decides anything but the choice of a quorum: resend timeouts
+    /// are fixed and silence is never taken for loss. Election timeouts are all the same, since the
     /// explorer chooses whose runs out first.
     pub fn tuning(&self) -> Tuning {
         let fast = laconic_model::tuning_file::load("fast").expect("a profile").tuning;

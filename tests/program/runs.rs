@@ -58,7 +58,7 @@ fn a_profile_and_a_program_are_kept_by_name() {
 fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
     let workdir = Workdir::new();
     let read = |words: &str| serde_json::from_str::<Value>(&workdir.run(words).out).unwrap();
-    for (words, knobs) in
+    for (words, settings) in
         [("simple-2 --seed 1", false), ("crash-1 --seed 7 --precise --profile quiet", true)]
     {
         workdir.run(&format!("sim {words} --out run --force"));
@@ -75,7 +75,11 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
         assert_eq!(run["verdict"]["unanswered"], unanswered);
         assert_eq!(run["verdict"]["tiers"][0][1], again["benchmarks"][0]["tier"]);
         let changed = run["knobs"].as_array().unwrap();
-        assert_eq!(changed.iter().any(|knob| knob["knob"] == "quiet"), knobs, "{changed:?}");
+        assert_eq!(
+            changed.iter().any(|setting| setting["knob"] == "quiet"),
+            settings,
+            "{changed:?}"
+        );
         // The start of a run is time without a leader too.
         assert!(run["leaderless_us"].as_u64() > Some(100_000), "{run}");
         let told = workdir.run("budget run --full --seeds 0").out;
@@ -83,7 +87,7 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
         let verdict = if is_passed { ["Passed: ", "The course's tiers"] } else { ["Failed: "; 2] };
         assert!(verdict.iter().all(|words| told.contains(words)), "{told}");
         assert!(told.contains("Run by laconic "), "{told}");
-        assert_eq!(told.contains("Settings: "), knobs);
+        assert_eq!(told.contains("Settings: "), settings);
     }
 }
 

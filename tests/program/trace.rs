@@ -415,12 +415,13 @@ fn check_decisions(requests: usize) {
         let told = told.rsplit_once(", ").unwrap().0.replacen(" from ", " ", 1);
         assert!(kept.trace.moments.contains(&told), "{told}: {:?}", kept.trace.moments);
     }
-    let knobs: BTreeSet<&str> = turned.iter().filter_map(|told| told.split(' ').next()).collect();
-    for knob in knobs {
-        let unit = if knob.ends_with("_us") { "µs" } else { "number" };
-        assert!(kept.trace.counters.contains(&format!("{knob}, {unit}")), "{knob}");
+    let settings: BTreeSet<&str> =
+        turned.iter().filter_map(|told| told.split(' ').next()).collect();
+    for setting in settings {
+        let unit = if setting.ends_with("_us") { "µs" } else { "number" };
+        assert!(kept.trace.counters.contains(&format!("{setting}, {unit}")), "{setting}");
     }
-    // The part after the last decision begins with the values that the knobs have by then.
+    // The part after the last decision begins with the values that the settings have by then.
     laconic(kept.directory.path(), "trace run --from 20 --to 21 -o part.json");
     let part = Trace::parse(&read_trace(&kept.directory.path().join("part.json")));
     assert_eq!(part.counters, kept.trace.counters);

@@ -380,7 +380,7 @@ fn slow_a_longer_linger_from_a_moment_on_saves_messages_from_there() {
     assert_eq!(before, json_of(&run)["messages"]["total"].as_f64().unwrap());
     let later = messages(&what_if("30"));
     assert!(after < later.1 && later.1 < before, "{before}, {after} and {later:?}");
-    // Unchanged knobs give the same run.
+    // Unchanged settings give the same run.
     let same = workdir.run("whatif run --at 12.5 --set linger_us=0 --format json");
     let (before, same) = messages(&json_of(&same));
     assert!((before - same).abs() <= 0.02 * before, "{before} and {same}");
@@ -425,9 +425,9 @@ fn a_page_has_both_runs_and_the_moment() {
     assert_eq!(page.matches("\"kind\":\"retuned\"").count(), 1, "told once, of one run");
 }
 
-/// If the new knobs make the run fail, both the output and the exit status show it.
+/// If the new settings make the run fail, both the output and the exit status show it.
 #[test]
-fn a_check_that_fails_only_with_the_knobs_has_status_1() {
+fn a_check_that_fails_only_with_the_settings_has_status_1() {
     let workdir = Workdir::new();
     keep(&workdir, "simple-2 --seed 1");
     let words = "whatif run --at 2 --set linger_us=200000 --set fan_out=chain";

@@ -1,4 +1,4 @@
-//! The tables of the documents match the code: knobs with their limits and values, scenarios and
+//! The tables of the documents match the code: settings with their limits and values, scenarios and
 //! their keys, limits, environment, exit statuses and causes. Dependencies have their reasons.
 
 use std::collections::BTreeSet;
@@ -42,21 +42,22 @@ fn the_page_on_profiles_describes_every_profile() {
 
 /// A limit that is a plain number must be the one in the error for a value far above it.
 #[test]
-fn the_table_of_knobs_has_the_limits_of_every_knob() {
+fn the_table_of_settings_has_the_limits_of_every_setting() {
     let course: toml::Table = toml::from_str(EMBEDDED[0].1).unwrap();
     let mut held = 0;
     for row in table(&read("profiles/README.md"), "setting") {
-        let (knob, limits) = (&row[0], row[2].replace(',', ""));
+        let (setting, limits) = (&row[0], row[2].replace(',', ""));
         let bounds = limits.trim_start_matches("0 or ").split_once(" to ");
         let Some((low, high)) =
             bounds.filter(|(low, high)| low.parse::<u64>().is_ok() && high.parse::<u64>().is_ok())
         else {
             continue;
         };
-        let mut knobs = course.clone();
-        knobs.insert(knob.clone(), toml::Value::Integer(4_000_000_000));
-        let refusal = tuning_file::parse("mine.toml", &knobs.to_string()).unwrap_err().to_string();
-        let rule = format!("{knob} must be {low} to {high}, is 4000000000");
+        let mut settings = course.clone();
+        settings.insert(setting.clone(), toml::Value::Integer(4_000_000_000));
+        let refusal =
+            tuning_file::parse("mine.toml", &settings.to_string()).unwrap_err().to_string();
+        let rule = format!("{setting} must be {low} to {high}, is 4000000000");
         assert!(refusal.ends_with(&rule), "{refusal}, not {rule}");
         held += 1;
     }

@@ -71,9 +71,9 @@ fn the_spans_are_those_that_the_code_opens() {
     assert_eq!(listed(replica), spans("src/course/process/spans.rs", &["info_span!("]));
 }
 
-/// The value of `knob` in `knobs`, written as the table writes it.
-fn written(knobs: &toml::Table, knob: &str) -> String {
-    match &knobs[knob] {
+/// The value of `setting` in `settings`, written as the table writes it.
+fn written(settings: &toml::Table, setting: &str) -> String {
+    match &settings[setting] {
         toml::Value::Integer(number) => with_commas(*number),
         toml::Value::String(text) => text.clone(),
         other => other.to_string(),
@@ -107,8 +107,8 @@ fn the_settings_have_the_values_of_the_default_profile() {
         "| setting | meaning | limits | course |\n| --- | --- | --- | --- |\n".to_owned();
     for row in page.lines().filter(|line| line.starts_with("| `")) {
         let by_hand = Vec::from_iter(row.trim_end_matches(" |").split(" | ").take(3));
-        let knob = by_hand[0].trim_matches(['|', ' ', '`']);
-        text += &format!("{} | {} |\n", by_hand.join(" | "), written(&course, knob));
+        let setting = by_hand[0].trim_matches(['|', ' ', '`']);
+        text += &format!("{} | {} |\n", by_hand.join(" | "), written(&course, setting));
     }
     check_generated("profiles/README.md", &[("settings", text)]);
 }

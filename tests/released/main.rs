@@ -122,8 +122,12 @@ fn undo_advice_on_probes(then: &Value, now: &mut Value) {
 
 /// A release's report, without what all releases computed otherwise. Their minimum assumed the
 /// run's own batches and heartbeats, and they counted heartbeats among the probes of dead replicas.
+/// They also took the last append for the cause of a late pre-vote.
 fn read_report(commit: &str, name: &str) -> Value {
     const FROM_THE_MINIMUM: [&str; 4] = ["floor", "watched_floor", "ratio", "excess"];
+    // The places of two fields of a message.
+    const SORT: usize = 6;
+    const CAUSE: usize = 11;
 
     let mut reports = read_json(commit, name);
     let report = reports[0].as_object_mut().unwrap();
@@ -134,6 +138,15 @@ fn read_report(commit: &str, name: &str) -> Value {
     for finding in report["findings"].as_array_mut().unwrap() {
         let numbers = finding["numbers"].as_array_mut().unwrap();
         numbers.retain(|number| number["name"] != "at the heartbeat interval");
+    }
+
+    if let Some(diagram) = report.get_mut("space_time").filter(|it| it["sorts"].is_array()) {
+        let sorts = diagram["sorts"].clone();
+        for message in diagram["messages"].as_array_mut().unwrap() {
+            if sorts[message[SORT].as_u64().unwrap() as usize][0] == "pre_vote_reply" {
+                message.as_array_mut().unwrap().truncate(CAUSE);
+            }
+        }
     }
     reports
 }
@@ -260,7 +273,7 @@ fn the_chrome_traces_of_three_members_are_merged() {
     }
 }
 
-/// A new knob fails here until it has a value for profiles that do not name it. That must be the
+/// A new setting fails here until it has a value for profiles that do not name it. That must be the
 /// one with which a replica does what it did before.
 #[test]
 fn profiles_with_every_key_of_then_are_read_and_say_the_same() {
@@ -268,16 +281,16 @@ fn profiles_with_every_key_of_then_are_read_and_say_the_same() {
         let file = of(commit, "profile.toml").display().to_string();
         let profile = tuning_file::load(&file).unwrap_or_else(|error| panic!("{error}"));
         let written: toml::Table = toml::from_str(&read(commit, "profile.toml")).unwrap();
-        let knobs = toml::Table::try_from(&profile.tuning).unwrap();
+        let settings = toml::Table::try_from(&profile.tuning).unwrap();
         for (key, value) in written.iter().filter(|(key, _)| *key != "budget") {
-            assert_eq!(knobs.get(key), Some(value), "{commit}: {key}");
+            assert_eq!(settings.get(key), Some(value), "{commit}: {key}");
         }
         let limits = json!(profile.budget);
         assert_eq!(limits.as_object().unwrap().len(), written["budget"].as_table().unwrap().len());
     }
     let before = tuning_file::load(&of("9d7c5d7", "profile.toml").display().to_string()).unwrap();
-    let knobs = before.tuning;
-    assert!(!knobs.shared_acknowledgements && knobs.answer_window == 1_000_000);
+    let settings = before.tuning;
+    assert!(!settings.shared_acknowledgements && settings.answer_window == 1_000_000);
 }
 
 #[test]

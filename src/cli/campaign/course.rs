@@ -31,7 +31,7 @@ impl Printed for Options {
         .map(HumanCount);
         text + &format!(
             "{good} runs good, {wrong} wrong; {requests} requests, {messages} messages\n\
-             Stale reads in {stale} runs whose clocks or knob changes make leases unsafe\n"
+             Stale reads in {stale} runs whose clocks or setting changes make leases unsafe\n"
         )
     }
 }

@@ -2,7 +2,7 @@
 
 use laconic_advice::{Curve, Evaluator, Frontier, Measure, Point};
 use laconic_tune::{ComparedProfile, Judge, shown_figures};
-use laconic_util::words::knob_value;
+use laconic_util::words::setting_value;
 use serde_json::{Map, Value, json};
 
 use crate::cli::failure::Failure;
@@ -100,7 +100,7 @@ impl Sweep {
             };
             let others = own[0].settings.iter().filter(differs);
             let others =
-                others.map(|(name, value)| format!(", {name} = {}", knob_value(name, value)));
+                others.map(|(name, value)| format!(", {name} = {}", setting_value(name, value)));
             let title = format!("{setting}{}", String::from_iter(others));
             Curve {
                 setting: setting.to_owned(),

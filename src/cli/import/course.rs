@@ -19,7 +19,7 @@ use laconic_util::text_file;
 use laconic_util::words::count;
 use serde_json::{Value, json};
 
-use super::directory::{RunWriter, assumed_knobs, program, write_run};
+use super::directory::{RunWriter, assumed_settings, program, write_run};
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
 
@@ -181,7 +181,7 @@ fn explain_with(
     let mut program = program(&learnt, command);
     program.symptoms.iter_mut().for_each(|symptom| tell_tier(symptom, &run));
     program.doubts = doubts;
-    run["tuning"] = json!(assumed_knobs(&learnt)?);
+    run["tuning"] = json!(assumed_settings(&learnt)?);
     run["program"] = json!(program);
     run["lexicon"] = json!(lexicon);
     write_run(directory, &run)

@@ -189,9 +189,9 @@ pub(in crate::cli) fn program(learnt: &Learnt, command: String) -> Program {
     }
 }
 
-/// Knobs that match a program's observed timers, with textbook Raft as the default. Floors take
+/// Settings that match a program's observed timers, with textbook Raft as the default. Floors take
 /// their failure detection time from them, if it was observed.
-pub(in crate::cli) fn assumed_knobs(learnt: &Learnt) -> Result<Tuning, Failure> {
+pub(in crate::cli) fn assumed_settings(learnt: &Learnt) -> Result<Tuning, Failure> {
     let mut tuning = tuning_file::load("textbook").map_err(Failure::environment)?.tuning;
     if let Some(timeout) = learnt.pace.election_timeout().filter(|timeout| *timeout > Micros(0)) {
         tuning.election_timeout_min_us = timeout.0;
@@ -224,7 +224,7 @@ pub(super) fn run_json(
             "tests": { "maximum_appends_batched_fraction": 0.0 },
         },
         "own_scenario": true,
-        "tuning": assumed_knobs(learnt)?,
+        "tuning": assumed_settings(learnt)?,
         "budget": {},
         "program": program,
         "outcome": {

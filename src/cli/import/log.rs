@@ -127,7 +127,7 @@ pub fn import(input: &Path, out: &Path) -> Result<(Value, Option<Live>), Failure
     let mut writer = RunWriter::create(out, replicas, timing, log.tells_states())?;
     let run = log.run();
     if run.is_none() {
-        // A Laconic run is analysed afterwards, because that needs its knobs from the start.
+        // A Laconic run is analysed afterwards, because that needs its settings from the start.
         writer = writer.analysed()?;
     }
     let start = run.as_ref().map(|_| Micros(0));

@@ -93,7 +93,7 @@ pub fn clear(out: &Path) -> Result<(), DirectoryError> {
 /// How the replicas of a run were tuned.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuned<'a> {
-    /// Their knobs; `None` for a foreign program.
+    /// Their settings; `None` for a foreign program.
     pub tuning: Option<&'a Tuning>,
     /// What their profile allows a run to spend.
     pub budget: &'a Limits,

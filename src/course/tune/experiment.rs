@@ -20,7 +20,7 @@ use super::objective::RunFigures;
 pub struct Experiment {
     /// The scenario.
     pub scenario: Scenario,
-    /// The run's own knobs.
+    /// The run's own settings.
     pub tuning: Tuning,
     /// Whether events fire exactly when they are due.
     pub precise: bool,
@@ -66,7 +66,7 @@ impl Experiment {
     }
 
     /// Does one run with `tuning`, and keeps of it only a few numbers. A `retuning` gives it other
-    /// knobs from a moment on.
+    /// settings from a moment on.
     pub fn measure(&self, tuning: &Tuning, retuning: Option<&Retuning>, seed: u64) -> RunFigures {
         let mut phases = Phases::new(self.scenario.replicas);
         let options = self.options(tuning, seed, Keep::Nothing);

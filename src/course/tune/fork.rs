@@ -1,4 +1,4 @@
-//! What-if analysis: repeats a virtual run twice, once unchanged and once with new knobs from a
+//! What-if analysis: repeats a virtual run twice, once unchanged and once with new settings from a
 //! given moment.
 
 use laconic_budget::BudgetReport;
@@ -86,7 +86,7 @@ mod tests {
         experiment.simulate(&options, retuning, &mut ()).records
     }
 
-    /// Up to the moment both runs are one. From there on each living replica has the knobs.
+    /// Up to the moment both runs are one. From there on each living replica has the settings.
     #[test]
     fn a_fork_is_the_same_run_up_to_its_moment_and_another_one_after_it() {
         let experiment = experiment();
@@ -101,7 +101,7 @@ mod tests {
             with.iter().filter(|record| matches!(record.fact, Fact::Retuned { .. })).collect();
         // One was killed before.
         assert_eq!(retuned.len(), 4);
-        assert!(retuned.iter().all(|record| record.fact == Fact::Retuned { knobs: 1 }));
+        assert!(retuned.iter().all(|record| record.fact == Fact::Retuned { settings: 1 }));
         assert!(retuned.iter().all(|record| record.at.since(at) < Micros::from_millis(1)));
         let batches = |records: &[Record]| {
             let is_batch = |record: &&Record| {

@@ -1,5 +1,5 @@
-//! Predicts an etcd cluster's messages by replaying its requests through our core, with knobs that
-//! imitate etcd.
+//! Predicts an etcd cluster's messages by replaying its requests through our core, with settings
+//! that imitate etcd.
 
 use laconic_budget::report::{BudgetReport, Model, ModelRow};
 use laconic_model::tuning_file;
@@ -15,8 +15,8 @@ const PROFILE: &str = "eager";
 /// Before the first request the replicas elect a leader.
 const START: Micros = Micros::from_seconds(10);
 
-/// The knobs that imitate etcd, with the observed timers of `seen`.
-fn knobs(seen: &Tuning) -> Result<Tuning, String> {
+/// The settings that imitate etcd, with the observed timers of `seen`.
+fn settings(seen: &Tuning) -> Result<Tuning, String> {
     let profile = tuning_file::load(PROFILE).map_err(|error| error.to_string())?.tuning;
     let timeout = seen.election_timeout_min_us;
     let tuning = Tuning {
@@ -63,7 +63,7 @@ pub fn model(
     let scenario = scenario.map_err(|error| error.to_string())?;
     let scenario = Scenario { start_wait: START, max_packets: u64::MAX, ..scenario };
     let experiment =
-        Experiment { scenario, tuning: knobs(tuning)?, precise: true, seeds: Vec::new() };
+        Experiment { scenario, tuning: settings(tuning)?, precise: true, seeds: Vec::new() };
     let options = experiment.options(&experiment.tuning, 1, Keep::Nothing);
 
     let mut predicted = [0; Cause::ALL.len()];

@@ -99,8 +99,8 @@ function ownLink() {
   return own.toString();
 }
 
-/** The key of a knob. In a forked run, it applies from the fork on. */
-const knobKey = (name) => `${link.has("from") ? "then" : "set"}.${name}`;
+/** The key of a setting. In a forked run, it applies from the fork on. */
+const settingKey = (name) => `${link.has("from") ? "then" : "set"}.${name}`;
 
 /** The changes that remove every key with this prefix. */
 function without(prefix) {

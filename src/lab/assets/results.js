@@ -127,8 +127,8 @@ const results = (() => {
   function showSuggestions({ report }) {
     const item = ({ title, changes, expected_saving: saving }) => {
       const apply = () => {
-        const knobs = changes.map(({ knob, to }) => [knobKey(knob), to]);
-        turn({ against: ownLink(), ...Object.fromEntries(knobs) }, true);
+        const advised = changes.map((change) => [settingKey(change.knob), change.to]);
+        turn({ against: ownLink(), ...Object.fromEntries(advised) }, true);
         tried = { saving, link: link.toString() };
       };
       return h(

@@ -84,18 +84,18 @@ function settings() {
       read: () => link.get("precise") === "true",
     },
   ];
-  const ofServers = catalogue.knobs.map((knob) => {
-    const isNumber = typeof catalogue.profiles[0].knobs[knob.name] === "number";
-    const later = `then.${knob.name}`;
+  const ofServers = catalogue.settings.map((setting) => {
+    const isNumber = typeof catalogue.profiles[0].settings[setting.name] === "number";
+    const later = `then.${setting.name}`;
     return {
-      ...knob,
-      label: words(knob.name.replace(/_us$/, ", ms")),
-      about: `${capital(knob.meaning)}.`,
-      scale: knob.name.endsWith("_us") ? 0.001 : 1,
-      limits: knob.limits ?? (isNumber ? [0, 1_000_000] : null),
-      key: () => knobKey(knob.name),
-      read: (picture) => (link.has(later) ? parsed(link.get(later)) : picture.knobs[knob.name]),
-      ...TRADED[knob.name],
+      ...setting,
+      label: words(setting.name.replace(/_us$/, ", ms")),
+      about: `${capital(setting.meaning)}.`,
+      scale: setting.name.endsWith("_us") ? 0.001 : 1,
+      limits: setting.limits ?? (isNumber ? [0, 1_000_000] : null),
+      key: () => settingKey(setting.name),
+      read: (picture) => (link.has(later) ? parsed(link.get(later)) : picture.settings[setting.name]),
+      ...TRADED[setting.name],
     };
   });
   const dials = new Map(

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_util::blocks::{Block, csv_line, table};
 use laconic_util::percentile;
-use laconic_util::words::{knob_value, value};
+use laconic_util::words::{setting_value, value};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -62,7 +62,7 @@ impl Point {
 
     /// The value of the setting `name`, with its unit.
     pub fn setting(&self, name: &str) -> String {
-        self.settings.get(name).map_or("none".to_owned(), |value| knob_value(name, value))
+        self.settings.get(name).map_or("none".to_owned(), |value| setting_value(name, value))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_model::faults::AppliedFault;
-use laconic_model::run_info::{ChangedKnob, EXTERNAL_ENGINE, RunInfo};
+use laconic_model::run_info::{ChangedSetting, EXTERNAL_ENGINE, RunInfo};
 use laconic_raft::{Cause, Index, Member, Micros};
 use laconic_records::archive::Program;
 use laconic_records::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR, Sink};
@@ -279,23 +279,23 @@ impl Sink for Analysis {
             self.requests.begin_step(record.source);
         }
 
-        // Most of the evidence is for findings about our own knobs.
-        let has_knobs = self.program.is_none();
+        // Most of the evidence is for findings about our own settings.
+        let has_settings = self.program.is_none();
         match &delivery {
             Some(Delivery::Received(hop)) => {
                 self.leaderships.on_delivery(hop);
-                if has_knobs {
+                if has_settings {
                     self.evidence.on_delivery(hop, &self.leaderships);
                 } else {
                     self.evidence.note_way(hop);
                 }
                 self.requests.on_delivery(hop);
             }
-            Some(Delivery::SentFor(hop)) if has_knobs => self.evidence.on_sent_for(hop),
+            Some(Delivery::SentFor(hop)) if has_settings => self.evidence.on_sent_for(hop),
             _ => {}
         }
 
-        if has_knobs || matches!(record.fact, Fact::State(_)) {
+        if has_settings || matches!(record.fact, Fact::State(_)) {
             self.evidence.record(record, &self.phases);
         }
         self.requests.record(record, &self.leaderships);
@@ -342,7 +342,7 @@ impl RunData {
             verdict: facts.verdict.clone(),
             command: facts.command(),
             ran_by: facts.ran_by.clone(),
-            knobs: ChangedKnob::all_of(&facts.tuning),
+            settings: ChangedSetting::all_of(&facts.tuning),
             problems,
         }
     }

@@ -24,14 +24,14 @@ impl Decisions {
         match record.fact {
             Fact::State(Event::BecameLeader { .. }) => self.led.insert(record.source),
             Fact::Decided(_) if self.rows.len() == MAX_DECISIONS => self.left_out += 1,
-            Fact::Decided(Decision { knob, before, after, reason, measured }) => {
+            Fact::Decided(Decision { setting, before, after, reason, measured }) => {
                 self.rows.push(DecisionRow {
                     at_us: record.at.0,
                     member: record.source.0,
                     led: false,
-                    knob: knob.name(),
-                    before: knob.of_number(before),
-                    after: knob.of_number(after),
+                    setting: setting.name(),
+                    before: setting.of_number(before),
+                    after: setting.of_number(after),
                     reason: reason.name(),
                     measured,
                     because: because(reason, measured),

@@ -11,7 +11,7 @@ use super::advice::{findings, findings_with, item, verification};
 use super::external::{self, is_external};
 use super::foreign;
 use super::report::{
-    Accounting, BudgetReport, ChangedKnob, Figure, FindingVerdict, Reference, RunSummary,
+    Accounting, BudgetReport, ChangedSetting, Figure, FindingVerdict, Reference, RunSummary,
     RunVerdict,
 };
 use super::tables::{
@@ -178,12 +178,12 @@ pub fn summary(report: &BudgetReport) -> Vec<Block> {
 fn headline(report: &BudgetReport) -> Vec<Block> {
     let run = &report.run;
     let told = |figure: &Figure| format!("{}. {}", figure.title, floor_means(figure));
-    let setting = |ChangedKnob { knob, run, course }: &ChangedKnob| {
-        format!("{knob} {} (course: {})", value(run), value(course))
+    let setting = |ChangedSetting { setting, run, course }: &ChangedSetting| {
+        format!("{setting} {} (course: {})", value(run), value(course))
     };
     let mut lines = judged(run);
-    if !run.knobs.is_empty() {
-        let settings = Vec::from_iter(run.knobs.iter().map(setting));
+    if !run.settings.is_empty() {
+        let settings = Vec::from_iter(run.settings.iter().map(setting));
         lines.push(format!("Settings: {}", settings.join(", ")));
     }
 

@@ -10,10 +10,10 @@ use laconic_util::percentile::of_unsorted;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::heartbeat_model::{HeartbeatModel, Variation};
-use super::knobs::longest_heartbeat_us;
 use super::leaderships::Leaderships;
 use super::message::{Hop, last_index};
 use super::phases::{Phase, Phases};
+use super::settings::longest_heartbeat_us;
 
 /// A resend is classified as needed or early after this time. All replies have arrived by then.
 const SETTLED_AFTER: Micros = Micros::from_seconds(5);
@@ -84,7 +84,7 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// For a run with these knobs.
+    /// For a run with these settings.
     pub fn new(replicas: usize, tuning: &Tuning) -> Evidence {
         let variations = [
             Variation::Nothing,

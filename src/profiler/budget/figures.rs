@@ -36,8 +36,8 @@ impl Figure {
         (self.floor, self.watched_floor, self.ratio) = (None, None, None);
     }
 
-    /// Sets the value, the floor for the run's knobs, and the floor with f idle watchers. `excess`
-    /// gives each cause's share of the difference between value and floor.
+    /// Sets the value, the floor for the run's settings, and the floor with f idle watchers.
+    /// `excess` gives each cause's share of the difference between value and floor.
     fn with(mut self, value: f64, floor: f64, watched: f64, excess: impl Fn(Cause) -> f64) -> Self {
         (self.value, self.floor, self.watched_floor) = (Some(value), Some(floor), Some(watched));
         self.ratio = (floor > 0.0).then(|| value / floor);

@@ -1,4 +1,4 @@
-//! Findings: possible savings and the knobs that achieve them. Each check reports its numbers, a
+//! Findings: possible savings and the settings that achieve them. Each check reports its numbers, a
 //! suggested change and an estimate of the saving. `laconic budget` then measures it with reruns.
 
 mod batching;

@@ -1,4 +1,5 @@
-//! Adapts a report to another program. The findings address its author and name none of our knobs.
+//! Adapts a report to another program. The findings address its author and name none of our
+//! settings.
 
 use laconic_raft::Member;
 use laconic_records::archive::{Program, Symptom, Unknown};
@@ -31,7 +32,7 @@ pub(super) fn report(
     report.run.messages += program.others();
     count_per_commit(&mut report, program.others());
     report.run.bytes += program.others_bytes.values().sum::<u64>();
-    report.run.knobs.clear();
+    report.run.settings.clear();
     report.run.command.clone_from(&program.command);
     let all = report.run.messages.max(1) as f64;
     report.table.iter_mut().for_each(|row| row.share = row.count as f64 / all);

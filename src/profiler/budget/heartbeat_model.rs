@@ -1,5 +1,5 @@
-//! How many heartbeats other knobs would have cost with the same appends. Any append is a heartbeat
-//! for its receiver, so a leader that sends fewer appends sends more heartbeats.
+//! How many heartbeats other settings would have cost with the same appends. Any append is a
+//! heartbeat for its receiver, so a leader that sends fewer appends sends more heartbeats.
 
 use laconic_raft::{Cause, MAX_RANKS, Member, Micros, Term};
 use smallvec::SmallVec;

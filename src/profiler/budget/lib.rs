@@ -14,14 +14,15 @@
 //! - `leaderships`: what leaders did with their entries, batch by batch;
 //! - `latency`: where the time of each request went; `decisions`: what controllers decided;
 //! - `idle`: what the cluster sends while nothing is asked; `disks`: what it stores;
-//! - `evidence`: what the findings need besides; `heartbeat_model`: heartbeats with other knobs;
+//! - `evidence`: what the findings need besides; `heartbeat_model`: heartbeats with other settings;
 //! - `run_data`: the results of all these folds;
 //! - `minimum`: what the bounds in [`laconic_model`] give for this run;
-//! - `knobs`: what the knobs allow each other; `timers`: how dependent timers follow a change;
+//! - `settings`: what the settings allow each other; `timers`: how dependent timers follow a
+//!   change;
 //! - `foreign`: what differs in a report if the replicas are another program; [`external`]: what
 //!   differs if another simulator has started them;
 //! - `figures`: the published figures beside their floors, and the tables; `findings`: what could
-//!   be saved, and by which knob; `space_time`: messages one by one;
+//!   be saved, and by which setting; `space_time`: messages one by one;
 //! - [`outages`]: pauses, and the cause of each
 //!   election; `excerpt`: which messages of a long run are drawn;
 //! - [`report`]: the report, as types and as JSON; `observation`: its summary; `diff`: what
@@ -33,7 +34,7 @@
 //!
 //! Design §3 and §6 say what messages and floors are, and what they assume.
 //!
-//! Released names of fields and JSON keys say *floor*, *knob*, *kind* and *why*. Text for people
+//! Released JSON keys say *floor*, *knob*, *kind* and *why*. Text for people
 //! says *minimum*, *setting*, *type* and *cause*.
 
 mod advice;
@@ -54,7 +55,6 @@ pub mod foreign;
 mod heartbeat_model;
 pub mod html;
 mod idle;
-mod knobs;
 mod latency;
 mod leaderships;
 mod ledger;
@@ -69,6 +69,7 @@ mod page;
 mod phases;
 pub mod report;
 mod run_data;
+mod settings;
 mod space_time;
 mod tables;
 pub mod terms;
@@ -84,12 +85,12 @@ pub use diff::{Difference, DifferenceRow, Gate, ValueChange, diff};
 pub use document::{document, summary};
 pub use findings::subject;
 pub use html::{html, html_of_difference};
-pub use knobs::{apply, use_lease, with_values, written};
 pub use markdown::markdown;
 pub use markup::escaped;
 pub use page::{fill, page, page_below, sections, side_by_side};
 pub use phases::Phases;
 pub use report::BudgetReport;
+pub use settings::{apply, use_lease, with_values, written};
 pub use tables::{MessageCount, limit_table, message_table};
 pub use throughput::answers_per_second;
 pub use timers::{Adjusted, adjust};

@@ -79,7 +79,7 @@ impl BudgetReport {
         }
         let mut all: BTreeMap<_, _> =
             serde_json::from_value(json!(Tuning::course())).unwrap_or_default();
-        all.extend(self.run.knobs.iter().map(|it| (it.knob.clone(), it.run.clone())));
+        all.extend(self.run.settings.iter().map(|it| (it.setting.clone(), it.run.clone())));
         all
     }
 }

@@ -6,7 +6,7 @@ mod rerun;
 
 pub use laconic_model::limits::LimitRow;
 use laconic_model::limits::Spent;
-pub use laconic_model::run_info::{ChangedKnob, RunVerdict};
+pub use laconic_model::run_info::{ChangedSetting, RunVerdict};
 use laconic_records::archive::Program;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -60,7 +60,7 @@ pub struct BudgetReport {
     pub trade_off: TradeOff,
     /// What a longer linger would have merged.
     pub linger: Vec<LingerPoint>,
-    /// What could be saved, and by which knob.
+    /// What could be saved, and by which setting.
     pub findings: Vec<Finding>,
     /// Limits that the scenario or the profile states, and what the run spent.
     pub limits: Vec<LimitRow>,
@@ -118,8 +118,9 @@ pub struct RunSummary {
     pub command: String,
     /// Version of the program that ran it.
     pub ran_by: String,
-    /// The run's knobs that differ from those of the profile `course`.
-    pub knobs: Vec<ChangedKnob>,
+    /// The run's settings that differ from those of the profile `course`.
+    #[serde(rename = "knobs")]
+    pub settings: Vec<ChangedSetting>,
     /// What could not be read, one line each; empty if the analysis covers the whole run.
     pub problems: Vec<String>,
 }
@@ -134,7 +135,7 @@ pub struct Figure {
     pub title: &'static str,
     /// The measured value; none if there is too little data.
     pub value: Option<f64>,
-    /// The theoretical minimum for the failure detection that the run's knobs select; none if
+    /// The theoretical minimum for the failure detection that the run's settings select; none if
     /// `value` is none.
     pub floor: Option<f64>,
     /// The theoretical minimum if only f idle watchers detect a failure; none if `value` is none.
@@ -274,7 +275,7 @@ pub struct EventRow {
     pub text: String,
 }
 
-/// A knob that a replica's controller turned.
+/// A setting that a replica's controller changed.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct DecisionRow {
     /// When it was turned.
@@ -283,11 +284,12 @@ pub struct DecisionRow {
     pub member: u8,
     /// Whether the replica led at some time of the run.
     pub led: bool,
-    /// The knob's name, as in a profile.
-    pub knob: &'static str,
-    /// The knob's value before, as in a profile.
+    /// The setting's name, as in a profile.
+    #[serde(rename = "knob")]
+    pub setting: &'static str,
+    /// The setting's value before, as in a profile.
     pub before: Value,
-    /// The knob's value from then on.
+    /// The setting's value from then on.
     pub after: Value,
     /// What the decision follows: `always`, `arrivals`, `loss` or `round_trip`.
     pub reason: &'static str,
@@ -404,7 +406,7 @@ pub struct Finding {
     pub summary: String,
     /// The numbers that it depends on.
     pub numbers: Vec<Number>,
-    /// The suggested changes: the main knob, and others that must change with it.
+    /// The suggested changes: the main setting, and others that must change with it.
     pub changes: Vec<Change>,
     /// Advice for a finding that saves something other than messages.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -6,7 +6,7 @@ use laconic_raft::Member;
 use laconic_records::archive::Unknown;
 use laconic_util::blocks::{Block, Table, heading, or_dash, table, two};
 use laconic_util::words::{
-    count, counted, knob_value, limit as limit_in_words, moment, number, time,
+    count, counted, limit as limit_in_words, moment, number, setting_value, time,
 };
 
 use super::external;
@@ -247,9 +247,9 @@ fn decision(row: &DecisionRow) -> Vec<String> {
     vec![
         moment(row.at_us),
         Member(row.member).to_string(),
-        limit_in_words(row.knob),
-        knob_value(row.knob, &row.before),
-        knob_value(row.knob, &row.after),
+        limit_in_words(row.setting),
+        setting_value(row.setting, &row.before),
+        setting_value(row.setting, &row.after),
         row.because.clone(),
     ]
 }

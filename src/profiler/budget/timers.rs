@@ -4,10 +4,10 @@
 use laconic_model::tuning_file::in_unit_of;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Reads;
-use laconic_records::{KnobChange, changed_knobs};
+use laconic_records::{SettingChange, changed_settings};
 use serde_json::Value;
 
-use super::knobs::with_values;
+use super::settings::with_values;
 
 /// The least distance between the shortest and the longest election timeout, and the shortest
 /// timer, in microseconds.
@@ -19,7 +19,7 @@ pub struct Adjusted {
     /// The result.
     pub tuning: Tuning,
     /// The timers that were not given, but had to move.
-    pub moved: Vec<KnobChange>,
+    pub moved: Vec<SettingChange>,
 }
 
 /// `base` with the `given` values. A timer that is not given moves only if it would break a rule,
@@ -44,7 +44,7 @@ pub fn adjust(base: &Tuning, given: &[(String, Value)]) -> Result<Adjusted, Stri
 
     let tuning = timers.new;
     tuning.check().map_err(|violation| violation.to_string())?;
-    Ok(Adjusted { moved: changed_knobs(&asked, &tuning), tuning })
+    Ok(Adjusted { moved: changed_settings(&asked, &tuning), tuning })
 }
 
 struct Timers<'a> {

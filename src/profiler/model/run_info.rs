@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use laconic_raft::{Micros, Tuning};
-use laconic_records::{KnobChange, changed_knobs};
+use laconic_records::{SettingChange, changed_settings};
 use laconic_util::text_file;
 use laconic_util::text_file::shell_word;
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,7 @@ pub struct RunInfo {
     pub drops: f64,
     /// By how much the messages may stay below one for each replica and put.
     pub maximum_appends_batched_fraction: f64,
-    /// The run's knobs.
+    /// The run's settings.
     pub tuning: Tuning,
     /// Messages that the simulator counted, from the datagrams that it read.
     pub counted: u64,
@@ -251,26 +251,27 @@ pub fn read_run(directory: &Path) -> Result<Value, String> {
     serde_json::from_str(&text).map_err(|error| at_path(text_file::json_reason(&error)))
 }
 
-/// A knob whose value differs from that in the profile `course`.
+/// A setting whose value differs from that in the profile `course`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ChangedKnob {
-    /// The knob's name in a profile.
-    pub knob: String,
+pub struct ChangedSetting {
+    /// The setting's name in a profile.
+    #[serde(rename = "knob")]
+    pub setting: String,
     /// Its value in the profile `course`.
     pub course: Value,
     /// Its value in the run.
     pub run: Value,
 }
 
-impl ChangedKnob {
-    /// The knobs of `tuning` that differ from those of the profile `course`.
-    pub fn all_of(tuning: &Tuning) -> Vec<ChangedKnob> {
-        let tell = |KnobChange { name, before, after }| ChangedKnob {
-            knob: name,
+impl ChangedSetting {
+    /// The settings of `tuning` that differ from those of the profile `course`.
+    pub fn all_of(tuning: &Tuning) -> Vec<ChangedSetting> {
+        let tell = |SettingChange { name, before, after }| ChangedSetting {
+            setting: name,
             course: before,
             run: after,
         };
-        changed_knobs(&Tuning::course(), tuning).into_iter().map(tell).collect()
+        changed_settings(&Tuning::course(), tuning).into_iter().map(tell).collect()
     }
 }
 
@@ -308,7 +309,7 @@ mod tests {
                 },
             });
             let info = RunInfo::from_json(&run).unwrap();
-            assert_eq!(ChangedKnob::all_of(&info.tuning), []);
+            assert_eq!(ChangedSetting::all_of(&info.tuning), []);
             info.command()
         };
         let command = |engine, timing, profile| told(false, engine, timing, profile);

@@ -21,7 +21,7 @@ use explain::{BASE, BUDGET_TABLE};
 use hint::hint;
 pub use hint::{in_unit_of, number_hint};
 
-pub use explain::{ExplainedKnob, ExplainedProfile};
+pub use explain::{ExplainedProfile, ExplainedSetting};
 
 const TIMEOUT_UNDER_LOAD: &str = "election_timeout_under_load_us";
 /// The embedded profiles, the default first.
@@ -75,10 +75,10 @@ fn hint_for_name(name: &str) -> String {
     did_you_mean(name, EMBEDDED.iter().map(|(name, _)| *name))
 }
 
-/// A profile: the knobs of a run, and what the run may spend.
+/// A profile: the settings of a run, and what the run may spend.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Profile {
-    /// The knobs.
+    /// The settings.
     pub tuning: Tuning,
     /// What a run may spend, from the table `[budget]` at the file's end, if it has one.
     pub budget: Limits,
@@ -158,7 +158,7 @@ impl Text {
 type Place = usize;
 
 /// A profile, its base, the base of that, and so on, and the place where each begins. The first one
-/// that sets a knob or limit counts.
+/// that sets a setting or limit counts.
 #[derive(Clone)]
 struct Layers(Vec<(Place, Text)>);
 
@@ -206,7 +206,7 @@ impl Layers {
     }
 
     fn profile(&self) -> Result<Profile, TuningFileError> {
-        let mut knobs = DeTable::new();
+        let mut settings = DeTable::new();
         let mut limits = None;
         for (start, text) in &self.0 {
             let mut table = self.parse(*start, text)?;
@@ -216,23 +216,24 @@ impl Layers {
                 (Some(above), Some(below)) => lay_limits_under(above, below),
                 (Some(_), None) => {}
             }
-            lay_under(&mut knobs, table);
+            lay_under(&mut settings, table);
         }
-        let places = places_of_keys(&knobs);
+        let places = places_of_keys(&settings);
 
         // A value of TOML borrows its text, so the converted numbers are written out first.
-        let numbers = Vec::from_iter(knobs.iter().map(|(key, value)| {
+        let numbers = Vec::from_iter(settings.iter().map(|(key, value)| {
             Some(in_unit_of(key.get_ref(), value.get_ref().as_str()?)?.to_string())
         }));
-        for ((_, value), number) in knobs.iter_mut().zip(&numbers) {
+        for ((_, value), number) in settings.iter_mut().zip(&numbers) {
             if let Some(Ok(number)) = number.as_deref().map(DeValue::parse) {
                 *value.get_mut() = number.into_inner();
             }
         }
 
         // What is missing in all layers is reported as missing in the profile itself.
-        let knobs = Deserializer::from(Spanned::new(0..self.0[0].1.text.len(), knobs));
-        let mut tuning = Tuning::deserialize(knobs).map_err(|error| self.malformed_by(&error))?;
+        let settings = Deserializer::from(Spanned::new(0..self.0[0].1.text.len(), settings));
+        let mut tuning =
+            Tuning::deserialize(settings).map_err(|error| self.malformed_by(&error))?;
         self.drop_inherited_haste(&places, &mut tuning);
         tuning.check().map_err(|it| self.violation(&places, &tuning, it.key, &it.rule))?;
         let budget = limits.map(|limits| self.budget(limits)).transpose()?;
@@ -311,7 +312,8 @@ impl Layers {
         (file.clone(), line + 1, text.lines().nth(line).unwrap_or_default())
     }
 
-    /// The error for a value outside its limits. If no line sets the knob, it names the first line.
+    /// The error for a value outside its limits. If no line sets the setting, it names the first
+    /// line.
     fn limit(&self, places: &Places, key: &str, rule: &str) -> TuningFileError {
         let (file, line, _) = self.line(places.get(key).copied().unwrap_or(0));
         TuningFileError::Malformed { file, line, rule: format!("{key} {rule}") }

@@ -123,7 +123,7 @@ fn inquiries_take_a_timeout_and_the_gaps_before_the_last_one() {
     assert_eq!(asked(3), (ms(3) + gap + gap, 0));
     let adaptive = Tuning { inquiries: 3, control: Control::Adaptive, ..course() };
     let mut core = core(adaptive);
-    assert_eq!(core.leader_checks_to_advise(), 3, "where knobs follow what is measured");
+    assert_eq!(core.leader_checks_to_advise(), 3, "where settings follow what is measured");
     (1..5).for_each(|rank| sample(&mut core, Member(rank), 100, Micros(100)));
     let least = Micros(1_500);
     let gap = inquiry_gap(least, 3, 1);

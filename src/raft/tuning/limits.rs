@@ -17,7 +17,7 @@ struct SettingRange {
     get: fn(&Tuning) -> u64,
 }
 
-macro_rules! knob {
+macro_rules! setting {
     ($field:ident, $least:expr, $most:expr) => {
         SettingRange {
             key: stringify!($field),
@@ -30,41 +30,41 @@ macro_rules! knob {
 
 /// The settings that may have any value in their range.
 const INDEPENDENT_SETTINGS: &[SettingRange] = &[
-    knob!(heartbeat_interval_us, 1_000, 10_000_000),
-    knob!(message_price_us, 0, 1_000_000),
-    knob!(detection_target_us, 50_000, MINUTE),
-    knob!(wrong_elections_per_day, 1, 1_000_000),
-    knob!(inquiries, 0, MAX_INQUIRIES),
-    knob!(startup_silence_us, 0, MINUTE),
-    knob!(linger_us, 0, 1_000_000),
-    knob!(linger_enough_entries, 0, 4_096),
-    knob!(linger_waited_us, 0, MINUTE),
-    knob!(linger_pause_us, 0, 1_000_000),
-    knob!(linger_burst_entries, 0, 4_096),
-    knob!(batch_most_entries, 1, 4_096),
-    knob!(batch_most_bytes, 1_000, 64_000),
-    knob!(pipeline_window, 1, 256),
-    knob!(quorum_spares, 0, 20),
-    knob!(chain_length, 0, 10),
-    knob!(chain_most_entries, 0, 4_096),
-    knob!(silence_is_loss_above_per_mille, 0, 1_000),
-    knob!(lag_most_entries, 1, 1_000_000),
-    knob!(hold_time_us, 10_000, MINUTE),
-    knob!(answer_window, 1, 1_000_000),
-    knob!(answer_interval_us, 100, 1_000_000),
-    knob!(waiting_most_requests, 1, 1_000_000),
+    setting!(heartbeat_interval_us, 1_000, 10_000_000),
+    setting!(message_price_us, 0, 1_000_000),
+    setting!(detection_target_us, 50_000, MINUTE),
+    setting!(wrong_elections_per_day, 1, 1_000_000),
+    setting!(inquiries, 0, MAX_INQUIRIES),
+    setting!(startup_silence_us, 0, MINUTE),
+    setting!(linger_us, 0, 1_000_000),
+    setting!(linger_enough_entries, 0, 4_096),
+    setting!(linger_waited_us, 0, MINUTE),
+    setting!(linger_pause_us, 0, 1_000_000),
+    setting!(linger_burst_entries, 0, 4_096),
+    setting!(batch_most_entries, 1, 4_096),
+    setting!(batch_most_bytes, 1_000, 64_000),
+    setting!(pipeline_window, 1, 256),
+    setting!(quorum_spares, 0, 20),
+    setting!(chain_length, 0, 10),
+    setting!(chain_most_entries, 0, 4_096),
+    setting!(silence_is_loss_above_per_mille, 0, 1_000),
+    setting!(lag_most_entries, 1, 1_000_000),
+    setting!(hold_time_us, 10_000, MINUTE),
+    setting!(answer_window, 1, 1_000_000),
+    setting!(answer_interval_us, 100, 1_000_000),
+    setting!(waiting_most_requests, 1, 1_000_000),
 ];
 
 /// The settings whose range other settings narrow ([`Tuning::check`]).
 const DEPENDENT_SETTINGS: &[SettingRange] = &[
-    knob!(election_timeout_min_us, 2_000, MINUTE),
-    knob!(election_timeout_max_us, 3_000, 2 * MINUTE),
-    knob!(election_timeout_under_load_us, 0, MINUTE),
-    knob!(promise_us, 0, MINUTE),
-    knob!(promise_under_load_us, 0, MINUTE),
-    knob!(lease_margin_us, 0, MINUTE),
-    knob!(resend_timeout_us, MIN_RESEND_TIMEOUT.0, 10_000_000),
-    knob!(probe_interval_us, 0, MINUTE),
+    setting!(election_timeout_min_us, 2_000, MINUTE),
+    setting!(election_timeout_max_us, 3_000, 2 * MINUTE),
+    setting!(election_timeout_under_load_us, 0, MINUTE),
+    setting!(promise_us, 0, MINUTE),
+    setting!(promise_under_load_us, 0, MINUTE),
+    setting!(lease_margin_us, 0, MINUTE),
+    setting!(resend_timeout_us, MIN_RESEND_TIMEOUT.0, 10_000_000),
+    setting!(probe_interval_us, 0, MINUTE),
 ];
 
 /// The range of the setting `key`, if it is a number with limits.

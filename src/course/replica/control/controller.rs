@@ -1,8 +1,8 @@
-//! A replica's controller, which chooses knobs from measurements.
+//! A replica's controller, which chooses settings from measurements.
 
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
 use laconic_raft::{Event, Micros, Raft, Tuning};
-use laconic_records::{Decision, Fact, Knob, KnobChange, Reason, Record, changed_knobs};
+use laconic_records::{Decision, Fact, Reason, Record, Setting, SettingChange, changed_settings};
 
 use super::heartbeats::{self, Goal, Link, PARTS_OF_LATENESS, Plan};
 use super::linger::Linger;
@@ -27,7 +27,7 @@ const MAX_PATIENT_LOSS_PPM: u64 = 25_000;
 /// Above this loss one follower more than f gets a batch.
 const MAX_BARE_LOSS_PPM: u64 = 150_000;
 
-/// Sets a replica's knobs as it runs: a fold over the replica's own records and its core's
+/// Sets a replica's settings as it runs: a fold over the replica's own records and its core's
 /// measurements, stepped with time like the core. It sends nothing.
 #[derive(Clone, Debug)]
 pub struct Controller {
@@ -47,7 +47,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// For a replica in a cluster of `count`; `None` if `tuning` says that knobs are static.
+    /// For a replica in a cluster of `count`; `None` if `tuning` says that settings are static.
     pub fn new(tuning: &Tuning, count: usize, now: Micros) -> Option<Controller> {
         if tuning.control == Control::Static {
             return None;
@@ -86,7 +86,8 @@ impl Controller {
         now >= self.next_at
     }
 
-    /// What the knobs of `raft` should be, and why, knob by knob. Nothing, if they may stay.
+    /// What the settings of `raft` should be, and why, setting by setting. Nothing, if they may
+    /// stay.
     pub fn decide(&mut self, now: Micros, raft: &Raft) -> Option<(Tuning, Vec<Decision>)> {
         self.next_at = now + INTERVAL;
         let (before, link) = (raft.tuning(), link_of(raft));
@@ -101,7 +102,7 @@ impl Controller {
         Some((after, decisions))
     }
 
-    /// What the knobs should be after `before`.
+    /// What the settings should be after `before`.
     fn wanted(&mut self, before: &Tuning, link: Link, now: Micros, leads: bool) -> Tuning {
         let mut after = before.clone();
         self.settle_once(&mut after);
@@ -113,7 +114,7 @@ impl Controller {
         after
     }
 
-    /// Sets the knobs that are best at any load, and disables those that the message price
+    /// Sets the settings that are best at any load, and disables those that the message price
     /// replaces.
     fn settle_once(&self, tuning: &mut Tuning) {
         tuning.heartbeat_always = false;
@@ -166,8 +167,8 @@ impl Controller {
         }
     }
 
-    /// Heartbeats for the detection that is wanted. From where the knobs are, the timeout at most
-    /// doubles or halves at once.
+    /// Heartbeats for the detection that is wanted. From where the settings are, the timeout at
+    /// most doubles or halves at once.
     ///
     /// Adequate settings are kept while they cost little more than the best, because measured loss
     /// fluctuates. A follower measures no loss and keeps its last settings.
@@ -209,7 +210,7 @@ impl Controller {
 }
 
 /// Three round trips are a lost message, and two where much is lost. On long ways the core goes by
-/// what it measures of each follower (`resend_from`), and the knob, on which heartbeats are
+/// what it measures of each follower (`resend_from`), and the setting, on which heartbeats are
 /// planned, stays small beside the time in which a death is to be noticed.
 fn choose_resend(tuning: &mut Tuning, link: Link) {
     let Some(trip) = link.round_trip else {
@@ -236,7 +237,7 @@ fn is_near(value: u64, wanted: Micros) -> bool {
     value.abs_diff(wanted.0) <= wanted.0 / HYSTERESIS
 }
 
-/// The plan that the knobs follow.
+/// The plan that the settings follow.
 fn plan_of(tuning: &Tuning) -> Plan {
     Plan {
         inquiries: tuning.inquiries,
@@ -246,7 +247,7 @@ fn plan_of(tuning: &Tuning) -> Plan {
     }
 }
 
-/// Sets the knobs that a plan names, and those that are tied to them (rules R18, R28, R30).
+/// Sets the settings that a plan names, and those that are tied to them (rules R18, R28, R30).
 fn apply(tuning: &mut Tuning, plan: Plan, link: Link) {
     tuning.inquiries = plan.inquiries;
     tuning.heartbeat_to = HeartbeatTo::Watchers;
@@ -295,13 +296,13 @@ fn batch_price_us(tuning: &Tuning, count: usize) -> u64 {
     messages * tuning.message_price_us
 }
 
-/// One decision for each knob that differs.
+/// One decision for each setting that differs.
 fn decisions(old: &Tuning, new: &Tuning, link: Link, now: Micros, spent: u64) -> Vec<Decision> {
-    let decision = |change: KnobChange| {
-        // A controller turns no other knobs.
-        let knob: Knob = change.name.parse().ok()?;
-        let [before, after] = [&change.before, &change.after].map(|value| knob.to_number(value));
-        let reason = knob.reason();
+    let decision = |change: SettingChange| {
+        // A controller changes no other settings.
+        let setting: Setting = change.name.parse().ok()?;
+        let [before, after] = [&change.before, &change.after].map(|value| setting.to_number(value));
+        let reason = setting.reason();
         let measured = match reason {
             Reason::Loss => link.loss_ppm,
             Reason::RoundTrip => link.round_trip.map_or(0, |trip| trip.0),
@@ -309,11 +310,11 @@ fn decisions(old: &Tuning, new: &Tuning, link: Link, now: Micros, spent: u64) ->
             Reason::Spending => spent,
             Reason::Always => now.0,
         };
-        Some(Decision { knob, before, after, reason, measured })
+        Some(Decision { setting, before, after, reason, measured })
     };
     let mut decisions: Vec<Decision> =
-        changed_knobs(old, new).into_iter().filter_map(decision).collect();
-    decisions.sort_by_key(|decision| decision.knob as u8);
+        changed_settings(old, new).into_iter().filter_map(decision).collect();
+    decisions.sort_by_key(|decision| decision.setting as u8);
     decisions
 }
 

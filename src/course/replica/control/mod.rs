@@ -1,4 +1,4 @@
-//! What sets the core's knobs while a replica runs. Each part is pure and deterministic, learns
+//! What sets the core's settings while a replica runs. Each part is pure and deterministic, learns
 //! from what the replica sees, and names the values that it would have.
 //!
 //! - [`Controller`]: one for a replica; it puts the parts together.

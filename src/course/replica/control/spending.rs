@@ -186,8 +186,8 @@ mod tests {
         record(Fact::Taken { client: Address(9), request: 1, index: 1, term: 1 })
     }
 
-    /// The knobs of `course` with a chain, and limits that are never kept, so that each judgement
-    /// is seen in a price or a time.
+    /// The settings of `course` with a chain, and limits that are never kept, so that each
+    /// judgement is seen in a price or a time.
     fn strict() -> Tuning {
         let tuning = Tuning::course();
         Tuning {

@@ -19,7 +19,7 @@ pub enum Arrival {
         /// report it.
         bytes: Option<u64>,
     },
-    /// New knobs, which must have been checked.
+    /// New settings, which must have been checked.
     Retune(Box<Tuning>),
     /// A datagram from another replica.
     Peer {

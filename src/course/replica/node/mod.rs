@@ -25,7 +25,7 @@ use laconic_raft::{
 };
 use laconic_records::{
     Address, AnswerKind, Fact, Membership, Outcome, Record, RequestId, Sink, Text, Work,
-    changed_knobs, incarnation_of, request_id,
+    changed_settings, incarnation_of, request_id,
 };
 use rustc_hash::FxHashMap;
 
@@ -111,7 +111,7 @@ pub struct Replica {
     /// Datagrams that wait for a sync (rule R34).
     unsent: Unsent,
     pacer: Pacer,
-    /// Sets the knobs, if the profile says so.
+    /// Sets the settings, if the profile says so.
     controller: Option<Controller>,
     scratch: Vec<Output>,
 }
@@ -182,8 +182,8 @@ impl Replica {
             }
             Arrival::Unread { bytes } => self.pacer.on_look(now, bytes),
             Arrival::Retune(tuning) => {
-                let changed = changed_knobs(self.raft.tuning(), &tuning).len();
-                context.begin(Fact::Retuned { knobs: changed.try_into().unwrap_or(u8::MAX) });
+                let changed = changed_settings(self.raft.tuning(), &tuning).len();
+                context.begin(Fact::Retuned { settings: changed.try_into().unwrap_or(u8::MAX) });
                 if self.raft.tuning().control != tuning.control {
                     self.controller = Controller::new(&tuning, self.members.count(), now);
                 }
@@ -237,7 +237,7 @@ impl Replica {
         self.serve_held(&mut StepContext { now, me, has_begun: false, out, sink });
     }
 
-    /// Lets the controller turn knobs.
+    /// Lets the controller change settings.
     fn control(&mut self, context: &mut StepContext<'_, impl Sink>) {
         let Some(controller) = self.controller.as_mut().filter(|one| one.is_due(context.now))
         else {

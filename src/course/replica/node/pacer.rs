@@ -95,7 +95,7 @@ struct Leaving {
 }
 
 impl Pacer {
-    /// Takes the knobs `answer_window` and `answer_interval_us` from `tuning`.
+    /// Takes the settings `answer_window` and `answer_interval_us` from `tuning`.
     pub fn new(tuning: &Tuning, now: Micros) -> Pacer {
         let interval = Micros(tuning.answer_interval_us);
         Pacer {
@@ -114,7 +114,7 @@ impl Pacer {
         }
     }
 
-    /// Takes the same knobs from another tuning, from now on.
+    /// Takes the same settings from another tuning, from now on.
     pub fn retune(&mut self, tuning: &Tuning) {
         self.window = tuning.answer_window * SMALL_CHARGE;
         self.interval = Micros(tuning.answer_interval_us);

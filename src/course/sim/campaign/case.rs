@@ -1,4 +1,4 @@
-//! A test case: a scenario, the knobs, and the options of the run.
+//! A test case: a scenario, the settings, and the options of the run.
 
 use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
@@ -39,11 +39,11 @@ pub struct Case {
     pub run_seed: u64,
     /// The workload and the faults.
     pub scenario: Scenario,
-    /// The profile that the knobs were taken from.
+    /// The profile that the settings were taken from.
     pub profile: &'static str,
-    /// The knobs.
+    /// The settings.
     pub tuning: Tuning,
-    /// A change of knobs during the run.
+    /// A change of settings during the run.
     pub retuning: Option<Retuning>,
     /// Whether to use exact times instead of rounding to 100 ms.
     pub precise: bool,
@@ -67,7 +67,7 @@ impl Case {
         self.tunings().any(|tuning| self.breaks_leases_of(tuning))
     }
 
-    /// The initial knobs, and those after the retuning.
+    /// The initial settings, and those after the retuning.
     pub fn tunings(&self) -> impl Iterator<Item = &Tuning> {
         let other = self.retuning.as_ref().map(|retuning| &retuning.tuning);
         std::iter::once(&self.tuning).chain(other)

@@ -7,7 +7,7 @@ use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
 use super::case::{Case, FAULTS_END, Options};
 use super::draw_disks::{damage_disks, fail_disks, remove_members};
-use super::draw_knobs::{MAX_PACED, among, draw_other_tuning, draw_tuning, one_in};
+use super::draw_settings::{MAX_PACED, among, draw_other_tuning, draw_tuning, one_in};
 use super::draw_troubles::{Trouble, length, whom};
 use crate::scenario::{Event, EventKind, Fault, FaultKind, Network, Scenario, Tests, Thresholds};
 use crate::virtual_time::Retuning;

@@ -6,7 +6,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
 use super::case::FAULTS_END;
-use super::draw_knobs::{among, as_in_the_paper, one_in};
+use super::draw_settings::{among, as_in_the_paper, one_in};
 use super::draw_troubles::{all_along, ask_more, copies_all_along, delay_all_along, length, whom};
 use crate::scenario::{EventKind, Fault, FaultKind, FaultTarget, Found, Scenario};
 

@@ -1,4 +1,4 @@
-//! Combinations of faults, with the knobs that make them dangerous. Bugs in real implementations
+//! Combinations of faults, with the settings that make them dangerous. Bugs in real implementations
 //! often needed such a history, for example a new leader while the old one's messages are still in
 //! flight.
 
@@ -6,7 +6,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::{Member, MemberSet, Micros, Tuning};
 
 use super::case::FAULTS_END;
-use super::draw_knobs::{
+use super::draw_settings::{
     among, as_in_the_paper, confirm_reads, lengthen_promise, one_in, turn_to_chains,
     without_pre_vote,
 };
@@ -47,7 +47,7 @@ impl Trouble {
         }
     }
 
-    /// Sets the knobs that this combination needs.
+    /// Sets the settings that this combination needs.
     pub fn turn(self, random: &mut RandomStream, tuning: &mut Tuning) {
         match self {
             Trouble::LeadersCutOff | Trouble::PairsCut => lengthen_promise(tuning),

@@ -1,9 +1,9 @@
-//! Fault campaigns: thousands of random clusters in virtual time, each with random faults, knobs
+//! Fault campaigns: thousands of random clusters in virtual time, each with random faults, settings
 //! and clients, each judged. A campaign looks for the run in which the replica is wrong.
 //!
 //! # How to read it
 //!
-//! - [`case`]: a test case; [`mod@draw`]: generates it from a seed, with `draw_knobs`,
+//! - [`case`]: a test case; [`mod@draw`]: generates it from a seed, with `draw_settings`,
 //!   `draw_troubles` (combined faults) and `draw_disks` (restarts and disk faults);
 //! - [`judge`]: checks a run; `members`: checks its membership changes;
 //! - [`shrink`]: minimises a failing case; [`story`]: prints it;
@@ -14,7 +14,7 @@ pub mod case;
 pub mod coverage;
 pub mod draw;
 mod draw_disks;
-mod draw_knobs;
+mod draw_settings;
 mod draw_troubles;
 pub mod driver;
 pub mod judge;

@@ -1,5 +1,5 @@
 //! Shrinks a failing case while it keeps the same kind of violation: fewer faults, requests and
-//! replicas, a shorter run, and knobs closer to a profile.
+//! replicas, a shorter run, and settings closer to a profile.
 //!
 //! A smaller run draws different random numbers, so the bug often needs another seed. Each
 //! candidate is therefore tried with several.
@@ -7,7 +7,7 @@
 use laconic_campaign::Shrinker;
 use laconic_campaign::random_stream::scramble;
 use laconic_raft::{MemberSet, Micros};
-use laconic_records::{KnobChange, changed_knobs};
+use laconic_records::{SettingChange, changed_settings};
 use serde_json::json;
 
 use super::case::{Case, Options};
@@ -181,7 +181,7 @@ impl Passes<'_, '_> {
         smaller
     }
 
-    /// Resets knobs to the profile's values, all at once or one by one.
+    /// Resets settings to the profile's values, all at once or one by one.
     fn untune(&mut self) -> bool {
         let name = self.shrinker.best.case.profile;
         let base = self.shrinker.subject.profiles.iter().find(|(known, _)| *known == name);
@@ -192,12 +192,13 @@ impl Passes<'_, '_> {
             return true;
         }
         let mut smaller = false;
-        for KnobChange { name, after, .. } in changed_knobs(&self.shrinker.best.case.tuning, &base)
+        for SettingChange { name, after, .. } in
+            changed_settings(&self.shrinker.best.case.tuning, &base)
         {
             smaller |= self.attempt(|case| {
-                let mut knobs = json!(case.tuning);
-                knobs[&name] = after;
-                if let Ok(tuning) = serde_json::from_value(knobs) {
+                let mut settings = json!(case.tuning);
+                settings[&name] = after;
+                if let Ok(tuning) = serde_json::from_value(settings) {
                     case.tuning = tuning;
                 }
             });

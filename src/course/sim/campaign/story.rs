@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use laconic_campaign::panics::catch;
 use laconic_raft::Micros;
-use laconic_records::{Record, SIMULATOR, changed_knobs};
+use laconic_records::{Record, SIMULATOR, changed_settings};
 
 use super::case::{Case, Options};
 use super::judge::Violation;
@@ -65,13 +65,13 @@ fn head(case: &Case, violation: &Violation, options: &Options) -> String {
         scenario.clock_drift_ppm
     ));
     let base = options.profiles.iter().find(|(name, _)| *name == case.profile);
-    let knobs = base.map(|(_, base)| changed_knobs(base, &case.tuning)).unwrap_or_default();
+    let settings = base.map(|(_, base)| changed_settings(base, &case.tuning)).unwrap_or_default();
     line(format!("profile {}", case.profile));
-    knobs.iter().for_each(|knob| line(format!("  {} = {}", knob.name, knob.after)));
+    settings.iter().for_each(|setting| line(format!("  {} = {}", setting.name, setting.after)));
     if let Some(retuning) = &case.retuning {
         line(format!("from {} s on other settings:", retuning.at));
-        let knobs = changed_knobs(&case.tuning, &retuning.tuning);
-        knobs.iter().for_each(|knob| line(format!("  {} = {}", knob.name, knob.after)));
+        let settings = changed_settings(&case.tuning, &retuning.tuning);
+        settings.iter().for_each(|setting| line(format!("  {} = {}", setting.name, setting.after)));
     }
     let written = scenario.to_json();
     let lists = [&written["network"]["faults"], &written["events"]];

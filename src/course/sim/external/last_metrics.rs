@@ -90,17 +90,17 @@ impl LastMetrics {
     /// Its settings before its controller made these `decisions`; `None` if some are missing.
     pub fn first_tuning(&self, decisions: &[Decision]) -> Option<Tuning> {
         let types = json!(Tuning::default());
-        let mut knobs = Map::new();
+        let mut settings = Map::new();
         for (name, value) in self.as_in_a_profile(&TUNING, "knob") {
             let is_switch = types[&name].is_boolean();
-            knobs.insert(name, if is_switch { json!(value > 0.0) } else { json!(value as u64) });
+            settings.insert(name, if is_switch { json!(value > 0.0) } else { json!(value as u64) });
         }
         for (series, _) in self.of(&TUNING_CHOICE).filter(|(_, value)| *value > 0.0) {
-            knobs.insert(series.label("knob")?.to_owned(), json!(series.label("choice")?));
+            settings.insert(series.label("knob")?.to_owned(), json!(series.label("choice")?));
         }
-        for Decision { knob, before, .. } in decisions.iter().rev() {
-            knobs.insert(knob.name().to_owned(), knob.of_number(*before));
+        for Decision { setting, before, .. } in decisions.iter().rev() {
+            settings.insert(setting.name().to_owned(), setting.of_number(*before));
         }
-        Tuning::deserialize(Value::Object(knobs)).ok()
+        Tuning::deserialize(Value::Object(settings)).ok()
     }
 }

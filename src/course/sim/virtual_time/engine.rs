@@ -54,7 +54,7 @@ pub(super) struct Engine<'a> {
     splitter: RecordSplitter<'a>,
     /// When the observer sees the replicas next.
     sample_at: Micros,
-    /// The knobs that the replicas have not got yet.
+    /// The settings that the replicas have not got yet.
     retuning: Option<&'a Retuning>,
     invariants: Invariants,
     grounds: SafetyChecks,
@@ -262,7 +262,7 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Gives all replicas other knobs.
+    /// Gives all replicas other settings.
     fn retune(&mut self, retuning: &Retuning) {
         self.now = self.now.max(retuning.at);
         for rank in 0..self.nodes.len() {

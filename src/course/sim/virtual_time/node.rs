@@ -34,7 +34,7 @@ pub(super) struct Node {
     killed: bool,
     /// Its disk, if it has one.
     storage: Option<Storage>,
-    /// The knobs with which it begins.
+    /// The settings with which it begins.
     tuning: Tuning,
     /// The replica's socket: what it has not read.
     inbox: Socket<(Arrival, Option<Named>)>,
@@ -270,8 +270,8 @@ impl Node {
         self.replica.step(local, Arrival::Unread { bytes }, &mut self.made, sink);
     }
 
-    /// Replaces the replica's knobs at `at`, or after its current work. A replica that is down gets
-    /// them at its restart.
+    /// Replaces the replica's settings at `at`, or after its current work. A replica that is down
+    /// gets them at its restart.
     pub fn retune(&mut self, at: Micros, tuning: &Tuning, sink: &mut impl Sink) {
         self.tuning = tuning.clone();
         if !self.alive {

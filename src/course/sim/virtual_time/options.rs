@@ -11,7 +11,7 @@ use crate::delays::Delays;
 pub struct VirtualOptions {
     /// Seed of all random draws.
     pub seed: u64,
-    /// The replicas' knobs.
+    /// The replicas' settings.
     pub tuning: Tuning,
     /// Whether events fire when they are due, and not only at the next datagram or 100 ms edge, and
     /// without the course's pace.
@@ -35,11 +35,11 @@ pub enum Keep {
     Folder(PathBuf),
 }
 
-/// Other knobs for all replicas, from a moment on.
+/// Other settings for all replicas, from a moment on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retuning {
     /// The moment.
     pub at: Micros,
-    /// The knobs. They must have been checked.
+    /// The settings. They must have been checked.
     pub tuning: Tuning,
 }

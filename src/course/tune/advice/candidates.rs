@@ -8,7 +8,7 @@ use laconic_model::tuning_file;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
-use laconic_records::{KnobChange, changed_knobs};
+use laconic_records::{SettingChange, changed_settings};
 
 /// Changes one setting, together with those without which it has no effect.
 pub type Step = fn(&mut Tuning);
@@ -119,7 +119,7 @@ impl Scope {
 
     /// Whether it has all these `changes`.
     pub fn covers(self, changes: &[Change]) -> bool {
-        self == Scope::All || changes.iter().all(|it| TIMERS_AND_BATCHING.contains(&it.knob))
+        self == Scope::All || changes.iter().all(|it| TIMERS_AND_BATCHING.contains(&it.setting))
     }
 
     /// Whether it may advise `tuning`. Most Rafts campaign without asking the leader first, so a
@@ -328,8 +328,8 @@ pub fn set_election_timeout(tuning: &mut Tuning, timeout_us: u64) {
 pub fn changes(before: &Tuning, after: &Tuning) -> Vec<Change> {
     // A change needs a name that lives for ever, and the default profile has each name on a line.
     let names = || EMBEDDED[0].1.lines().filter_map(|line| line.split(' ').next());
-    let change = |KnobChange { name, before, after }| {
-        Some(Change { knob: names().find(|known| *known == name)?, from: before, to: after })
+    let change = |SettingChange { name, before, after }| {
+        Some(Change { setting: names().find(|known| *known == name)?, from: before, to: after })
     };
-    changed_knobs(before, after).into_iter().filter_map(change).collect()
+    changed_settings(before, after).into_iter().filter_map(change).collect()
 }

@@ -3,7 +3,7 @@
 use laconic_advice::{Curve, Evaluator, Frontier, Measure, Point, Price};
 use laconic_budget::{Chart, adjust, curve_chart};
 use laconic_raft::Tuning;
-use laconic_util::words::{capital, counted, knob_value};
+use laconic_util::words::{capital, counted, setting_value};
 use serde_json::Value;
 
 use super::candidates::{LATENCIES, changed, set_election_timeout};
@@ -163,7 +163,8 @@ fn main_changes(advice: &Advice) -> Vec<String> {
     const MAX_LISTED: usize = 4;
     let mut changes = Vec::from_iter(advice.recommended.iter().flat_map(|choice| &choice.changes));
     let main = [HEARTBEAT, LINGER, "fan_out", "reads", ELECTION_TIMEOUT, "batch_most_entries"];
-    changes.sort_by_key(|it| main.iter().position(|name| *name == it.knob).unwrap_or(main.len()));
+    changes
+        .sort_by_key(|it| main.iter().position(|name| *name == it.setting).unwrap_or(main.len()));
 
     let mut words = Vec::from_iter(changes.iter().take(MAX_LISTED).map(|it| change_in_words(it)));
     let others = (changes.len() - words.len()) as u64;
@@ -207,7 +208,7 @@ pub fn setting_charts(
         }
 
         let [present, advised] = marked.map(Value::from);
-        let [from, to] = [&present, &advised].map(|value| knob_value(axis.setting, value));
+        let [from, to] = [&present, &advised].map(|value| setting_value(axis.setting, value));
         let works = curve.points.iter().any(|point| point.failure.is_none());
         let advice = match (works, present == advised) {
             (false, _) => "every value fails".to_owned(),

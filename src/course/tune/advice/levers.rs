@@ -136,13 +136,13 @@ impl Lever {
     /// values already, or if the result breaks a rule.
     fn pull(&self, present: &Tuning, target: &Tuning) -> Option<Pulled> {
         let open = changes(present, target);
-        let find = |setting: &&str| open.iter().find(|change| change.knob == *setting).cloned();
+        let find = |setting: &&str| open.iter().find(|change| change.setting == *setting).cloned();
         let own = Vec::from_iter(self.settings.iter().filter_map(find));
-        if own.iter().all(|change| SHARED.contains(&change.knob)) {
+        if own.iter().all(|change| SHARED.contains(&change.setting)) {
             return None;
         }
 
-        let asked = with_values(present, own.iter().map(|it| (it.knob, &it.to))).ok()?;
+        let asked = with_values(present, own.iter().map(|it| (it.setting, &it.to))).ok()?;
         let tuning = changed(&asked, |_| ())?;
         Some(Pulled { name: (self.name)(present, &tuning), changes: own, tuning })
     }

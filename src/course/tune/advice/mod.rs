@@ -106,7 +106,7 @@ impl Searched {
             // A wider lease margin belongs to the second part, because not every Raft has leases.
             let is_only_safer = self.common.0 == judge.made_safe(base.clone());
             let common = if is_only_safer { base } else { &self.common.0 };
-            let reasons = reasons.into_iter().map(|(change, why)| (change.knob, why)).collect();
+            let reasons = reasons.into_iter().map(|(change, why)| (change.setting, why)).collect();
             advice.recommended = Some(Choice { reasons, ..Choice::in_parts(judge, common, best) });
         }
 

@@ -71,6 +71,6 @@ fn drops(
     }
 
     reasons.extend(open.into_iter().map(|change| (change, "Another change needs it".into())));
-    reasons.sort_by_key(|(change, _)| change.knob);
+    reasons.sort_by_key(|(change, _)| change.setting);
     (drops, reasons)
 }

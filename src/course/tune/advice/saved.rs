@@ -4,7 +4,7 @@ use laconic_model::limits::Limits;
 use laconic_model::run_info::RunInfo;
 use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
-use laconic_records::{KnobChange, changed_knobs};
+use laconic_records::{SettingChange, changed_settings};
 use laconic_util::words::{count, wrap};
 use serde_json::{Value, json};
 
@@ -35,24 +35,24 @@ pub fn profile_text(
     choice: Option<&Choice>,
 ) -> String {
     let tuning = choice.map_or(present, |choice| &choice.tuning);
-    let nearest = built_in().min_by_key(|(_, base)| changed_knobs(base, present).len());
+    let nearest = built_in().min_by_key(|(_, base)| changed_settings(base, present).len());
     let (base, mut base_tuning) = nearest.unwrap_or_else(|| (EMBEDDED[0].0, Tuning::course()));
 
     let mut lines = vec![(format!("base = \"{base}\""), "for all other settings".to_owned())];
     let advised = choice.map_or(&[][..], |choice| &choice.changes);
     for change in advised {
-        let reason = choice.and_then(|choice| choice.reasons.get(change.knob));
+        let reason = choice.and_then(|choice| choice.reasons.get(change.setting));
         let reason = reason.map_or("", String::as_str);
-        let line = format!("{} = {}", change.knob, toml_value(&change.to));
+        let line = format!("{} = {}", change.setting, toml_value(&change.to));
         lines.push((line, format!("was {}. {reason}", toml_value(&change.from))));
     }
     // A base's timeout under load gives way to a profile's own election timeout.
-    let has_timeout = advised.iter().any(|change| change.knob == "election_timeout_min_us");
+    let has_timeout = advised.iter().any(|change| change.setting == "election_timeout_min_us");
     if has_timeout || tuning.election_timeout_min_us != base_tuning.election_timeout_min_us {
         base_tuning.election_timeout_under_load_us = 0;
     }
-    for KnobChange { name, after, .. } in changed_knobs(&base_tuning, tuning) {
-        if advised.iter().all(|change| change.knob != name) {
+    for SettingChange { name, after, .. } in changed_settings(&base_tuning, tuning) {
+        if advised.iter().all(|change| change.setting != name) {
             lines.push((format!("{name} = {}", toml_value(&after)), "as before".to_owned()));
         }
     }

@@ -5,7 +5,7 @@ use laconic_budget::overview::{minimum_line, total};
 use laconic_budget::report::Change;
 use laconic_budget::waterfall::{Step, StepGroup, Total, Waterfall};
 use laconic_raft::{Cause, Tuning};
-use laconic_util::words::{knob_value, percent};
+use laconic_util::words::{percent, setting_value};
 
 use super::candidates::{built_in, changes};
 use super::choice::Choice;
@@ -111,9 +111,10 @@ fn step(once: &Judge, previous: &Tuning, pulled: &Pulled, later: &[Change]) -> S
     let cause = Cause::ALL.into_iter().max_by_key(difference).unwrap_or(Cause::Replicate);
 
     let mut detail = pulled.changes.first().map(change_in_words).unwrap_or_default();
-    let is_main = |it: &&Change| pulled.changes.first().is_some_and(|main| main.knob == it.knob);
-    if let Some(Change { knob, to, .. }) = later.iter().find(is_main) {
-        detail += &format!(", in the end {}", knob_value(knob, to));
+    let is_main =
+        |it: &&Change| pulled.changes.first().is_some_and(|main| main.setting == it.setting);
+    if let Some(Change { setting, to, .. }) = later.iter().find(is_main) {
+        detail += &format!(", in the end {}", setting_value(setting, to));
     } else if pulled.changes.len() > 1 {
         detail += &format!(", and {} more", pulled.changes.len() - 1);
     }

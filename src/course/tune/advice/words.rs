@@ -3,7 +3,7 @@
 use laconic_advice::{Measure, Price, Scorecard, scorecard_table};
 use laconic_budget::report::Change;
 use laconic_util::blocks::{Block, heading, table};
-use laconic_util::words::{counted, knob_value, percent};
+use laconic_util::words::{counted, percent, setting_value};
 
 use super::choice::{Advice, Choice, Part, PartName};
 use super::rules::MIN_GAIN;
@@ -39,8 +39,8 @@ pub enum Detail {
 }
 
 /// A change with the units of its values: `heartbeat_interval_us 150 ms → 225 ms`.
-pub(super) fn change_in_words(Change { knob, from, to }: &Change) -> String {
-    format!("{knob} {} → {}", knob_value(knob, from), knob_value(knob, to))
+pub(super) fn change_in_words(Change { setting, from, to }: &Change) -> String {
+    format!("{setting} {} → {}", setting_value(setting, from), setting_value(setting, to))
 }
 
 /// A saving as the end of a sentence that has a singular subject.
@@ -124,14 +124,14 @@ impl Choice {
     fn table_of_changes(&self) -> Block {
         let mut rows = Vec::new();
         for part in &self.parts {
-            for (place, Change { knob, from, to }) in part.changes.iter().enumerate() {
+            for (place, Change { setting, from, to }) in part.changes.iter().enumerate() {
                 // The reason is that of the setting's last change.
-                let is_final = self.changes.iter().any(|it| it.knob == *knob && it.to == *to);
-                let reason = self.reasons.get(knob).filter(|_| is_final);
+                let is_final = self.changes.iter().any(|it| it.setting == *setting && it.to == *to);
+                let reason = self.reasons.get(setting).filter(|_| is_final);
                 rows.push(vec![
                     if place == 0 { part.name.title() } else { "" }.to_owned(),
-                    (*knob).to_owned(),
-                    format!("{} → {}", knob_value(knob, from), knob_value(knob, to)),
+                    (*setting).to_owned(),
+                    format!("{} → {}", setting_value(setting, from), setting_value(setting, to)),
                     reason.cloned().unwrap_or_default(),
                 ]);
             }

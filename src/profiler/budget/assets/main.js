@@ -8,7 +8,7 @@ let shown = null;
 /** How many hops before and after the first message since a fork both diagrams show. */
 const FORK_SHOWN_HOPS = [2, 30];
 
-/** Both runs from the moment on from which the second has other knobs. */
+/** Both runs from the moment on from which the second has other settings. */
 function forks() {
   const at = difference.forked_at_us;
   const sent = reports.flatMap((report) => report.space_time.messages.map(([sent]) => sent));

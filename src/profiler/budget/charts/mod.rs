@@ -6,12 +6,12 @@ mod bars;
 mod curves;
 pub mod drawing;
 mod frontier;
-mod knobs;
 mod matrix;
 mod palette;
 pub mod scale;
 mod seconds;
 mod setting;
+mod settings;
 mod spreads;
 mod stages;
 pub mod waterfall;
@@ -34,7 +34,7 @@ const CHARTS: [(&str, &str, Draw); 14] = [
     ("references", "what the same puts would have cost", bars::references),
     ("limits", "limits, and what was spent", bars::limits),
     ("seconds", "messages per second, with leaders and faults", seconds::seconds),
-    ("knobs", "settings over time, as the leader's controller set them", knobs::knobs),
+    ("knobs", "settings over time, as the leader's controller set them", settings::settings),
     ("causes", "messages by type and cause", bars::causes),
     ("fates", "message outcomes, by cause", bars::fates),
     ("phases", "when they were sent, by cause", bars::phases),

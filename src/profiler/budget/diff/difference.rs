@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_model::observation::Observation;
-use laconic_util::words::{knob_value, number};
+use laconic_util::words::{number, setting_value};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -33,7 +33,8 @@ pub(super) const FIGURES: [(&str, Reading); 9] = [
 pub struct Difference {
     /// Version of the schema, which is the report's.
     pub schema: u32,
-    /// For a what-if run, the time at which the knobs changed, in microseconds. Otherwise absent.
+    /// For a what-if run, the time at which the settings changed, in microseconds. Otherwise
+    /// absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forked_at_us: Option<u64>,
     /// What differs in the load or the cluster.
@@ -109,7 +110,7 @@ impl ValueChange {
             // A seed is a name, and too large for a float.
             Value::Number(seed) if key == "seed" => seed.to_string(),
             Value::Number(share) if share.is_f64() => number(share.as_f64().unwrap_or(0.0), 3),
-            _ => knob_value(key, value),
+            _ => setting_value(key, value),
         });
         let [before, after] = values;
         ValueChange { setting: key.to_owned(), before, after, shown }

@@ -1,14 +1,14 @@
-//! What every check shares: its result, and the knobs that it turns.
+//! What every check shares: its result, and the settings that it changes.
 
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Control;
-use laconic_records::Knob;
+use laconic_records::Setting;
 use laconic_util::words::{measured, number};
 use serde_json::{Value, json};
 
-use crate::knobs::apply;
 use crate::report::{Change, Finding, FindingVerdict, Number};
 use crate::run_data::RunData;
+use crate::settings::apply;
 
 /// Savings below this share of all messages are not reported.
 const SIGNIFICANT_SHARE: f64 = 0.01;
@@ -45,7 +45,7 @@ impl Finding {
         Finding { verdict: FindingVerdict::TooLittle, ..Finding::nothing(summary) }
     }
 
-    /// Something happened that no knob would have prevented.
+    /// Something happened that no setting would have prevented.
     pub fn noted(summary: impl Into<String>) -> Finding {
         Finding { verdict: FindingVerdict::Found, ..Finding::nothing(summary) }
     }
@@ -113,7 +113,7 @@ pub(super) fn make(run: &RunData, check: &Check) -> Finding {
 
 /// Why `changes` cannot be made, as a sentence; `None` if they can.
 fn obstacle(tuning: &Tuning, changes: &[Change]) -> Option<String> {
-    let first = changes.first()?.knob;
+    let first = changes.first()?.setting;
     if let Some(controlled) = controlled(tuning, first) {
         return Some(controlled);
     }
@@ -121,15 +121,15 @@ fn obstacle(tuning: &Tuning, changes: &[Change]) -> Option<String> {
     Some(format!("The other settings do not let {first} change: {rule}."))
 }
 
-/// A sentence that says that the controller sets `knob`; `None` if the operator does.
-pub(super) fn controlled(tuning: &Tuning, knob: &str) -> Option<String> {
-    let is_controlled = tuning.control == Control::Adaptive && knob.parse::<Knob>().is_ok();
-    is_controlled.then(|| format!("The controller sets {knob}."))
+/// A sentence that says that the controller sets `setting`; `None` if the operator does.
+pub(super) fn controlled(tuning: &Tuning, setting: &str) -> Option<String> {
+    let is_controlled = tuning.control == Control::Adaptive && setting.parse::<Setting>().is_ok();
+    is_controlled.then(|| format!("The controller sets {setting}."))
 }
 
-/// A change of `knob` from its value in `tuning`; `None` if it has the new value already.
-pub(super) fn turn(tuning: &Tuning, knob: &'static str, to: impl Into<Value>) -> Option<Change> {
-    let from = json!(tuning)[knob].take();
+/// A change of `setting` from its value in `tuning`; `None` if it has the new value already.
+pub(super) fn turn(tuning: &Tuning, setting: &'static str, to: impl Into<Value>) -> Option<Change> {
+    let from = json!(tuning)[setting].take();
     let to = to.into();
-    (from != to).then_some(Change { knob, from, to })
+    (from != to).then_some(Change { setting, from, to })
 }

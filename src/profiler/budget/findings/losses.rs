@@ -25,7 +25,7 @@ pub fn early_resends(run: &RunData) -> Finding {
         time(long as f64),
         time(tuning.resend_timeout_us as f64)
     );
-    // A measured timeout is never shorter than the knob, so the knob is turned there too.
+    // A measured timeout is never shorter than the setting, so the setting is changed there too.
     let mut changes: Vec<Change> = turn(tuning, "resend_timeout_us", to).into_iter().collect();
     if !changes.is_empty() {
         let heartbeat_us = tuning.heartbeat_interval_us.min(timeout_us - 2 * to);

@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::check::turn;
 use crate::heartbeat_model::Variation;
-use crate::knobs::{longest_heartbeat_us, use_lease};
 use crate::report::Finding;
 use crate::run_data::RunData;
+use crate::settings::{longest_heartbeat_us, use_lease};
 
 /// Messages of one heartbeat, its answers included.
 pub fn heartbeat_with_answers(run: &RunData) -> f64 {
@@ -110,8 +110,8 @@ pub fn confirm_rounds(run: &RunData) -> Finding {
     }
     let mut leased = tuning.clone();
     use_lease(&mut leased);
-    let knobs = ["reads", "promise_us", "lease_margin_us", "check_quorum"];
-    let changes = knobs.map(|knob| turn(tuning, knob, json!(leased)[knob].take()));
+    let settings = ["reads", "promise_us", "lease_margin_us", "check_quorum"];
+    let changes = settings.map(|setting| turn(tuning, setting, json!(leased)[setting].take()));
     let added = added_heartbeats(run, Variation::Without(Cause::Confirm));
     let saving = rounds as f64 - added;
     Finding::saving(run, saving, changes.into_iter().flatten(), summary)

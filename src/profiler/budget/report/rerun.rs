@@ -4,11 +4,12 @@ use laconic_util::words::value;
 use serde::Serialize;
 use serde_json::Value;
 
-/// A knob to turn.
+/// A setting to change.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Change {
-    /// The knob's name in a profile.
-    pub knob: &'static str,
+    /// The setting's name in a profile.
+    #[serde(rename = "knob")]
+    pub setting: &'static str,
     /// Its value in the run.
     pub from: Value,
     /// The value to try.
@@ -18,7 +19,7 @@ pub struct Change {
 impl Change {
     /// All `changes` as text: `fan_out thrifty → chain`.
     pub fn list(changes: &[Change]) -> String {
-        let one = |it: &Change| format!("{} {} → {}", it.knob, value(&it.from), value(&it.to));
+        let one = |it: &Change| format!("{} {} → {}", it.setting, value(&it.from), value(&it.to));
         Vec::from_iter(changes.iter().map(one)).join(", ")
     }
 }
@@ -74,7 +75,7 @@ pub struct FailedCheck {
 pub struct VerifiedRow {
     /// The finding's name; `together` for several.
     pub name: &'static str,
-    /// The knobs that were turned.
+    /// The settings that were changed.
     pub changes: Vec<Change>,
     /// Messages that the finding expected to save, from the unchanged run of each seed.
     pub expected: Spread,

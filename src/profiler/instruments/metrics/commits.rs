@@ -251,7 +251,7 @@ impl Commits {
         }
     }
 
-    /// Sets the knobs that are now in force in a cluster of `replicas`.
+    /// Sets the settings that are now in force in a cluster of `replicas`.
     pub fn retune(&mut self, tuning: &Tuning, replicas: usize) {
         self.floor_of_batch = floor_of_batch(tuning, replicas as u64);
     }

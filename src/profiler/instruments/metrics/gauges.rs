@@ -119,7 +119,7 @@ impl StateGauges {
     }
 }
 
-/// The gauges of the knobs.
+/// The gauges of the settings.
 #[derive(Default)]
 pub(super) struct TuningGauges {
     published: Option<Tuning>,
@@ -133,25 +133,25 @@ impl TuningGauges {
             return false;
         }
         self.choices.values().for_each(|choice| choice.set(0.0));
-        if let Ok(Value::Object(knobs)) = serde_json::to_value(tuning) {
-            knobs.iter().for_each(|(knob, value)| self.set_knob(knob, value, exporter));
+        if let Ok(Value::Object(settings)) = serde_json::to_value(tuning) {
+            settings.iter().for_each(|(setting, value)| self.set_setting(setting, value, exporter));
         }
         self.published = Some(tuning.clone());
         true
     }
 
-    fn set_knob(&mut self, knob: &str, value: &Value, exporter: &Exporter) {
+    fn set_setting(&mut self, setting: &str, value: &Value, exporter: &Exporter) {
         match value {
             Value::String(choice) => {
-                let key = (knob.to_owned(), choice.clone());
-                let gauge = || exporter.gauge(&TUNING_CHOICE, &[knob, choice]);
+                let key = (setting.to_owned(), choice.clone());
+                let gauge = || exporter.gauge(&TUNING_CHOICE, &[setting, choice]);
                 self.choices.entry(key).or_insert_with(gauge).set(1.0);
             }
             Value::Bool(on) => {
-                exporter.gauge(&TUNING, &[knob]).set(f64::from(u8::from(*on)));
+                exporter.gauge(&TUNING, &[setting]).set(f64::from(u8::from(*on)));
             }
             value => {
-                let (name, value) = in_base_units(knob, value.as_f64().unwrap_or_default());
+                let (name, value) = in_base_units(setting, value.as_f64().unwrap_or_default());
                 exporter.gauge(&TUNING, &[&name]).set(value);
             }
         }

@@ -55,8 +55,8 @@ pub struct KeptMetrics {
     metrics: OpenMetrics,
     states: Vec<KnownState>,
     living: MemberSet,
-    /// Whether the replicas still have the knobs that they began with.
-    has_first_knobs: bool,
+    /// Whether the replicas still have the settings that they began with.
+    has_first_settings: bool,
     sample_at: Micros,
 }
 
@@ -79,7 +79,7 @@ impl KeptMetrics {
             metrics,
             states: vec![KnownState::new(is_ours); info.replicas],
             living: MemberSet::all(info.replicas),
-            has_first_knobs: true,
+            has_first_settings: true,
             sample_at: INTERVAL,
             is_ours,
             info,
@@ -91,7 +91,7 @@ impl KeptMetrics {
 
     fn sample(&mut self, now: Micros, member: Member) {
         let state = &self.states[member.rank()];
-        let (is_ours, has_first_knobs) = (self.is_ours, self.has_first_knobs);
+        let (is_ours, has_first_settings) = (self.is_ours, self.has_first_settings);
         let include = |family: &Family| {
             let is = |other: &&Family| other.name == family.name;
             let known = [
@@ -100,8 +100,8 @@ impl KeptMetrics {
                 (&COMMIT_INDEX, state.commit.is_some()),
                 (&LAST_INDEX, is_ours || state.last().is_some()),
                 (&LEADER, is_ours),
-                (&TUNING, has_first_knobs),
-                (&TUNING_CHOICE, has_first_knobs),
+                (&TUNING, has_first_settings),
+                (&TUNING_CHOICE, has_first_settings),
             ];
             let is_known = known.iter().all(|(other, is_known)| !is(other) || *is_known);
             let is_recorded =
@@ -146,7 +146,7 @@ impl Sink for KeptMetrics {
             Fact::Began { .. } if record.source.rank() < self.states.len() => {
                 self.living.insert(record.source);
             }
-            Fact::Retuned { .. } | Fact::Decided(_) => self.has_first_knobs = false,
+            Fact::Retuned { .. } | Fact::Decided(_) => self.has_first_settings = false,
             _ => {}
         }
         if let Some(state) = self.states.get_mut(record.source.rank()) {

@@ -98,7 +98,7 @@ impl OpenMetrics {
         self.keep(now, rank, |_| true);
     }
 
-    /// Samples `member` at `now` from its knobs and recorded state. Keeps only the families that
+    /// Samples `member` at `now` from its settings and recorded state. Keeps only the families that
     /// pass `include`.
     pub(super) fn sample_known(
         &mut self,

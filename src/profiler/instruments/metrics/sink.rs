@@ -146,7 +146,7 @@ impl MetricsSink {
         self.requests.writes += 1;
     }
 
-    /// Sets the gauges from a replica's recorded `state` and its knobs.
+    /// Sets the gauges from a replica's recorded `state` and its settings.
     pub(super) fn publish_known(&mut self, now: Micros, tuning: &Tuning, state: &KnownState) {
         self.state.publish_known(state);
         self.publish_costs(now, tuning);

@@ -203,16 +203,16 @@ impl ReplicaTracks {
         }
     }
 
-    /// Draws what the controller did with a knob: its counter, which begins with the value that it
-    /// had at the start, and the reason.
+    /// Draws what the controller did with a setting: its counter, which begins with the value that
+    /// it had at the start, and the reason.
     fn on_decided<W: Write>(&mut self, at: Micros, decision: Decision, chrome: &mut ChromeFile<W>) {
-        let Decision { knob, before, after, reason, .. } = decision;
-        let (name, unit) = (knob.name(), if knob.is_time() { "µs" } else { "number" });
+        let Decision { setting, before, after, reason, .. } = decision;
+        let (name, unit) = (setting.name(), if setting.is_time() { "µs" } else { "number" });
         if !self.counters.contains_key(name) {
             self.count(Micros(0), name, unit, before, chrome);
         }
         self.count(at, name, unit, after, chrome);
-        let [from, to] = [before, after].map(|number| knob.word(number));
+        let [from, to] = [before, after].map(|number| setting.word(number));
         let told = format!("{name} {from} to {to}: {}", reason.name());
         chrome.instant(at, self.roles, "decision", &told, Some(&json!(decision)));
     }

@@ -15,8 +15,8 @@ pub(super) const BUDGET_TABLE: &str = "budget";
 
 /// A value of a profile, and why it is that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ExplainedKnob {
-    /// The knob's name, or that of a limit.
+pub struct ExplainedSetting {
+    /// The setting's name, or that of a limit.
     pub name: String,
     /// The value as the file has it: TOML.
     pub value: String,
@@ -35,36 +35,39 @@ pub struct ExplainedProfile {
     pub about: String,
     /// Its base.
     pub base: Option<String>,
-    /// Every knob, in the order of the lowest base.
-    pub knobs: Vec<ExplainedKnob>,
+    /// Every setting, in the order of the lowest base.
+    #[serde(rename = "knobs")]
+    pub settings: Vec<ExplainedSetting>,
     /// The limits that it states.
-    pub limits: Vec<ExplainedKnob>,
+    pub limits: Vec<ExplainedSetting>,
 }
 
 impl ExplainedProfile {
-    /// The knobs that the profile sets itself.
-    pub fn own(&self) -> impl Iterator<Item = &ExplainedKnob> {
-        self.knobs.iter().filter(|knob| knob.from == self.name)
+    /// The settings that the profile sets itself.
+    pub fn own(&self) -> impl Iterator<Item = &ExplainedSetting> {
+        self.settings.iter().filter(|setting| setting.from == self.name)
     }
 
     /// The profile as one file that needs no base.
     pub fn toml(&self) -> String {
         let about = self.about.lines().map(|line| format!("# {line}").trim_end().to_owned() + "\n");
-        let mut text = about.collect::<String>() + "\n" + &self.lines(&self.knobs);
+        let mut text = about.collect::<String>() + "\n" + &self.lines(&self.settings);
         if !self.limits.is_empty() {
             text += &format!("\n[{BUDGET_TABLE}]\n{}", self.lines(&self.limits));
         }
         text
     }
 
-    fn lines(&self, knobs: &[ExplainedKnob]) -> String {
-        let set = |knob: &ExplainedKnob| format!("{} = {}", knob.name, knob.value);
-        let width = knobs.iter().map(|knob| set(knob).chars().count()).max().unwrap_or_default();
-        let line = |knob: &ExplainedKnob| {
-            let from = if knob.from == self.name { "" } else { &format!("{}: ", knob.from) };
-            format!("{:<width$} # {from}{}", set(knob), knob.reason).trim_end().to_owned() + "\n"
+    fn lines(&self, settings: &[ExplainedSetting]) -> String {
+        let set = |setting: &ExplainedSetting| format!("{} = {}", setting.name, setting.value);
+        let width =
+            settings.iter().map(|setting| set(setting).chars().count()).max().unwrap_or_default();
+        let line = |setting: &ExplainedSetting| {
+            let from = if setting.from == self.name { "" } else { &format!("{}: ", setting.from) };
+            format!("{:<width$} # {from}{}", set(setting), setting.reason).trim_end().to_owned()
+                + "\n"
         };
-        knobs.iter().map(line).collect()
+        settings.iter().map(line).collect()
     }
 }
 
@@ -74,12 +77,12 @@ pub(super) fn explained(texts: &[(String, &str)], tuning: &Tuning) -> ExplainedP
     let name = texts.first().map_or_else(String::new, |(name, _)| name.clone());
     let about = texts.first().map_or_else(String::new, |(_, text)| about(text));
     let base = texts.get(1).map(|(name, _)| name.clone());
-    let (mut knobs, mut limits) = (Vec::new(), Vec::new());
+    let (mut settings, mut limits) = (Vec::new(), Vec::new());
     for (from, text) in texts.iter().rev() {
         let Ok(table) = DeTable::parse(text) else {
             continue;
         };
-        lay_over(&mut knobs, table.get_ref(), text, from);
+        lay_over(&mut settings, table.get_ref(), text, from);
         if let Some(DeValue::Table(table)) = table.get_ref().get(BUDGET_TABLE).map(Spanned::get_ref)
         {
             lay_over(&mut limits, table, text, from);
@@ -87,26 +90,27 @@ pub(super) fn explained(texts: &[(String, &str)], tuning: &Tuning) -> ExplainedP
     }
 
     let loaded = json!(tuning);
-    for knob in &mut knobs {
-        if let Some((written, loaded)) = number(knob).zip(loaded[&knob.name].as_u64())
+    for setting in &mut settings {
+        if let Some((written, loaded)) = number(setting).zip(loaded[&setting.name].as_u64())
             && written != loaded
         {
-            knob.value = loaded.to_string();
-            knob.reason = format!("in place of {}'s, which does not suit these timers", knob.from);
-            knob.from.clone_from(&name);
+            setting.value = loaded.to_string();
+            setting.reason =
+                format!("in place of {}'s, which does not suit these timers", setting.from);
+            setting.from.clone_from(&name);
         }
     }
-    ExplainedProfile { name, about, base, knobs, limits }
+    ExplainedProfile { name, about, base, settings, limits }
 }
 
-/// The value of `knob`, if it is written as a whole number or as a time.
-fn number(knob: &ExplainedKnob) -> Option<u64> {
-    let digits = knob.value.replace('_', "").parse().ok();
-    digits.or_else(|| in_unit_of(&knob.name, knob.value.trim_matches(['"', '\''])))
+/// The value of `setting`, if it is written as a whole number or as a time.
+fn number(setting: &ExplainedSetting) -> Option<u64> {
+    let digits = setting.value.replace('_', "").parse().ok();
+    digits.or_else(|| in_unit_of(&setting.name, setting.value.trim_matches(['"', '\''])))
 }
 
 /// Replaces what `table` sets, in the order of `text`, and adds what is new.
-fn lay_over(values: &mut Vec<ExplainedKnob>, table: &DeTable<'_>, text: &str, from: &str) {
+fn lay_over(values: &mut Vec<ExplainedSetting>, table: &DeTable<'_>, text: &str, from: &str) {
     let mut entries: Vec<_> = table.iter().collect();
     entries.sort_by_key(|(key, _)| key.span().start);
     for (key, value) in entries {
@@ -117,15 +121,15 @@ fn lay_over(values: &mut Vec<ExplainedKnob>, table: &DeTable<'_>, text: &str, fr
         let written = text.get(value.span()).unwrap_or_default().to_owned();
         let rest = text.get(value.span().end..).and_then(|rest| rest.lines().next());
         let reason = rest.and_then(|rest| rest.split_once('#')).map_or("", |(_, reason)| reason);
-        let knob = ExplainedKnob {
+        let setting = ExplainedSetting {
             name,
             value: written,
             reason: reason.trim().to_owned(),
             from: from.to_owned(),
         };
-        match values.iter_mut().find(|other| other.name == knob.name) {
-            Some(other) => *other = knob,
-            None => values.push(knob),
+        match values.iter_mut().find(|other| other.name == setting.name) {
+            Some(other) => *other = setting,
+            None => values.push(setting),
         }
     }
 }
@@ -146,7 +150,7 @@ mod tests {
             let explained = explain(name).unwrap();
             let whole = parse("whole.toml", &explained.toml()).unwrap();
             assert_eq!(whole, load(name).unwrap(), "{name}");
-            assert!(explained.knobs.iter().all(|knob| !knob.reason.is_empty()), "{name}");
+            assert!(explained.settings.iter().all(|setting| !setting.reason.is_empty()), "{name}");
             assert!(explained.base.is_none() == ["course", "fast"].contains(&name), "{name}");
         }
     }
@@ -174,15 +178,15 @@ mod tests {
         let explained = explain(name).unwrap();
         assert_eq!(explained.about, "Mine: for a test.\n\nMore.");
         assert_eq!(explained.base.as_deref(), Some("quiet"));
-        let knob = |name: &str| {
-            let knob = explained.knobs.iter().find(|knob| knob.name == name).unwrap();
-            [knob.value.as_str(), knob.reason.as_str(), knob.from.as_str()]
+        let setting = |name: &str| {
+            let setting = explained.settings.iter().find(|setting| setting.name == name).unwrap();
+            [setting.value.as_str(), setting.reason.as_str(), setting.from.as_str()]
         };
-        assert_eq!(knob("linger_us"), ["2_000", "company", name]);
-        assert_eq!(knob("fan_out"), ["'star'", "", name]);
+        assert_eq!(setting("linger_us"), ["2_000", "company", name]);
+        assert_eq!(setting("fan_out"), ["'star'", "", name]);
         let quiet = "no heartbeat while nothing is asked (R30)";
-        assert_eq!(knob("quiet"), ["true", quiet, "quiet"]);
-        assert_eq!(knob("pre_vote")[2], "course");
+        assert_eq!(setting("quiet"), ["true", quiet, "quiet"]);
+        assert_eq!(setting("pre_vote")[2], "course");
         assert_eq!(explained.own().count(), 2);
         assert_eq!((explained.limits.len(), explained.limits[0].reason.as_str()), (1, "enough"));
         assert_eq!(parse("whole.toml", &explained.toml()).unwrap(), load(name).unwrap());

@@ -79,7 +79,7 @@ fn a_follower_that_lacks_more_than_an_append_carries_is_in_no_quorum() {
 
 /// Rule R29: what a follower goes by was settled when the append was sent.
 #[test]
-fn r29_new_knobs_do_not_change_by_when_a_follower_must_hear_again() {
+fn r29_new_settings_do_not_change_by_when_a_follower_must_hear_again() {
     let tuning = Tuning { heartbeat_to: HeartbeatTo::Everyone, inquiries: 0, ..course() };
     let mut leading = Driven::leading(5, tuning.clone());
     let interval = tuning.heartbeat_interval();

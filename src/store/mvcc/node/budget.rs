@@ -2,7 +2,7 @@
 //! R85).
 
 use laconic_raft::Micros;
-use laconic_records::{Decision, Fact, Knob, Reason};
+use laconic_records::{Decision, Fact, Reason, Setting};
 
 use super::Node;
 use super::action::Action;
@@ -102,7 +102,8 @@ impl Node {
     fn record_wait(&mut self, Micros(before): Micros, Micros(after): Micros) {
         if before != after {
             let reason = Reason::Arrivals;
-            let decision = Decision { knob: Knob::LingerUs, before, after, reason, measured: 0 };
+            let decision =
+                Decision { setting: Setting::LingerUs, before, after, reason, measured: 0 };
             self.record(Fact::Decided(decision));
         }
     }

@@ -2,7 +2,7 @@
 
 use laconic_raft::message::Append;
 use laconic_raft::{Cause, Input, Member, Message, Micros, Round, Tuning};
-use laconic_records::{Decision, Fact, Knob, Reason};
+use laconic_records::{Decision, Fact, Reason, Setting};
 
 use super::Node;
 use super::action::{Action, TuningChange};
@@ -190,16 +190,20 @@ impl Node {
         let present = self.raft.tuning();
         let changes = [
             (
-                Knob::ElectionTimeoutMinUs,
+                Setting::ElectionTimeoutMinUs,
                 present.election_timeout_min_us,
                 next.election_timeout_min_us,
             ),
-            (Knob::HeartbeatIntervalUs, present.heartbeat_interval_us, next.heartbeat_interval_us),
+            (
+                Setting::HeartbeatIntervalUs,
+                present.heartbeat_interval_us,
+                next.heartbeat_interval_us,
+            ),
         ];
-        for (knob, before, after) in changes {
+        for (setting, before, after) in changes {
             if before != after {
                 let reason = Reason::RoundTrip;
-                let decision = Decision { knob, before, after, reason, measured: round_trip.0 };
+                let decision = Decision { setting, before, after, reason, measured: round_trip.0 };
                 self.record(Fact::Decided(decision));
             }
         }
@@ -211,8 +215,13 @@ impl Node {
         let wait = self.settings.goals.batch_wait.0;
         let before = if is_on { 0 } else { wait };
         let after = if is_on { wait } else { 0 };
-        let decision =
-            Decision { knob: Knob::LingerUs, before, after, reason: Reason::Arrivals, measured: 0 };
+        let decision = Decision {
+            setting: Setting::LingerUs,
+            before,
+            after,
+            reason: Reason::Arrivals,
+            measured: 0,
+        };
         self.record(Fact::Decided(decision));
         self.outbox.push(Action::TuningChanged(TuningChange::BatchWait(Micros(after))));
     }

@@ -7,7 +7,7 @@ use rand_pcg::Pcg64;
 
 use super::*;
 
-/// The knobs of the profile `adaptive`, with a message that costs 1,000 µs.
+/// The settings of the profile `adaptive`, with a message that costs 1,000 µs.
 fn adaptive() -> Tuning {
     let tuning = crate::control::test_profiles::load("adaptive");
     Tuning { message_price_us: 1_000, detection_target_us: 1_300_000, ..tuning }
@@ -105,7 +105,7 @@ fn a_resend_timeout_is_three_round_trips_and_stays_while_it_is_near() {
 }
 
 #[test]
-fn a_knob_tied_to_a_plan_follows_it() {
+fn a_setting_tied_to_a_plan_follows_it() {
     let plan = Plan {
         inquiries: 3,
         heartbeat_interval: Micros(900_000),
@@ -142,7 +142,7 @@ fn controller(tuning: &Tuning) -> Controller {
     Controller::new(tuning, 5, Micros(0)).unwrap()
 }
 
-/// A core whose knobs are its controller's own: a decision leaves them as they are.
+/// A core whose settings are its controller's own: a decision leaves them as they are.
 fn settled() -> (Raft, Controller) {
     let raft = |tuning| Raft::new(Member(0), 5, tuning, 1, Micros(0));
     let mut tuning = adaptive();
@@ -165,7 +165,7 @@ fn decisions_are_an_interval_apart_and_none_is_told_where_nothing_changes() {
 }
 
 #[test]
-fn knobs_that_no_core_would_take_are_not_decided() {
+fn settings_that_no_core_would_take_are_not_decided() {
     let (raft, mut controller) = settled();
     let mut tuning = raft.tuning().clone();
     (tuning.heartbeat_always, tuning.lease_margin_us) = (true, tuning.promise_us);
@@ -270,7 +270,7 @@ fn heartbeats_make_room_for_a_resend_timeout_that_has_grown() {
 /// A decision that breaks a rule is not made, and nothing else is decided with it. So none may,
 /// whatever the links become.
 #[test]
-fn no_links_lead_to_knobs_that_break_a_rule() {
+fn no_links_lead_to_settings_that_break_a_rule() {
     for name in &crate::control::test_profiles::names() {
         for seed in 0..20 {
             let mut random = Pcg64::seed_from_u64(seed);

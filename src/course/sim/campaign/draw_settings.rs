@@ -1,4 +1,4 @@
-//! Generates the knobs of a run: a profile, often with shorter times and some random changes.
+//! Generates the settings of a run: a profile, often with shorter times and some random changes.
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::Tuning;
@@ -20,7 +20,7 @@ pub(super) fn one_in(random: &mut RandomStream, n: u64) -> bool {
     random.below(n) == 0
 }
 
-/// Picks a profile and varies its knobs. Returns its name and the knobs.
+/// Picks a profile and varies its settings. Returns its name and the settings.
 pub(super) fn draw_tuning(
     random: &mut RandomStream,
     replicas: usize,
@@ -42,12 +42,12 @@ pub(super) fn draw_tuning(
     (name, tuning)
 }
 
-/// Changes some knobs at random.
+/// Changes some settings at random.
 fn turn_some(random: &mut RandomStream, tuning: &mut Tuning) {
-    for knob in 0..KNOBS {
+    for setting in 0..SETTINGS {
         if one_in(random, 6) {
             let drawn = random.below(1 << 32);
-            change_if_valid(tuning, |tuning| turn(tuning, knob, drawn));
+            change_if_valid(tuning, |tuning| turn(tuning, setting, drawn));
         }
     }
 }
@@ -111,7 +111,7 @@ pub(super) fn turn_to_chains(tuning: &mut Tuning, drawn: u64) {
     });
 }
 
-/// The knobs for a retuning: some random changes, or another profile.
+/// The settings for a retuning: some random changes, or another profile.
 pub(super) fn draw_other_tuning(
     random: &mut RandomStream,
     replicas: usize,
@@ -154,16 +154,16 @@ fn divide_times(tuning: &mut Tuning, by: u64) {
     tuning.resend_timeout_us = (tuning.resend_timeout_us / by).max(1_000);
 }
 
-/// How many knobs [`turn`] knows.
-const KNOBS: u64 = 24;
+/// How many settings [`turn`] knows.
+const SETTINGS: u64 = 24;
 
-/// Sets one knob to a value selected by `drawn`.
-fn turn(tuning: &mut Tuning, knob: u64, drawn: u64) {
+/// Sets one setting to a value selected by `drawn`.
+fn turn(tuning: &mut Tuning, setting: u64, drawn: u64) {
     fn of<T: Copy>(drawn: u64, items: &[T]) -> T {
         items[drawn as usize % items.len()]
     }
     let flag = drawn.is_multiple_of(2);
-    match knob {
+    match setting {
         0 => {
             let fan_outs = [FanOut::Broadcast, FanOut::Star, FanOut::Thrifty, FanOut::Chain];
             tuning.fan_out = of(drawn, &fan_outs);

@@ -1,22 +1,22 @@
-//! The limits of the knobs, each from both sides.
+//! The limits of the settings, each from both sides.
 
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, Violation};
 
 use crate::cluster::{course, textbook};
 
-/// The knob that breaks its rule, if any.
+/// The setting that breaks its rule, if any.
 fn broken(tuning: &Tuning) -> Option<&'static str> {
     tuning.check().err().map(|Violation { key, .. }| key)
 }
 
 #[test]
-fn knobs_that_are_not_stated_have_their_usual_values() {
-    let mut knobs = serde_json::to_value(course()).unwrap();
+fn settings_that_are_not_stated_have_their_usual_values() {
+    let mut settings = serde_json::to_value(course()).unwrap();
     for key in ["detection_target_us", "waiting_most_requests", "wrong_elections_per_day"] {
-        knobs.as_object_mut().unwrap().remove(key).expect(key);
+        settings.as_object_mut().unwrap().remove(key).expect(key);
     }
-    let tuning: Tuning = serde_json::from_value(knobs).unwrap();
+    let tuning: Tuning = serde_json::from_value(settings).unwrap();
     assert_eq!(tuning.detection_target_us, 1_300_000);
     assert_eq!(tuning.waiting_most_requests, 1_024);
     assert_eq!(tuning.wrong_elections_per_day, 1);

@@ -1,4 +1,4 @@
-//! What the knobs allow each other: how far one can be turned, and a tuning with some of them
+//! What the settings allow each other: how far one can be changed, and a tuning with some of them
 //! turned.
 
 use laconic_model::tuning_file::number_hint;
@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::report::Change;
 
-/// The longest heartbeat interval that the other knobs allow, in microseconds: two heartbeats for
-/// each promise and three for each election timeout, so that one or two may be lost.
+/// The longest heartbeat interval that the other settings allow, in microseconds: two heartbeats
+/// for each promise and three for each election timeout, so that one or two may be lost.
 pub fn longest_heartbeat_us(tuning: &Tuning) -> u64 {
     let by_timeout = tuning.election_timeout_min_us / 3;
     let by_promise = match tuning.promise_us {
@@ -42,34 +42,36 @@ pub fn use_lease(tuning: &mut Tuning) {
 /// `tuning` with `changes`.
 ///
 /// # Errors
-/// If the result breaks the rule of a knob; the error is that rule.
+/// If the result breaks the rule of a setting; the error is that rule.
 pub fn apply(tuning: &Tuning, changes: &[Change]) -> Result<Tuning, String> {
-    let tuning = with_values(tuning, changes.iter().map(|change| (change.knob, &change.to)))?;
+    let tuning = with_values(tuning, changes.iter().map(|change| (change.setting, &change.to)))?;
     tuning.check().map_err(|violation| violation.to_string())?;
     Ok(tuning)
 }
 
-/// `tuning` with these knobs at these values. The result may break the rules of the knobs.
+/// `tuning` with these settings at these values. The result may break the rules of the settings.
 ///
 /// # Errors
-/// If there is no such knob, or a value is of another type; the error names the knob.
+/// If there is no such setting, or a value is of another type; the error names the setting.
 pub fn with_values<'a>(
     tuning: &Tuning,
-    knobs: impl IntoIterator<Item = (&'a str, &'a Value)>,
+    settings: impl IntoIterator<Item = (&'a str, &'a Value)>,
 ) -> Result<Tuning, String> {
     let mut all = json!(tuning);
-    for (knob, value) in knobs {
-        if all.get(knob).is_none() {
-            return Err(format!("no setting is called {knob}"));
+    for (setting, value) in settings {
+        if all.get(setting).is_none() {
+            return Err(format!("no setting is called {setting}"));
         }
-        if all[knob].is_u64() && value.is_number() && !value.is_u64() {
-            return Err(format!("{knob}: must be a whole number from 0 on, not {value}"));
+        if all[setting].is_u64() && value.is_number() && !value.is_u64() {
+            return Err(format!("{setting}: must be a whole number from 0 on, not {value}"));
         }
-        all[knob] = value.clone();
+        all[setting] = value.clone();
         let parsed = Tuning::deserialize(&all);
-        parsed.map_err(|error| match value.as_str().and_then(|text| number_hint(knob, text)) {
-            Some(hint) => format!("{knob} {hint}"),
-            None => format!("{knob}: {error}"),
+        parsed.map_err(|error| {
+            match value.as_str().and_then(|text| number_hint(setting, text)) {
+                Some(hint) => format!("{setting} {hint}"),
+                None => format!("{setting}: {error}"),
+            }
         })?;
     }
     serde_json::from_value(all).map_err(|error| error.to_string())
