@@ -6,6 +6,7 @@ import os
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from certificates import Authority
@@ -23,19 +24,34 @@ def new_lab() -> Iterator[Lab]:
         yield lab
 
 
+@dataclass(frozen=True)
+class Access:
+    """How the client connects."""
+
+    authority: Authority | None = None
+    """With one, it uses TLS."""
+    logs_in: bool = False
+
+    def variables(self) -> dict[str, str]:
+        variables = {"LOG_IN": "1"} if self.logs_in else {}
+        if tls := self.authority:
+            variables |= {"TLS_CA": str(tls.ca), "TLS_CERT": str(tls.cert), "TLS_KEY": str(tls.key)}
+        return variables
+
+
+PLAIN = Access()
+
+
 def start(
     operation: str,
     in_flight: int,
     seconds: int,
     size: int,
     to: Sequence[Member],
-    authority: Authority | None = None,
+    access: Access = PLAIN,
 ) -> subprocess.Popen[str]:
-    """Starts the client, and returns after its set-up. With an `authority` it uses TLS."""
-    variables = dict(os.environ)
-    if authority:
-        files = {"TLS_CA": authority.ca, "TLS_CERT": authority.cert, "TLS_KEY": authority.key}
-        variables |= {name: str(file) for name, file in files.items()}
+    """Starts the client, and returns after its set-up."""
+    variables = os.environ | access.variables()
     words = map(str, [CLIENT, operation, in_flight, seconds, size, *(one.address for one in to)])
     client = subprocess.Popen(list(words), stdout=subprocess.PIPE, text=True, env=variables)
     to[0].lab.cleanup.callback(client.kill)

@@ -1,7 +1,7 @@
 """Runs workloads alternately on fresh clusters of etcd and Laconic: `race [ROUNDS [WORKLOAD...]]`.
 
-Without names, the tables of `distance` and `neighbour` follow. docs/internals/store-speed.md
-describes the method.
+Without names, the tables of `calls`, `distance` and `neighbour` follow.
+docs/internals/store-speed.md describes the method.
 """
 
 import os
@@ -13,9 +13,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import cache
 
+from calls import SETUPS, print_calls
 from distance import CONDITIONS, print_distances
 from driving import (
     QUOTA,
+    Access,
     Figures,
     cpu_seconds,
     new_lab,
@@ -125,7 +127,7 @@ def one_round(store: Store, load: Workload) -> Figures:
         authority = Authority(lab, "ours") if load.has_tls else None
         members = cluster(lab, store, load, authority)
         asked = members[: load.members_asked]
-        client = start(load.operation, load.in_flight, SECONDS, load.size, asked, authority)
+        client = start(load.operation, load.in_flight, SECONDS, load.size, asked, Access(authority))
         cpu, before = cpu_seconds(members), written(members)
         client_cpu = process_seconds(client.pid)
         os.waitid(os.P_PID, client.pid, os.WEXITED | os.WNOWAIT)
@@ -139,7 +141,7 @@ def one_round(store: Store, load: Workload) -> Figures:
         if "restart" in load.figures:
             row["restart"] = restart(members)
         elif store == "laconic":
-            empty = result(start("empty", load.in_flight, 1, 0, asked, authority))
+            empty = result(start("empty", load.in_flight, 1, 0, asked, Access(authority)))
             row["empty_rate"], row["empty_p50"] = empty["rate"], empty["p50"]
         return row
 
@@ -240,6 +242,8 @@ def main() -> None:
     print()
     print_costs(races)
     if not sys.argv[2:]:
+        print()
+        print_calls(rounds, list(SETUPS))
         print()
         print_distances(rounds, list(CONDITIONS))
         print()

@@ -7,7 +7,7 @@ import os
 import statistics
 import sys
 
-from driving import Figures, cpu_seconds, new_lab, print_head, print_row, result, start, written
+from driving import Access, Figures, cpu_seconds, new_lab, print_head, print_row, result, start, written
 from nodes import renewals
 from race import SECONDS, WORKLOADS, Workload, chosen_workloads, cluster
 
@@ -30,7 +30,7 @@ def one_round(program: str, load: Workload) -> Figures:
         authority = Authority(lab, "ours") if load.has_tls else None
         members = cluster(lab, "laconic", load, authority)
         asked = members[: load.members_asked]
-        client = start(load.operation, load.in_flight, SECONDS, load.size, asked, authority)
+        client = start(load.operation, load.in_flight, SECONDS, load.size, asked, Access(authority))
         before = spent(members)
         row = result(client)
         assert row["errors"] == 0, f"{program} failed {row['errors']} requests"

@@ -2,11 +2,12 @@
 
 use std::env;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::{RecvStream, SendStream};
+use http::HeaderValue;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -19,6 +20,9 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 const PREFIX_BYTES: usize = 5;
 
 pub type Connection = SendRequest<Bytes>;
+
+/// The token that every call carries, after a login.
+pub static TOKEN: OnceLock<HeaderValue> = OnceLock::new();
 
 /// TLS with the files that `TLS_CA`, `TLS_CERT` and `TLS_KEY` name, if they are set.
 #[allow(deprecated, reason = "ring lacks post-quantum key exchange, which the server lacks too")]
@@ -70,12 +74,14 @@ pub struct Stream {
 impl Stream {
     /// Calls `method`, such as `KV/Put`, with its `first` request.
     pub async fn open(to: &Connection, method: &str, first: &[u8], is_last: bool) -> Option<Self> {
-        let package = if method.starts_with("grpc") { "" } else { "etcdserverpb." };
-        let head = http::Request::post(format!("http://localhost/{package}{method}"))
+        let package = if method.contains('.') { "" } else { "etcdserverpb." };
+        let mut head = http::Request::post(format!("http://localhost/{package}{method}"))
             .header("content-type", "application/grpc")
-            .header("te", "trailers")
-            .body(())
-            .ok()?;
+            .header("te", "trailers");
+        if let Some(token) = TOKEN.get() {
+            head = head.header("token", token);
+        }
+        let head = head.body(()).ok()?;
         let mut ready = to.clone().ready().await.ok()?;
         let (response, mut requests) = ready.send_request(head, false).ok()?;
         requests.send_data(frame(first), is_last).ok()?;

@@ -1,144 +1,139 @@
 //! What each workload prepares and repeats. The numbers of fields are those of etcd's `rpc.proto`.
 
+use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
+use std::sync::atomic::Ordering::Relaxed;
 
-use tokio::sync::Notify;
-use tokio::time::timeout;
-
+use crate::gateway::Gateway;
 use crate::grpc::{Connection, Stream, call};
+use crate::keys::{self, DRAWS, SMALL_BYTES, fill, key, put_operation, put_request};
 use crate::protobuf::{bytes, fields, number};
+use crate::{leases, watchers};
 
-const SMALL_BYTES: u64 = 256;
 const OBJECT_BYTES: u64 = 4_096;
 const HASH_BYTES: usize = 32;
 const PAGE_KEYS: u64 = 500;
 const WRITTEN_KEYS: u64 = 100_003;
 const READ_KEYS: u64 = 10_000;
-const PUTS_PER_FILL: u64 = 100;
-const WATCHERS_PER_STREAM: u64 = 10;
-const EVENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// No other workload writes the keys from these numbers on.
+const UPDATED_KEYS: u64 = 800_000_000;
+const DELETED_KEYS: u64 = 900_000_000;
 
-/// Seeds the keys and values of all clients.
-static DRAWS: AtomicU64 = AtomicU64::new(0);
-/// The events that all watchers have received.
-static EVENTS: AtomicU64 = AtomicU64::new(0);
-/// [`ALL_ARRIVED`] is notified when [`EVENTS`] reaches this number.
-static AWAITED_EVENTS: AtomicU64 = AtomicU64::new(0);
-static ALL_ARRIVED: Notify = Notify::const_new();
-
-fn key(n: u64) -> Vec<u8> {
-    format!("/registry/pods/default/pod-{n:09}").into()
-}
-
-/// Bytes that no store can compress, from xorshift.
-fn noise(size: u64) -> Vec<u8> {
-    let mut state = DRAWS.fetch_add(1, Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let step = |_| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state.to_le_bytes()
-    };
-    (0..size / 8).flat_map(step).collect()
-}
-
-fn put_request(n: u64, size: u64) -> Vec<u8> {
-    [bytes(1, &key(n)), bytes(2, &noise(size))].concat()
-}
-
-/// A put among a transaction's operations for success.
-fn put_operation(n: u64, size: u64) -> Vec<u8> {
-    bytes(2, &bytes(2, &put_request(n, size)))
-}
-
-async fn fill(to: &Connection, keys: Range<u64>, size: u64) {
-    for first in keys.step_by(PUTS_PER_FILL as usize) {
-        let puts = (first..first + PUTS_PER_FILL).flat_map(|n| put_operation(n, size));
-        call(to, "KV/Txn", &Vec::from_iter(puts)).await.expect("the store takes the keys");
-    }
-}
-
-/// Watches `keys` on one stream, and counts their events from then on.
-async fn watch(to: &Connection, keys: Vec<u64>) -> Option<()> {
-    let create = |n: u64| bytes(1, &bytes(1, &key(n)));
-    let mut stream = Stream::open(to, "Watch/Watch", &create(keys[0]), false).await?;
-    stream.next().await?;
-    for n in &keys[1..] {
-        stream.send(&create(*n))?;
-        stream.next().await?;
-    }
-    tokio::spawn(async move {
-        while let Some(response) = stream.next().await {
-            for _event in fields(&response, 11) {
-                let received = EVENTS.fetch_add(1, Relaxed) + 1;
-                if received == AWAITED_EVENTS.load(Relaxed) {
-                    ALL_ARRIVED.notify_one();
-                }
-            }
-        }
-    });
-    Some(())
+/// Logs in as `root`, whose password is its name. Returns the token.
+pub async fn log_in(to: &Connection) -> Option<Vec<u8>> {
+    let request = [bytes(1, b"root"), bytes(2, b"root")].concat();
+    let response = call(to, "Auth/Authenticate", &request).await?;
+    Some(fields(&response, 2).first()?.bytes.to_vec())
 }
 
 /// Creates the keys or watchers that the workload `name` needs.
-pub async fn prepare(name: &str, size: u64, members: &[Connection]) {
+pub async fn prepare(name: &str, size: u64, members: &[Connection]) -> Option<()> {
+    let first = &members[0];
     match name {
-        "get" => fill(&members[0], 0..READ_KEYS, size).await,
-        "list" | "keys" | "snapshot" => fill(&members[0], 0..size, SMALL_BYTES).await,
-        "objects" | "backup" => fill(&members[0], 0..size, OBJECT_BYTES).await,
-        "grow" => fill(&members[0], size / 10..size, OBJECT_BYTES).await,
-        "watchers" | "fan-out" => {
-            for (stream, member) in (0..size / WATCHERS_PER_STREAM).zip(members.iter().cycle()) {
-                let own = stream * WATCHERS_PER_STREAM..(stream + 1) * WATCHERS_PER_STREAM;
-                let keys = own.map(|n| if name == "fan-out" { 0 } else { n });
-                watch(member, keys.collect()).await.expect("the store takes the watchers");
-            }
-        }
-        _ => {}
+        "get" => fill(first, 0..READ_KEYS, size).await,
+        "list" | "keys" | "snapshot" => fill(first, 0..size, SMALL_BYTES).await,
+        "objects" | "backup" => fill(first, 0..size, OBJECT_BYTES).await,
+        "grow" => fill(first, size / 10..size, OBJECT_BYTES).await,
+        "watchers" => watchers::create(members, size, |watcher| watcher).await,
+        "fan-out" => watchers::create(members, size, |_| 0).await,
+        "history" => watchers::write_history(first, size).await,
+        _ => Some(()),
     }
 }
 
 /// One of the clients, which has one operation in flight.
 pub struct Client {
     id: u64,
+    address: SocketAddr,
     member: Connection,
+    gateway: Option<Gateway>,
     /// The revision of its last update.
     revision: u64,
+    lease: Option<u64>,
 }
 
 impl Client {
-    pub fn new(id: u64, member: Connection) -> Client {
-        Client { id, member, revision: 0 }
+    pub fn new(id: u64, address: SocketAddr, member: Connection) -> Client {
+        Client { id, address, member, gateway: None, revision: 0, lease: None }
     }
 
     /// Does one operation of the workload `name`. It gives `None` if that fails.
     pub async fn step(&mut self, name: &str, size: u64) -> Option<()> {
+        if let Some(name) = name.strip_prefix("http-") {
+            return self.gateway().await?.step(name).await;
+        }
         let drawn = DRAWS.fetch_add(1, Relaxed).wrapping_mul(2_654_435_761);
         let any = drawn % WRITTEN_KEYS;
+        let to = &self.member.clone();
         match name {
-            "empty" => call(&self.member, "grpc.health.v1.Health/Check", &[]).await.map(drop),
+            "empty" => call(to, "grpc.health.v1.Health/Check", &[]).await.map(drop),
+            "status" => call(to, "Maintenance/Status", &[]).await.map(drop),
+            "members" => call(to, "Cluster/MemberList", &[]).await.map(drop),
+            "login" => log_in(to).await.map(drop),
             "put" => self.put(any, size).await,
             "watchers" | "keys" | "objects" => self.put(any % size, SMALL_BYTES).await,
             "write" => self.put(drawn % size, OBJECT_BYTES).await,
-            "get" => self.get(any % READ_KEYS).await,
-            "read" => self.get(drawn % size).await,
+            "update" => self.update(size).await,
+            "put-and-delete" => self.put_and_delete().await,
+            "get" => self.get(any % READ_KEYS, &[]).await,
+            "read" => self.get(drawn % size, &[]).await,
+            "serializable" => self.get(drawn % size, &number(7, 1)).await,
             "page" => self.page(drawn % (size - PAGE_KEYS)).await,
             "list" => self.list(size).await,
+            "count" => self.count(0..size).await,
+            "newest" => self.newest(0..size).await,
             "snapshot" | "backup" => self.snapshot().await,
-            "update" => self.update(size).await,
-            "fan-out" => self.put_for_watchers(size).await,
+            "fan-out" => watchers::fan_out(to, size).await,
+            "history" => watchers::read_history(to, size).await,
+            "lease" => leases::use_once(to, DELETED_KEYS + self.id).await,
+            "renew" => leases::renew(to, self.lease().await?).await,
+            "lock" => leases::lock_and_unlock(to, self.lease().await?).await,
             _ => panic!("there is no workload {name}"),
         }
+    }
+
+    async fn gateway(&mut self) -> Option<&mut Gateway> {
+        if self.gateway.is_none() {
+            self.gateway = Gateway::connect(self.address).await;
+        }
+        self.gateway.as_mut()
+    }
+
+    async fn lease(&mut self) -> Option<u64> {
+        if self.lease.is_none() {
+            self.lease = leases::grant(&self.member).await;
+        }
+        self.lease
     }
 
     async fn put(&self, n: u64, size: u64) -> Option<()> {
         call(&self.member, "KV/Put", &put_request(n, size)).await.map(drop)
     }
 
-    async fn get(&self, n: u64) -> Option<()> {
-        let response = call(&self.member, "KV/Range", &bytes(1, &key(n))).await?;
+    async fn put_and_delete(&self) -> Option<()> {
+        let first = DELETED_KEYS + self.id * keys::PUTS_PER_FILL;
+        let own = first..first + keys::PUTS_PER_FILL;
+        fill(&self.member, own.clone(), SMALL_BYTES).await?;
+        call(&self.member, "KV/DeleteRange", &keys::range(own)).await.map(drop)
+    }
+
+    async fn get(&self, n: u64, options: &[u8]) -> Option<()> {
+        let request = [&bytes(1, &key(n)), options].concat();
+        let response = call(&self.member, "KV/Range", &request).await?;
+        (fields(&response, 2).len() == 1).then_some(())
+    }
+
+    async fn count(&self, keys: Range<u64>) -> Option<()> {
+        let count_only = number(9, 1);
+        let request = [keys::range(keys.clone()), count_only].concat();
+        let response = call(&self.member, "KV/Range", &request).await?;
+        (fields(&response, 4).first()?.number == keys.end - keys.start).then_some(())
+    }
+
+    async fn newest(&self, keys: Range<u64>) -> Option<()> {
+        let [limit, descending, by_mod_revision] = [number(3, 1), number(5, 2), number(6, 3)];
+        let request = [keys::range(keys), limit, descending, by_mod_revision].concat();
+        let response = call(&self.member, "KV/Range", &request).await?;
         (fields(&response, 2).len() == 1).then_some(())
     }
 
@@ -167,21 +162,13 @@ impl Client {
 
     /// Kubernetes' compare-and-swap, on this client's own key.
     async fn update(&mut self, size: u64) -> Option<()> {
+        let own = UPDATED_KEYS + self.id;
         let by_mod_revision = number(2, 2);
-        let compare = [by_mod_revision, bytes(3, &key(self.id)), number(6, self.revision)];
-        let request = [bytes(1, &compare.concat()), put_operation(self.id, size)];
+        let compare = [by_mod_revision, bytes(3, &key(own)), number(6, self.revision)];
+        let request = [bytes(1, &compare.concat()), put_operation(own, size)];
         let response = call(&self.member, "KV/Txn", &request.concat()).await?;
         let has_succeeded = !fields(&response, 2).is_empty();
-        let header = fields(&response, 1)[0].bytes;
-        self.revision = fields(header, 3)[0].number;
+        self.revision = keys::revision(&response);
         has_succeeded.then_some(())
-    }
-
-    /// Puts the watched key, and waits until all `watchers` have the event.
-    async fn put_for_watchers(&self, watchers: u64) -> Option<()> {
-        let goal = EVENTS.load(Relaxed) + watchers;
-        AWAITED_EVENTS.store(goal, Relaxed);
-        self.put(0, SMALL_BYTES).await?;
-        timeout(EVENT_TIMEOUT, ALL_ARRIVED.notified()).await.ok()
     }
 }
