@@ -49,7 +49,8 @@ READS = {
     "4 counts of 20,000": Call("count", 4),
     "the newest of 20,000": Call("newest", 2),
     "status": Call("status", 4),
-    "member list": Call("members", 4),
+    "member list": Call("members", 4, 1),
+    "serializable member list": Call("members", 4, 0),
 }
 WRITES = {
     "one put at a time": Call("put", 1, 256),

@@ -68,7 +68,8 @@ impl Client {
         match name {
             "empty" => call(to, "grpc.health.v1.Health/Check", &[]).await.map(drop),
             "status" => call(to, "Maintenance/Status", &[]).await.map(drop),
-            "members" => call(to, "Cluster/MemberList", &[]).await.map(drop),
+            // The size is the field `linearizable`, which etcd's own client sets.
+            "members" => call(to, "Cluster/MemberList", &number(1, size)).await.map(drop),
             "login" => log_in(to).await.map(drop),
             "put" => self.put(any, size).await,
             "watchers" | "keys" | "objects" => self.put(any % size, SMALL_BYTES).await,
