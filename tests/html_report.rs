@@ -128,6 +128,8 @@ fn a_difference_is_a_page_of_both_runs() {
     let [difference, wanted]: [Value; 2] =
         [difference, &told("json").1].map(|text| serde_json::from_str(text).unwrap());
     assert_eq!(difference, wanted);
+    let (shown, _) = page.split_once("<template").unwrap();
+    assert_eq!(shown.matches("The second sends").count(), 1, "the verdict is said once");
     let file = runs.directory.path().join("diff.html");
     let output = file.to_str().unwrap();
     laconic(&["budget", "diff", paths[0], paths[1], "--format", "html", "-o", output]);
@@ -508,6 +510,9 @@ fn check_visit(visit: &Value, reports: &[Value]) {
     }
     let last = reports.last().unwrap();
     check_shown(&visit["resized"], last);
+    if reports.len() > 1 {
+        assert_eq!(visit["switched"], json!({"jumped": false, "remembered": true}));
+    }
     check_windows(&visit["seconds"], last, 1_000_000, 1_000_000);
     check_windows(&visit["tenths"], last, 100_000, 50_000);
     check_steering(&visit["steered"], last);

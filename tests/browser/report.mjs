@@ -161,6 +161,18 @@ async function point(page) {
   return page.evaluate(() => document.getElementById("tip").textContent);
 }
 
+/** Chooses the last run while the URL names a window, and reloads. Null if there is no choice. */
+async function switchRuns(page, choices) {
+  if ((await choices.count()) < 2) return null;
+  const last = choices.last();
+  await last.scrollIntoViewIfNeeded();
+  const before = await page.evaluate(() => scrollY);
+  await last.click();
+  const jumped = (await page.evaluate(() => scrollY)) !== before;
+  await page.reload();
+  return { jumped, remembered: (await last.getAttribute("aria-pressed")) === "true" };
+}
+
 async function visit(browser, file, viewport, colorScheme) {
   const context = await browser.newContext({ viewport, colorScheme, offline: true });
   const page = await context.newPage();
@@ -192,6 +204,7 @@ async function visit(browser, file, viewport, colorScheme) {
   await page.setViewportSize({ width: viewport.width - 40, height: viewport.height });
   await page.waitForTimeout(200);
   const resized = await see(page);
+  const switched = await switchRuns(page, choices);
   await context.close();
   return {
     width: viewport.width,
@@ -199,6 +212,7 @@ async function visit(browser, file, viewport, colorScheme) {
     complaints,
     requests,
     shown,
+    switched,
     story,
     seconds,
     tenths,

@@ -12,6 +12,7 @@ function labelOf({ kind, form, cause, first, entries }, showsLog) {
   if (form === "ack") return kind.includes("vote") ? "yes" : "got it";
   if (["inquiry", "probe"].includes(cause)) return "alive?";
   if (kind.includes("vote")) return kind === "vote" ? "vote?" : "may I run?";
+  if (cause === "campaign") return "I resign";
   return entries > 0 && showsLog ? `entry ${first + entries - 1}` : "I lead";
 }
 
@@ -149,12 +150,15 @@ function ring(run, shows, title) {
     if (from !== CLIENTS && to !== CLIENTS) {
       const message = messageOf(run.report, index);
       const isReply = ["ack", "reject"].includes(message.form);
+      // The end of the run, and no fault, has stopped its last messages.
+      const isCutShort =
+        message.fate.startsWith("unread") && message.sent + run.hop > run.report.run.duration_us;
       return {
         key: "data-at",
         colour: message.cause,
         label: labelOf(message, has("log")),
         isReply,
-        isLost: message.lost,
+        isLost: message.lost && !isCutShort,
       };
     }
     const { operation, answer } = requestOf(run.requests[index]);

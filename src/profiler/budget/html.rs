@@ -69,7 +69,8 @@ fn page(reports: &[BudgetReport], difference: Option<&Difference>, more: &[Addit
     let mut above = Vec::new();
     let mut page_title = "Message budget".to_owned();
     if let (Some(difference), [_, after]) = (difference, reports) {
-        above = vec![difference.first_screen().html(), changes(difference)];
+        let details = section("changes").with(elements(&difference.details()));
+        above = vec![difference.first_screen().html(), details];
         page_title = format!("Before and after: {}", title(&after.run));
     }
     if reports.len() > 1 {

@@ -26,6 +26,10 @@ function forks() {
   );
 }
 
+/** The report that the URL names, with or without a window. */
+const reportOfAddress = () =>
+  windowOfAddress()?.report ?? reports[/^#run=(\d+)$/.exec(location.hash)?.[1]];
+
 function choose(report) {
   shown = report;
   const run = document.importNode(runs[reports.indexOf(report)].content, true);
@@ -56,18 +60,23 @@ function choose(report) {
 }
 
 const choices = [...document.querySelectorAll("#runs tbody td:first-child")].map((cell, at) => {
-  const choice = h("button", { type: "button", onclick: () => choose(reports[at]) });
+  const onclick = () => {
+    // This also forgets the other run's window, to which the page would scroll.
+    history.replaceState(null, "", `#run=${at}`);
+    choose(reports[at]);
+  };
+  const choice = h("button", { type: "button", onclick });
   choice.append(...cell.childNodes);
   cell.append(choice);
   return choice;
 });
 if (difference?.forked_at_us != null) document.getElementById("changes").after(...forks());
 addEventListener("hashchange", () => {
-  const report = windowOfAddress()?.report;
+  const report = reportOfAddress();
   if (report && report !== shown) choose(report);
   showWindowOfAddress();
 });
 addEventListener("click", (event) => {
   if (!contents.contains(event.target)) contents.open = false;
 });
-choose(windowOfAddress()?.report ?? reports[0]);
+choose(reportOfAddress() ?? reports[0]);

@@ -36,13 +36,20 @@ fn table_of(
 impl Difference {
     /// As headings, sentences and tables.
     pub fn document(&self) -> Vec<Block> {
-        let mut sentences = Vec::from_iter(conditions(&self.conditions));
-        sentences.extend(self.gate.map(|gate| gate.words()));
-        sentences.push(self.verdict.clone());
-        sentences.extend_from_slice(&self.words);
+        let mut verdict = Vec::from_iter(conditions(&self.conditions));
+        verdict.extend(self.gate.map(|gate| gate.words()));
+        verdict.push(self.verdict.clone());
+        self.details_after(&verdict)
+    }
 
+    /// The document without the sentences that [`Difference::first_screen`] has.
+    pub fn details(&self) -> Vec<Block> {
+        self.details_after(&[])
+    }
+
+    fn details_after(&self, verdict: &[String]) -> Vec<Block> {
         let mut blocks = vec![heading("What changed")];
-        blocks.extend(sentences.into_iter().map(Block::Paragraph));
+        blocks.extend(verdict.iter().chain(&self.words).cloned().map(Block::Paragraph));
         blocks.push(table_of("cause", &self.causes, |row| {
             row.cells(&spaced(&row.name), |it| number(it, 0))
         }));
