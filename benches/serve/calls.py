@@ -154,7 +154,9 @@ def print_calls(rounds: int, setups: list[str]) -> None:
             for name, ours in one_round("laconic", SETUPS[setup]):
                 pairs[name, setup].append((etcd[name], ours, ours / etcd[name]))
 
-    medians = {key: list(map(statistics.median, zip(*it, strict=True))) for key, it in pairs.items()}
+    medians = {
+        key: list(map(statistics.median, zip(*it, strict=True))) for key, it in pairs.items()
+    }
     print_head("call", "setup", "etcd, per second", "Laconic", "ratio")
     for key, (theirs, ours, ratio) in sorted(medians.items(), key=lambda row: row[1][-1]):
         print_row(*key, rounded(theirs), rounded(ours), f"{ratio:.2f}")

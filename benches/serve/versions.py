@@ -7,7 +7,17 @@ import os
 import statistics
 import sys
 
-from driving import Access, Figures, cpu_seconds, new_lab, print_head, print_row, result, start, written
+from driving import (
+    Access,
+    Figures,
+    cpu_seconds,
+    new_lab,
+    print_head,
+    print_row,
+    result,
+    start,
+    written,
+)
 from nodes import renewals
 from race import SECONDS, WORKLOADS, Workload, chosen_workloads, cluster
 
