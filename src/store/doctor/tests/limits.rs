@@ -1,7 +1,7 @@
 //! The command that contains a writer, and what a limit means for the quota.
 
 use laconic_history::counts::{Storage, Tally};
-use laconic_history::{Level, Operation, PrefixLimit, ResourceKind, UsageRow};
+use laconic_history::{Level, Operation, Period, PrefixLimit, ResourceKind, UsageRow};
 
 use super::world::*;
 use crate::Kind;
@@ -37,6 +37,21 @@ fn filling() -> World {
 fn a_key_is_limited_only_if_no_other_key_begins_with_it() {
     assert_eq!(rewriting("job1", false).trouble().containment.unwrap()[2], "job1");
     assert_eq!(rewriting("job1", true).trouble().containment, None);
+}
+
+#[test]
+fn a_light_load_before_or_after_a_hot_key_is_no_part_of_it() {
+    let mut world = World::new();
+    world.each(LEADER, 0..100, |second, slice| {
+        let commits = if (40..60).contains(&second) { 40 } else { 1 };
+        let tally = Tally { commits, bytes_written: commits * 30_000, ..requests(commits) };
+        let (who, what) = (CLIENT.into(), "job1".into());
+        UsageRow { who, what, tally, ..UsageRow::default() }.add_to(&mut slice.keys);
+    });
+    let trouble = world.trouble();
+    assert!(trouble.words.contains("40 times a second"), "{}", trouble.words);
+    assert_eq!(trouble.periods, [Period::new(time(40), time(60))]);
+    assert!(!trouble.is_ongoing);
 }
 
 #[test]

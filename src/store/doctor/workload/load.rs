@@ -1,6 +1,7 @@
 //! Finds the clients and controllers that cause a heavy load.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use laconic_history::counts::controller::ENCRYPTED;
 use laconic_history::counts::{Tally, part};
@@ -19,6 +20,12 @@ use crate::model::thresholds::*;
 
 /// A load can be the cause of a delay from this share of its threshold on.
 const SUSPICIOUS_LOAD_SHARE: f64 = 1.0 / 3.0;
+
+/// A load that is this many times as heavy as before or after it is another incident.
+const STEP_FACTOR: f64 = 4.0;
+
+/// A row of a table, and the period of its slice.
+type TimedRow<'a> = (Period, &'a UsageRow);
 
 /// The requests that make up a load.
 struct LoadRequests {
@@ -256,7 +263,7 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
 
 impl LoadPattern {
     /// The rows whose load is heavy enough in their slice, by group.
-    fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<(Period, &'a UsageRow)>> {
+    fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<TimedRow<'a>>> {
         let mut groups = BTreeMap::<&str, Vec<_>>::new();
         for slice in context.members().flat_map(|member| context.around(member)) {
             let mut own = BTreeMap::<&str, Vec<&UsageRow>>::new();
@@ -277,6 +284,41 @@ impl LoadPattern {
         groups
     }
 
+    /// The mean load of `rows`, as a multiple of the threshold.
+    fn level(&self, rows: &[TimedRow]) -> f64 {
+        let weight: f64 = rows.iter().map(|(_, row)| (self.weight)(row)).sum();
+        weight / span(rows.iter().map(|(period, _)| *period)).seconds()
+    }
+
+    /// The part of `run` that has the most load above the threshold.
+    fn heaviest_part(&self, run: &[TimedRow]) -> Range<usize> {
+        let (mut heaviest, mut most) = (0..run.len(), 0.0);
+        let (mut start, mut weight) = (0, 0.0);
+        for (place, (period, row)) in run.iter().enumerate() {
+            let seconds_until = |until| Period::new(run[start].0.from, until).seconds();
+            if weight <= seconds_until(period.from) {
+                (start, weight) = (place, 0.0);
+            }
+            weight += (self.weight)(row);
+            let excess = weight - run[start].0.joined(*period).seconds();
+            if excess > most {
+                (heaviest, most) = (start..place + 1, excess);
+            }
+        }
+        heaviest
+    }
+
+    /// Separates a much lighter load at the start or the end of `run`, such as the one that a limit
+    /// lets through. It would lower the mean, and make the incident look longer than it was.
+    fn incidents<'a, 'b>(&self, run: &'a [TimedRow<'b>]) -> Vec<&'a [TimedRow<'b>]> {
+        let Range { start, end } = self.heaviest_part(run);
+        let is_light = |rows| STEP_FACTOR * self.level(rows) <= self.level(&run[start..end]);
+        let start = if is_light(&run[..start]) { start } else { 0 };
+        let end = if is_light(&run[end..]) { end } else { run.len() };
+        let parts = [&run[..start], &run[start..end], &run[end..]];
+        parts.into_iter().filter(|rows| !rows.is_empty()).collect()
+    }
+
     /// Whether the load of `group` in `period` is new to the cluster.
     fn is_new(&self, context: &Context, group: &str, period: Period) -> bool {
         is_new(context, period, |slice| {
@@ -288,7 +330,7 @@ impl LoadPattern {
         })
     }
 
-    fn suspect(&self, context: &Context, run: &[(Period, &UsageRow)]) -> Option<Suspect> {
+    fn suspect(&self, context: &Context, run: &[TimedRow]) -> Option<Suspect> {
         let periods = BTreeSet::from_iter(run.iter().map(|(period, _)| *period));
         let period = span(periods.iter().copied());
         let mut rows = Vec::new();
@@ -352,7 +394,10 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     for pattern in &LOAD_PATTERNS {
         let all =
             pattern.rows(context).into_values().flat_map(|rows| runs(rows, |(period, _)| *period));
-        found.extend(all.filter_map(|run| pattern.suspect(context, &run)));
+        for run in all {
+            let incidents = pattern.incidents(&run).into_iter();
+            found.extend(incidents.filter_map(|rows| pattern.suspect(context, rows)));
+        }
     }
     found
 }
