@@ -42,11 +42,11 @@ Examples:
                                         an eighth, into found.2-of-8.jsonl
   laconic campaign merge found.*.jsonl  all of them in one table
 
-Each seed generates a cluster in virtual time: replicas, settings, clocks, clients
-and faults. Every run checks Raft's invariants after each step, linearizability,
-the message counts, and that the logs agree in the end. Once the faults stop,
-every request must be answered. The table shows how many runs took each rare
-branch of the core. See docs/internals/campaigns.md.
+Each seed generates a cluster in virtual time: replicas, settings, clocks,
+clients and faults. Every run checks Raft's invariants after each step,
+linearizability, the message counts, and that the logs agree in the end. Once
+the faults stop, every request must be answered. The table shows how many runs
+took each rare branch of the core. See docs/internals/campaigns.md.
 
 A failing run is shrunk and described in a text file in --stories.
 
