@@ -64,7 +64,7 @@ impl SymptomRow {
                 }
                 let commonest = by_text.iter().max_by_key(|(_, count)| **count);
                 rows.push(SymptomRow {
-                    requests: tally.requests.max(failed),
+                    requests: tally.answered() + failed,
                     failed,
                     slow: if operation == Operation::Watch { late } else { tally.slow },
                     error: commonest.map(|(text, _)| text.clone()).unwrap_or_default(),
@@ -163,7 +163,7 @@ impl MemberRow {
                     .member(rank)
                     .map(|it| it.version.clone())
                     .unwrap_or_default(),
-                requests: sum.total.requests,
+                requests: context.requests_in(&sum),
                 p99_us: sum.latency(0.99),
                 mean_sync_us: sum.syncs.mean_us(),
                 longest_sync_us: sum.syncs.longest_us,

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::mem::discriminant;
 
 use laconic_model::limits::Limits;
+use laconic_mvcc::Operation;
 use laconic_mvcc::control::Budget;
 use laconic_raft::Micros;
 use laconic_util::percentile;
@@ -309,6 +310,17 @@ impl Slice {
             *count <= event.max_per_slice()
         });
         self.events.reverse();
+    }
+
+    /// The requests that failed. `total` lacks those that the member refused before it read them.
+    pub fn failed_requests(&self) -> u64 {
+        let of_requests = self.errors.iter().filter(|row| row.operation != Operation::Connect);
+        of_requests.map(|row| row.count).sum::<u64>().max(self.total.failed)
+    }
+
+    /// The requests that were answered, failed or were refused.
+    pub fn all_requests(&self) -> u64 {
+        self.total.answered() + self.failed_requests()
     }
 
     /// Whether a request failed, was slow or is overdue, or a watcher was late.

@@ -40,7 +40,7 @@ fn plots(evidence: &Evidence, grid: Grid) -> [Plot; 4] {
     let goal = evidence.authoritative_member().map(|member| member.latency_goal);
     let goal = goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
     let requests = vec![
-        area("requests", "heartbeat", rate(|it| it.total.requests)),
+        area("requests", "heartbeat", rate(Slice::all_requests)),
         line("commits", "replicate", rate(|it| it.total.commits)),
     ];
     let errors = vec![

@@ -137,7 +137,6 @@ fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
         return String::new();
     }
     let refused = refused_connections(sum.errors.iter());
-    let failed = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
     // Logins and large requests may take longer before they count as slow.
     let longer = sum.requests_longer_than(Micros(context.latency_goal_us)).max(sum.total.slow);
     // The requests at an absent member are unknown, and may have succeeded.
@@ -145,8 +144,8 @@ fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
     let mut words = format!(
         " In {}, the members{which} got {}: {} failed, and {} took longer than {}.",
         about(context.period.seconds()),
-        counted(sum.total.requests.max(failed), "request", "requests"),
-        count(failed.max(sum.total.failed)),
+        counted(sum.all_requests(), "request", "requests"),
+        count(sum.failed_requests()),
         count(longer),
         time(context.latency_goal_us),
     );
@@ -205,7 +204,7 @@ impl Verdict {
             period: context.period,
             is_ongoing,
             latency_goal_us: context.latency_goal_us,
-            requests: sum.total.requests,
+            requests: context.requests_in(&sum),
             failed,
             slow: sum.total.slow,
             expired_leases: sum.standing.expired_leases,

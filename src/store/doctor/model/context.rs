@@ -84,6 +84,12 @@ impl<'a> Context<'a> {
         if self.etcd().is_some() { etcd } else { laconic }
     }
 
+    /// The clients' requests in `sum`. The errors of an etcd also come from its logs and from the
+    /// doctor's own probes, so they add none.
+    pub fn requests_in(&self, sum: &Slice) -> u64 {
+        self.by_product(sum.all_requests(), sum.total.requests)
+    }
+
     /// Converts `delay`, which is relative to the latency goal, to microseconds for this cluster.
     pub const fn us(&self, delay: Delay) -> u64 {
         delay.under(self.latency_goal_us)

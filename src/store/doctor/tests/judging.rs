@@ -245,3 +245,12 @@ fn a_name_stays_one_label_for_prometheus() {
     assert!(page.contains(line) && page.contains("laconic_doctor_clients_hurt 1"), "{page}");
     assert!(prometheus(None, time(0)).contains("\nlaconic_doctor_up 0"));
 }
+
+#[test]
+fn requests_that_were_refused_unread_count_beside_the_answered_ones() {
+    let mut world = World::of(10, 1);
+    world.fail(0..7, CLIENT, ErrorKind::Unavailable, "this member cannot serve now");
+    let verdict = world.diagnose().verdict;
+    assert_eq!(verdict.requests, 607);
+    assert!(verdict.words.contains("got 607 requests: 7 failed"), "{}", verdict.words);
+}

@@ -82,6 +82,11 @@ counters! {
 }
 
 impl Tally {
+    /// The requests that did not fail.
+    pub const fn answered(&self) -> u64 {
+        self.requests.saturating_sub(self.failed)
+    }
+
     /// The tally's weight when the table decides which rows to keep. A kilobyte, or a millisecond
     /// of reading, weighs as much as a request.
     pub(crate) const fn weight(&self) -> u64 {
