@@ -89,16 +89,19 @@ impl WhatIf {
     /// What the changes would do to a cluster that has the figures `before`.
     fn verdict(&self, before: &Figures) -> String {
         let (changes, figures) = (self.changes.join(", "), &self.figures);
-        if figures.failed_share >= FAILING_SHARE {
-            let share = percent(figures.failed_share);
-            return format!("With {changes}, {share} of the requests would fail.");
-        }
+        let failures = (figures.failed_share >= FAILING_SHARE)
+            .then(|| format!("{} of the requests would fail", percent(figures.failed_share)));
         if let Some(LinkBytes { from, to, bytes_per_second }) = self.overloaded_links.first() {
+            let growth = "the figures hold only at first";
             return format!(
                 "With {changes}, the link from {from} to {to} could not keep up, because it would \
-                 need {} Mbit/s. Its queue would keep growing, so the figures hold only at first.",
-                number(bytes_per_second * 8.0 / 1e6, 1)
+                 need {} Mbit/s. Its queue would keep growing, so {}.",
+                number(bytes_per_second * 8.0 / 1e6, 1),
+                failures.as_deref().unwrap_or(growth),
             );
+        }
+        if let Some(failures) = failures {
+            return format!("With {changes}, {failures}.");
         }
 
         let mut sentences = vec![format!(

@@ -168,14 +168,15 @@ fn slow_the_slowest_large_writes_wait_for_the_window_of_a_long_link() {
 
 #[test]
 #[ignore = "slow"]
-fn slow_a_link_that_is_too_thin_is_named_even_if_the_replay_ends_before_a_timeout() {
+fn slow_a_link_that_is_too_thin_is_named() {
     let mut all = cluster([1, 1, 1], 0);
     all[0].arrivals.iter_mut().for_each(|(_, size)| *size = Some(30_000));
     let all = with_true_counts(all);
 
     // The writes take 12 Mbit/s.
     let verdict = |change| asked_about(&all, change).replays.unwrap().gain(0);
-    assert!(verdict("bandwidth=10Mbit").contains("from m0 to m1 could not keep up"));
+    let thin = verdict("bandwidth=10Mbit");
+    assert!(thin.contains("from m0 to m1 could not keep up"), "{thin}");
     assert!(verdict("bandwidth=15Mbit").contains("the cluster would send"));
 }
 
