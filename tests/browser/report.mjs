@@ -204,6 +204,8 @@ async function visit(browser, file, viewport, colorScheme) {
   await page.setViewportSize({ width: viewport.width - 40, height: viewport.height });
   await page.waitForTimeout(200);
   const resized = await see(page);
+  // The reload that follows asks for the file again.
+  page.removeAllListeners("request");
   const switched = await switchRuns(page, choices);
   await context.close();
   return {
