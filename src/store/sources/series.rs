@@ -201,9 +201,14 @@ impl Member<'_> {
         self.absences.get(&id).is_some_and(|runs| runs.iter().any(|run| run.overlaps(period)))
     }
 
+    /// The times in which the member was down. Those of a leader include the election after them.
     fn downtimes(&self) -> impl Iterator<Item = Period> {
+        let downtime = |it: &Interval| {
+            let vacancy = if is_leader(it.before) { ELECTION_AFTER_EXIT } else { Micros(0) };
+            Some(it.downtime?.widened(Micros(0), vacancy))
+        };
         let gone = self.gone_at.map(|at| Period::new(at, Micros::NEVER));
-        self.intervals.iter().filter_map(|it| it.downtime).chain(gone)
+        self.intervals.iter().filter_map(downtime).chain(gone)
     }
 
     /// The time of the member's last page up to `time`, if it led then.
@@ -224,9 +229,7 @@ impl Member<'_> {
 fn cause_of(members: &[Member], former: Option<u8>, period: Period) -> ElectionCause {
     let suspects = || members.iter().filter(|it| former.is_none_or(|former| former == it.rank));
     let near = period.widened(SECOND, SECOND);
-    let ended = period.widened(ELECTION_AFTER_EXIT, SECOND);
-    let Some(stopped) = suspects().find(|it| it.downtimes().any(|down| down.overlaps(ended)))
-    else {
+    let Some(stopped) = suspects().find(|it| it.downtimes().any(|down| down.overlaps(near))) else {
         let mut intervals = suspects().flat_map(|member| &member.intervals);
         let is_moved = intervals.any(|it| it.period.overlaps(near) && it.increase.transfers() > 0);
         return if is_moved { ElectionCause::Transfer } else { ElectionCause::Unknown };

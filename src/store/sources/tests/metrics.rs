@@ -267,20 +267,26 @@ fn a_member_that_counts_an_election_late_does_not_give_it_its_time() {
     }
 }
 
-#[test]
-fn a_restart_explains_an_election_that_ends_after_it() {
+/// The causes of `count` elections that the others see 2 s after the member `restarted` is back.
+fn causes_after_restart(restarted: u64, count: u64) -> Vec<ElectionCause> {
     let (end, started) = (2 * HOUR, HOUR + 13);
     let start = json!({"__name__": "process_start_time_seconds"});
-    let mut rows = calm_rows(0, end);
-    rows.push(row(0, end, start, |now| START + if now < started { 0 } else { started }));
-    for rank in 1..3 {
+    let mut rows = calm_rows(restarted, end);
+    rows.push(row(restarted, end, start, |now| START + if now < started { 0 } else { started }));
+    let leads = json!({"__name__": "etcd_server_is_leader"});
+    rows.push(row(0, end, leads, |now| u64::from(now < started)));
+    for rank in (0..3).filter(|rank| *rank != restarted) {
         let name = json!({"__name__": "etcd_server_leader_changes_seen_total"});
         rows.extend(calm_rows(rank, end).split_off(1));
-        rows.push(row(rank, end, name, |now| 1 + u64::from(now > started + 2)));
+        rows.push(row(rank, end, name, |now| 1 + count * u64::from(now > started + 2)));
     }
+    read(answer(rows)).unwrap().etcd.unwrap().elections.iter().map(|it| it.cause).collect()
+}
 
-    let elections = read(answer(rows)).unwrap().etcd.unwrap().elections;
-    assert_eq!(Vec::from_iter(elections.iter().map(|it| it.cause)), [ElectionCause::Restart]);
+#[test]
+fn only_the_leaders_restart_explains_an_election_that_ends_after_it() {
+    assert_eq!(causes_after_restart(0, 1), [ElectionCause::Restart]);
+    assert_eq!(causes_after_restart(2, 2), [ElectionCause::Unknown; 2]);
 }
 
 #[test]
