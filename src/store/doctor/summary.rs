@@ -64,7 +64,8 @@ impl SymptomRow {
                 }
                 let commonest = by_text.iter().max_by_key(|(_, count)| **count);
                 rows.push(SymptomRow {
-                    requests: tally.answered() + failed,
+                    requests: context
+                        .by_product(tally.answered() + failed, tally.requests.max(failed)),
                     failed,
                     slow: if operation == Operation::Watch { late } else { tally.slow },
                     error: commonest.map(|(text, _)| text.clone()).unwrap_or_default(),

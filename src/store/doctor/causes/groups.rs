@@ -43,7 +43,8 @@ impl Group {
         suspects
             .retain(|it| it.severity.is_some() || DOMINANCE_FACTOR * it.longest_delay() >= longest);
         suspects.sort_by_key(|it| {
-            Reverse((it.kind == Kind::SlowLeaderDisk, it.base_severity(), it.longest_delay()))
+            let harm = (it.base_severity(), it.longest_delay());
+            Reverse((it.kind == Kind::SlowLeaderDisk, harm, is_present(context, &[it.span()])))
         });
         Group {
             has_client_impact: are_an_incident(context, &symptoms),

@@ -4,7 +4,7 @@ use laconic_history::counts::{Storage, Tally};
 use laconic_history::{Level, Operation, Period, PrefixLimit, ResourceKind, UsageRow};
 
 use super::world::*;
-use crate::Kind;
+use crate::{Kind, Trouble};
 
 const QUOTA: u64 = 100_000_000;
 
@@ -39,19 +39,37 @@ fn a_key_is_limited_only_if_no_other_key_begins_with_it() {
     assert_eq!(rewriting("job1", true).trouble().containment, None);
 }
 
-#[test]
-fn a_light_load_before_or_after_a_hot_key_is_no_part_of_it() {
-    let mut world = World::new();
-    world.each(LEADER, 0..100, |second, slice| {
-        let commits = if (40..60).contains(&second) { 40 } else { 1 };
+/// The trouble of a key that is written `rate` times in each of 1,000 seconds.
+fn hot_key(rate: impl Fn(u64) -> u64) -> Trouble {
+    let mut world = World::of(1_000, 1);
+    world.each(LEADER, 0..1_000, |second, slice| {
+        let commits = rate(second);
         let tally = Tally { commits, bytes_written: commits * 30_000, ..requests(commits) };
         let (who, what) = (CLIENT.into(), "job1".into());
         UsageRow { who, what, tally, ..UsageRow::default() }.add_to(&mut slice.keys);
     });
-    let trouble = world.trouble();
+    world.trouble()
+}
+
+#[test]
+fn a_light_load_before_or_after_a_hot_key_is_no_part_of_it() {
+    let trouble = hot_key(|second| if (40..60).contains(&second) { 40 } else { 1 });
     assert!(trouble.words.contains("40 times a second"), "{}", trouble.words);
     assert_eq!(trouble.periods, [Period::new(time(40), time(60))]);
     assert!(!trouble.is_ongoing);
+}
+
+#[test]
+fn a_hot_key_that_changes_its_rate_is_described_by_the_latest() {
+    for (first, middle, last) in [(40, 1, 10), (40, 5, 5), (2, 2, 40)] {
+        let trouble = hot_key(|second| match second {
+            ..100 => first,
+            100..970 => middle,
+            _ => last,
+        });
+        assert!(trouble.words.contains(&format!(" {last} times a second")), "{}", trouble.words);
+        assert!(trouble.is_ongoing);
+    }
 }
 
 #[test]

@@ -134,6 +134,15 @@ fn connections_that_fill_the_limit_are_only_a_note_while_idle_ones_make_room() {
 }
 
 #[test]
+fn a_leak_of_connections_stays_a_warning_when_it_reaches_the_limit() {
+    let mut world = World::of(400, 1);
+    let count = |second: u64| (4 * second.saturating_sub(100)).min(1_000);
+    world.level(ResourceKind::Connections, |second| held(count(second), 1_000, count(second)));
+    world.each(LEADER, 100..400, |_, it| add_use(it, CLIENT, Operation::Connect, "", requests(4)));
+    assert_eq!(world.trouble().severity, Severity::Warning);
+}
+
+#[test]
 fn a_gate_is_blamed_before_a_link_that_is_mostly_idle() {
     let hurting = |backlog_every: usize| {
         let mut world = World::new();

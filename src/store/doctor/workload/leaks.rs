@@ -305,8 +305,8 @@ impl LeakKind {
     }
 
     /// Whether `member` has kept taking new things at its limit, and has refused none. It does so
-    /// for connections, if it can close idle ones.
-    fn makes_room(&self, context: &Context, member: &MemberHistory) -> bool {
+    /// for connections, if it can close idle ones. A `peak` that is new may be a leak all the same.
+    fn makes_room(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> bool {
         let slices = member.during(context.period);
         let is_full = |slice: &Slice| {
             slice.levels.get(&self.resource_kind).is_some_and(|it| it.value >= it.limit)
@@ -317,6 +317,7 @@ impl LeakKind {
         let mut errors = slices.iter().flat_map(|slice| &slice.errors);
         slices.windows(2).any(|pair| is_full(&pair[0]) && has_new(&pair[1]))
             && !errors.any(|failures| self.errors.contains(&failures.kind))
+            && !is_new(context, peak.period, is_full)
     }
 
     fn suspect(&self, context: &Context, member: &MemberHistory) -> Option<Suspect> {
@@ -346,7 +347,7 @@ impl LeakKind {
         {
             suspect.advice.push_step(holder_step(&holder.what));
         }
-        if peak.is_nearly_full && self.makes_room(context, member) {
+        if peak.is_nearly_full && self.makes_room(context, member, &peak) {
             suspect.add_sentence("No client is refused, because idle connections make room.");
             return Some(Suspect { severity: Some(Severity::Note), ..suspect });
         }

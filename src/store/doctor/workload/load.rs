@@ -261,6 +261,13 @@ const LOAD_PATTERNS: [LoadPattern; 8] = [
     },
 ];
 
+/// The time that the slices of `rows` cover. Those of different members overlap.
+fn active_seconds(rows: &[TimedRow]) -> f64 {
+    let periods = BTreeSet::from_iter(rows.iter().map(|(period, _)| *period));
+    let sum: f64 = periods.iter().map(|period| period.seconds()).sum();
+    sum.min(span(periods).seconds())
+}
+
 impl LoadPattern {
     /// The rows whose load is heavy enough in their slice, by group.
     fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<TimedRow<'a>>> {
@@ -284,23 +291,27 @@ impl LoadPattern {
         groups
     }
 
-    /// The mean load of `rows`, as a multiple of the threshold.
-    fn level(&self, rows: &[TimedRow]) -> f64 {
-        let weight: f64 = rows.iter().map(|(_, row)| (self.weight)(row)).sum();
-        weight / span(rows.iter().map(|(period, _)| *period)).seconds()
+    /// The load of `rows`, in seconds of a load at the threshold.
+    fn total_weight(&self, rows: &[TimedRow]) -> f64 {
+        rows.iter().map(|(_, row)| (self.weight)(row)).sum()
     }
 
-    /// The part of `run` that has the most load above the threshold.
+    /// The load of `rows` while they are active, as a multiple of the threshold.
+    fn level(&self, rows: &[TimedRow]) -> f64 {
+        if rows.is_empty() { 0.0 } else { self.total_weight(rows) / active_seconds(rows) }
+    }
+
+    /// The part of `run` that has the most load above the mean.
     fn heaviest_part(&self, run: &[TimedRow]) -> Range<usize> {
+        let mean = self.level(run);
         let (mut heaviest, mut most) = (0..run.len(), 0.0);
         let (mut start, mut weight) = (0, 0.0);
         for (place, (period, row)) in run.iter().enumerate() {
-            let seconds_until = |until| Period::new(run[start].0.from, until).seconds();
-            if weight <= seconds_until(period.from) {
+            if weight <= mean * Period::new(run[start].0.from, period.from).seconds() {
                 (start, weight) = (place, 0.0);
             }
             weight += (self.weight)(row);
-            let excess = weight - run[start].0.joined(*period).seconds();
+            let excess = weight - mean * run[start].0.joined(*period).seconds();
             if excess > most {
                 (heaviest, most) = (start..place + 1, excess);
             }
@@ -308,15 +319,23 @@ impl LoadPattern {
         heaviest
     }
 
-    /// Separates a much lighter load at the start or the end of `run`, such as the one that a limit
-    /// lets through. It would lower the mean, and make the incident look longer than it was.
+    /// Splits `run` where its load steps up or down, as it does under a limit. One mean would be
+    /// true of neither part.
     fn incidents<'a, 'b>(&self, run: &'a [TimedRow<'b>]) -> Vec<&'a [TimedRow<'b>]> {
+        if run.is_empty() {
+            return Vec::new();
+        }
         let Range { start, end } = self.heaviest_part(run);
-        let is_light = |rows| STEP_FACTOR * self.level(rows) <= self.level(&run[start..end]);
+        let heavy = &run[start..end];
+        if self.level(heavy) < 1.0 || active_seconds(heavy) < self.min_seconds {
+            return vec![run];
+        }
+
+        let is_light = |rows| STEP_FACTOR * self.level(rows) <= self.level(heavy);
         let start = if is_light(&run[..start]) { start } else { 0 };
         let end = if is_light(&run[end..]) { end } else { run.len() };
-        let parts = [&run[..start], &run[start..end], &run[end..]];
-        parts.into_iter().filter(|rows| !rows.is_empty()).collect()
+        [self.incidents(&run[..start]), vec![&run[start..end]], self.incidents(&run[end..])]
+            .concat()
     }
 
     /// Whether the load of `group` in `period` is new to the cluster.
@@ -343,10 +362,9 @@ impl LoadPattern {
         let names = main.iter().take(3).flat_map(|row| alternatives(&row.who));
         let senders = BTreeSet::from_iter(names.map(str::to_owned));
 
-        let weight: f64 = run.iter().map(|(_, row)| (self.weight)(row)).sum();
+        let weight = self.total_weight(run);
         let seconds = period.seconds();
-        let active = periods.iter().map(|period| period.seconds()).sum::<f64>().min(seconds);
-        let is_notable = active >= self.min_seconds && weight >= seconds;
+        let is_notable = active_seconds(run) >= self.min_seconds && weight >= seconds;
         let is_written_once = self.kind == Kind::HotKey && tally.commits == 1;
         if is_written_once || (!is_notable && weight < SUSPICIOUS_LOAD_SHARE) {
             return None;
