@@ -161,8 +161,9 @@ fn write(disk: &mut Disk<Directory>, job: &WriteJob) -> Result<Written, StoreErr
 /// R89).
 fn is_lost(directory: &OwnDirectory, handle: &NodeHandle) -> bool {
     directory.is_lost(|| {
-        handle.inbox.blocking_send(DriverEvent::call(Node::on_directory_lost));
+        // The probes must fail by the time that a client sees its write refused.
         DiskFigures::set_lacks_directory();
+        handle.inbox.blocking_send(DriverEvent::call(Node::on_directory_lost));
         tracing::error!("{}", damage::NO_DIRECTORY);
     })
 }
