@@ -89,9 +89,11 @@ def test_watch_with_a_negative_start_is_refused(client: Client) -> None:
 
 def test_status_has_the_storage_version_and_the_quota(lab: Lab, store: Store) -> None:
     member = lab.single("--quota-backend-bytes=500000", store=store)
-    until(lambda: post(member.address, "maintenance/status", {})[1].get("storageVersion"))
-    status = post(member.address, "maintenance/status", {})[1]
-    assert (status["storageVersion"], status["dbSizeQuota"]) == ("3.7.0", "500000")
+    # etcd serves while it migrates its new storage from version 3.5.
+    until(
+        lambda: post(member.address, "maintenance/status", {})[1].get("storageVersion") == "3.7.0"
+    )
+    assert post(member.address, "maintenance/status", {})[1]["dbSizeQuota"] == "500000"
 
 
 @pytest.mark.parametrize("store", ["laconic", "etcd", "etcd-3.4"])
