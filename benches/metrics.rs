@@ -222,7 +222,7 @@ fn compare(on: On, in_flight: u64, tuning: &Tuning) {
     let ratio = median(pairs.iter().map(|(off, on)| off / on).collect());
     let extra = median(pairs.iter().map(|(off, on)| (on - off) / records).collect());
     let off = median(pairs.iter().map(|(off, _)| *off).collect());
-    let aim = if in_flight == 1 { " (aim 80 ns a record)" } else { " (aim 0.95)" };
+    let aim = if in_flight == 1 { " (aim 80 ns a record)" } else { " (aim 0.97)" };
     let (what, aim) = match on {
         On::Both => ("metrics and black box", aim),
         On::BlackBox => ("black box", ""),

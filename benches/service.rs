@@ -76,7 +76,7 @@ fn compare_spans(rounds: u64) -> Result<(), Box<dyn Error>> {
     for (ratios, name) in ratios.iter_mut().zip(["off", "1/1000000", "1/100", "1"]).skip(1) {
         ratios.sort_by(f64::total_cmp);
         let median = ratios.get(ratios.len() / 2).copied().unwrap_or(f64::NAN);
-        let aim = if name == "1/100" { " (aim: at least 0.85)" } else { "" };
+        let aim = if name == "1/100" { " (aim: at least 0.95)" } else { "" };
         println!("spans {name:<8}{median:>6.2}{aim}");
     }
     Ok(())

@@ -12,7 +12,8 @@
 //! - `instruments`: where records go: a file, the black box, the log, metrics; `complaint`: the
 //!   line that says that one of these has failed;
 //! - `telemetry`: the metrics; `endpoint`: the pages that serve them over HTTP;
-//! - `spans`: where the time goes, if asked for; `scan`: which datagrams are timed.
+//! - `spans`: where the time goes, if asked for; `scan`: which datagrams are timed; `span_writer`:
+//!   their file.
 //!
 //! The seed of the replica's election timeouts comes from the operating system's random numbers. No
 //! two replicas may draw the same timeouts, and nothing else that a replica knows differs from run
@@ -30,6 +31,7 @@ mod inbox;
 mod instruments;
 mod scan;
 mod serve;
+mod span_writer;
 mod spans;
 mod telemetry;
 #[cfg_attr(not(target_os = "linux"), path = "unread_elsewhere.rs")]

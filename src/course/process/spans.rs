@@ -15,33 +15,25 @@
 //! The replica itself stays pure: it tells its sink when the work for an entry or an answer begins
 //! and ends ([`Work`]), and measures no time.
 
-use std::fs::File;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::mpsc;
-use std::time::Duration;
 
-use laconic_raft::{Index, Kind, Member, Message, Term};
+use laconic_raft::{Index, Kind, Message, Term};
 use laconic_records::{Membership, MonotonicClock, Work, request_id};
 use laconic_replica::Arrival;
 use laconic_replica::wire::{Datagram, Payload};
 use tracing::info_span;
 use tracing::level_filters::LevelFilter;
 use tracing::span::EnteredSpan;
-use tracing_chrome::{ChromeLayer, ChromeLayerBuilder, FlushGuard};
+use tracing_chrome::ChromeLayer;
 use tracing_subscriber::filter::{Filtered, Targets};
 use tracing_subscriber::{Layer, Registry};
 
-use super::complaint::complain;
 use super::environment::{BadEnvironment, Environment};
 use super::scan::{Scan, mid_of};
+use super::span_writer::SpanWriter;
 
 /// Distinguishes our spans from log lines, which use the same library.
 pub(super) const TARGET: &str = "laconic::spans";
-/// How long the end of a replica may wait until its spans are written. The 200 ms that a replica
-/// has to end must not all go to spans. An incomplete file can be read all the same.
-const PATIENCE: Duration = Duration::from_millis(120);
 /// How many anchors are written. If one is disturbed by an interruption, others are not.
 const ANCHORS: usize = 5;
 /// The largest N of a sampling `1/N`.
@@ -83,7 +75,7 @@ pub(super) struct Spans(Option<Box<Sample>>);
 /// The state of the sampling.
 struct Sample {
     sampling: Sampling,
-    flush: FlushGuard,
+    writer: SpanWriter,
     members: Membership,
     /// Number of steps without a MID so far, for each kind.
     seen: [u64; KINDS],
@@ -169,15 +161,13 @@ impl Spans {
             return Ok((None, Spans::default()));
         };
         let out = environment.out.as_deref().ok_or(BadEnvironment::SpansWithoutOut)?;
-        let Some(file) = SpanFile::create(out, members) else {
+        let Some((layer, writer)) = SpanWriter::start(out, members) else {
             return Ok((None, Spans::default()));
         };
-        let builder = ChromeLayerBuilder::new().writer(file);
-        let (layer, flush) = builder.include_args(true).include_locations(false).build();
         let layer = layer.with_filter(Targets::new().with_target(TARGET, LevelFilter::INFO));
         let sample = Sample {
             sampling,
-            flush,
+            writer,
             members: members.clone(),
             seen: [0; KINDS],
             mids: String::new(),
@@ -246,6 +236,9 @@ impl Spans {
         if let Some(sample) = &mut self.0 {
             sample.marks.truncate(before);
             sample.marks.resize(after, sample.spanned);
+            if sample.spanned {
+                sample.writer.count_step();
+            }
         }
     }
 
@@ -293,25 +286,17 @@ impl Spans {
 
     /// Makes the writing thread write out what is buffered, so that a process that is killed loses
     /// only its latest spans.
-    pub fn flush(&self) {
-        if let Some(sample) = &self.0 {
-            sample.flush.flush();
+    pub fn flush(&mut self) {
+        if let Some(sample) = &mut self.0 {
+            sample.writer.write_batch();
         }
     }
 
     /// Writes out what is left, if that is possible in time.
     pub fn finish(&mut self) {
-        let Some(sample) = self.0.take() else {
-            return;
-        };
-        let (done, is_done) = mpsc::channel();
-        let flush = sample.flush;
-        std::thread::spawn(move || {
-            drop(flush);
-            // The receiver may have stopped waiting.
-            let _ = done.send(());
-        });
-        let _ = is_done.recv_timeout(PATIENCE);
+        if let Some(sample) = self.0.take() {
+            sample.writer.finish();
+        }
     }
 }
 
@@ -365,48 +350,6 @@ impl Sample {
         let spanned = !mids.is_empty() || !any && marked;
         spanned.then(|| Leaving { seen: Seen::datagram(datagram), mids, to })
     }
-}
-
-/// The file, as long as it can be written.
-struct SpanFile {
-    path: PathBuf,
-    file: Option<File>,
-}
-
-impl SpanFile {
-    fn create(out: &Path, members: &Membership) -> Option<SpanFile> {
-        let me: Member = members.me();
-        let directory = out.join("spans");
-        let path = directory.join(format!("{}.json", members.address(me)));
-        let created = std::fs::create_dir_all(&directory).and_then(|()| File::create(&path));
-        match created {
-            Ok(file) => Some(SpanFile { path, file: Some(file) }),
-            Err(error) => {
-                report_failure(&path, &error);
-                None
-            }
-        }
-    }
-}
-
-impl Write for SpanFile {
-    /// Never fails, because the writing thread would panic. After a failure nothing more is
-    /// written.
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if let Some(error) = self.file.as_mut().and_then(|file| file.write_all(bytes).err()) {
-            report_failure(&self.path, &error);
-            self.file = None;
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-fn report_failure(path: &Path, error: &io::Error) {
-    complain(&format!("LACONIC_SPANS: {}: {error}", path.display()));
 }
 
 #[cfg(test)]
