@@ -284,6 +284,7 @@ benchmarks() {
     with_server "$PWD/laconic" benches/serve/run large 820
     with_server "$PWD/laconic" benches/serve/run race 1 put-16 update-64-tls update-64-flash
     with_server "$PWD/laconic" benches/serve/run calls 1 small tls-users
+    with_server "$PWD/laconic" benches/serve/run commands
     with_server "$PWD/laconic" benches/serve/run neighbour 1
     with_server "$PWD/laconic" benches/serve/run waits 1
     with_server "$PWD/laconic" benches/serve/run distance 1 regions leader-killed

@@ -12,6 +12,7 @@ from driving import (
     Figures,
     cpu_seconds,
     new_lab,
+    own_megabytes,
     print_head,
     print_row,
     result,
@@ -31,11 +32,11 @@ def spent(members: list[Member]) -> Figures:
 
 
 def one_round(program: str, load: Workload) -> Figures:
-    """The rate, and the costs of one request."""
+    """The rate, the memory, and the costs of one request."""
     COMMANDS["laconic"] = [program, "serve"]
     if load.operation == "nodes":
         row = renewals("laconic", load.size)
-        return {"p99": row["p99"], "CPU time": row["cpu"], "bytes": row["bytes"]}
+        return {"CPU time": row["cpu"]} | {it: row[it] for it in ("p99", "memory", "bytes")}
     with new_lab() as lab:
         authority = Authority(lab, "ours") if load.has_tls else None
         members = cluster(lab, "laconic", load, authority)
@@ -47,7 +48,7 @@ def one_round(program: str, load: Workload) -> Figures:
         costs = {name: (it - before[name]) / row["done"] for name, it in spent(members).items()}
         if load.operation in ("get", "list"):
             del costs["bytes"]
-        return {"rate": row["rate"], "p99": row["p99"], **costs}
+        return {"rate": row["rate"], "p99": row["p99"], "memory": own_megabytes(members), **costs}
 
 
 def cell(pairs: list[tuple[Figures, Figures]], figure: str) -> str:
@@ -64,7 +65,7 @@ def main() -> None:
     rounds = int(sys.argv[2]) if sys.argv[2:] else 3
     names = chosen_workloads(sys.argv[3:])
     isolate()
-    figures = "rate", "p99", "CPU time", "bytes", "messages"
+    figures = "rate", "p99", "memory", "CPU time", "bytes", "messages"
     print_head("workload", *figures)
     for name in names:
         load = WORKLOADS[name]
