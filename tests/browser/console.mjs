@@ -109,7 +109,7 @@ async function updatesAndSaysWhenItCannot() {
 async function isAccessibleInBothThemesAndOnAPhone() {
   await page.addScriptTag({ path: createRequire(import.meta.url).resolve("axe-core") });
   for (const [colorScheme, width] of [
-    ["light", 1440],
+    ["light", 1280],
     ["dark", 390],
   ]) {
     await page.emulateMedia({ colorScheme });
@@ -117,6 +117,11 @@ async function isAccessibleInBothThemesAndOnAPhone() {
     const { violations } = await page.evaluate(() => axe.run());
     assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), []);
     assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width);
+    const plot = await page.locator(".plot").boundingBox();
+    assert.ok(plot.x + plot.width <= width, "the end of the period is in sight");
+    const choices = await page.locator(".beside .joined").boundingBox();
+    const key = await page.locator(".heat:visible .key").boundingBox();
+    assert.ok(key.y >= choices.y + choices.height, "the key covers no button");
   }
 }
 

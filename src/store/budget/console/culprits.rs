@@ -1,5 +1,6 @@
 //! Shows the clients with the largest share of the requests and the bytes.
 
+use laconic_history::Operation::{Connect, NewWatcher};
 use laconic_history::counts::Tally;
 use laconic_history::{Evidence, Period, Slice, UsageRow};
 use laconic_util::words::percent;
@@ -15,9 +16,18 @@ fn bytes(tally: &Tally) -> u64 {
     total([tally.bytes_written, tally.bytes_returned])
 }
 
+/// All that clients asked for. The total lacks new connections and watchers, which have rows too.
+fn whole(sum: &Slice) -> Tally {
+    let is_action = |row: &&UsageRow| matches!(row.operation, Connect | NewWatcher);
+    let mut whole = sum.total;
+    sum.sources.iter().filter(is_action).for_each(|row| whole.add(&row.tally));
+    whole
+}
+
 /// The parts of `source` in the requests and in the bytes of `sum`.
 fn shares(source: &UsageRow, sum: &Slice) -> [f64; 2] {
-    let part = |of: fn(&Tally) -> u64| of(&source.tally) as f64 / of(&sum.total).max(1) as f64;
+    let whole = whole(sum);
+    let part = |of: fn(&Tally) -> u64| of(&source.tally) as f64 / of(&whole).max(1) as f64;
     [part(|tally| tally.requests).min(1.0), part(bytes).min(1.0)]
 }
 

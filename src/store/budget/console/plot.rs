@@ -152,7 +152,7 @@ pub fn heat_map(rows: &[Row], columns: usize, most: f64) -> Panel {
     let mut paths = vec![String::new(); SHADES as usize + 1];
     for (place, row) in rows.iter().enumerate() {
         let y = ROW_HEIGHT * place as f64;
-        panel.title(y + 12.0, &label(&row.prefix), "fill-ink");
+        panel.label(y + 8.0, &label(&row.prefix));
         let shade_of = |rate: f64| if rate > 0.0 { shade(rate, most) } else { 0 };
         let shades = Vec::from_iter(row.rates.iter().map(|rate| rate.map(shade_of)));
         let mut first = 0;

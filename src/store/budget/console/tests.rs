@@ -2,9 +2,10 @@
 
 use crate::Report;
 use laconic_history::counts::{Peer, Tally};
-use laconic_history::{Evidence, MemberHistory, Period, Slice, UsageRow};
+use laconic_history::{Evidence, MemberHistory, Operation, Period, Slice, UsageRow};
 use laconic_raft::Micros;
 
+use crate::console::culprits::culprits;
 use crate::console::following::join;
 use crate::console::grid::Grid;
 use crate::console::heat::MEASURES;
@@ -47,6 +48,14 @@ fn rates_add_members_spread_long_slices_and_keep_gaps() {
     let grid = Grid::of(seconds(100, 104));
     let found = rates(&evidence(vec![one, other]), grid, |slice| slice.total.requests);
     assert_eq!(found, [Some(10.0), Some(15.0), None, Some(6.0)]);
+}
+
+#[test]
+fn connections_and_requests_share_one_whole() {
+    let mut asked = slice(seconds(100, 101), &[("/a/", 30), ("/b/", 10)]);
+    asked.sources[1].operation = Operation::Connect;
+    let page = culprits(&evidence(vec![vec![asked]]), seconds(100, 101)).unwrap().to_string();
+    assert!(page.contains(">75 %") && page.contains(">25 %"), "{page}");
 }
 
 #[test]

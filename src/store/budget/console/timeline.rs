@@ -143,7 +143,7 @@ fn heat_map(measure: &Measure, evidence: &Evidence, grid: Grid) -> (Html, Vec<Re
     let least = most / 3f64.powi(SHADES as i32 - 1);
     let key = tag("div").class("key").with(measure.unit.words(least)).with_all(swatches);
     let readouts = rows.iter().map(|row| Readout::of(&row.prefix, &row.rates, measure.unit));
-    (map.with(key.with(measure.unit.words(most))).with(chart.html()), readouts.collect())
+    (map.with(chart.html()).with(key.with(measure.unit.words(most))), readouts.collect())
 }
 
 /// A note on the members that have only totals and no history, as in saved observations.

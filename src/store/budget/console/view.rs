@@ -62,9 +62,7 @@ impl Parts {
         let plot = tag("div").class("plot").set("tabindex", 0).set("role", "application");
         let plot = plot.set("aria-label", keys).with(part("timeline", self.timeline));
         let plot = plot.with(tag("div").class("overlay").with_all(layers));
-        let charts = tag("section")
-            .with(tag("div").class("scroll").with(plot))
-            .with(tag("p").class("quiet keys").with(keys));
+        let charts = tag("section").with(plot).with(tag("p").class("quiet keys").with(keys));
         let side = ["members", "changes", "culprits", "levels"].into_iter().zip(self.side_panels);
         let side = tag("div").with_all(side.map(|(name, content)| part(name, content)));
         let verdict = part("verdict", self.verdict);
