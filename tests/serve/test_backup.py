@@ -1,5 +1,6 @@
 """`laconic backup`, the program as `etcdctl`, and the age of the last backup."""
 
+import hashlib
 import json
 import signal
 import time
@@ -9,6 +10,7 @@ import pytest
 
 from members import LACONIC, Lab, Member, found, run, stop, until
 from network import Network, links
+from rpc import fails
 from snapshots import revision_of, save
 
 METRIC = "laconic_last_backup_timestamp_seconds"
@@ -82,6 +84,29 @@ def test_a_backup_in_the_data_directory_is_not_taken_for_a_damaged_file(
     member.restart()
     assert member.client.get(b"a") == b"kept"
     assert revision_of(member.directory / name, "etcd") == revision
+
+
+def test_a_backup_comes_in_messages_as_small_as_those_of_etcd(lab: Lab) -> None:
+    client = lab.single().client
+    client.put(b"large", bytes(700_000))
+    *messages, checksum = client.method("Snapshot")(iter([{}]))
+    sizes = [len(it.blob) for it in messages]
+    assert max(sizes) == 32 << 10
+    for place, message in enumerate(messages):
+        assert message.remaining_bytes == sum(sizes[place + 1 :])
+    assert checksum.blob == hashlib.sha256(b"".join(it.blob for it in messages)).digest()
+
+
+def test_a_backup_counts_towards_the_limit_until_it_is_read(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"small enough to be made at once", bytes(400_000))
+    clients = [lab.connect(member.address, options={"http2.bdp_probe": 0}) for _ in range(5)]
+    unread = []
+    for client in clients[:4]:
+        unread.append(client.method("Snapshot")(iter([{}])))
+        next(unread[-1])
+    with fails("RESOURCE_EXHAUSTED", "too many requests"):
+        next(clients[4].method("Snapshot")(iter([{}])))
 
 
 def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:

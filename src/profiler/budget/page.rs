@@ -71,6 +71,10 @@ pub(crate) fn elements(blocks: &[Block]) -> Html {
 
 /// A row of a table, whose first `left` cells are words.
 fn row(name: &'static str, cells: &[impl AsRef<str>], left: usize) -> Html {
-    let cell = |place| if place < left { tag(name).class("text") } else { tag(name) };
-    tag("tr").with_all(cells.iter().enumerate().map(|(place, words)| cell(place).with(words)))
+    let cell = |(place, words): (usize, &str)| {
+        // A screen reader would announce an empty heading.
+        let cell = tag(if words.is_empty() { "td" } else { name }).with(words);
+        if place < left { cell.class("text") } else { cell }
+    };
+    tag("tr").with_all(cells.iter().map(AsRef::as_ref).enumerate().map(cell))
 }

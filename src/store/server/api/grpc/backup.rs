@@ -26,8 +26,13 @@ use crate::member::values::RepairWait;
 use crate::tasks;
 use crate::telemetry::{account, damage};
 
-/// Each message costs a change of threads. gRPC's clients accept up to 4 MiB by default.
-const BLOB_BYTES: usize = 256 << 10;
+/// What the making thread passes on at once. Each such part costs a change of threads.
+const PART_BYTES: usize = 256 << 10;
+/// What is sent at once. It fits the pool of the smallest answers, also as JSON, so a backup does
+/// not wait behind slow readers of larger ones.
+const WRITE_BYTES: usize = 64 << 10;
+/// The size of a message, as in etcd. Clients time each message, so a thin link needs small ones.
+const BLOB_BYTES: usize = 32 << 10;
 /// A backup whose reader has taken nothing for this long is ended, if it keeps old files.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limits the concurrent backups, because each holds a clone of the state and a thread.
@@ -94,7 +99,8 @@ pub async fn snapshot(
     if requests.has_failed() {
         return Ok(());
     }
-    let permit = BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?;
+    // The making thread and this task each keep the permit, because either can outlast the other.
+    let permit = Arc::new(BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?);
     let snapshot = if request.allow_stale {
         snapshot_of_own_log(&api).await?.pin()
     } else {
@@ -109,27 +115,29 @@ pub async fn snapshot(
     api.profiler.record(Event::Acted { who, act: AdminAction::Backup });
     let header = api.header_at(snapshot.state.keys.revision());
 
-    // One thread makes the next blob, while this task hashes and sends the last one.
-    let (blobs, mut made) = mpsc::channel(2);
-    let own = api.clone();
+    // One thread makes the next part, while this task hashes and sends the last one.
+    let (parts, mut made) = mpsc::channel(2);
+    let (own, own_permit) = (api.clone(), permit.clone());
     let making = tasks::blocking(move || {
-        let _permit = permit;
-        make_backup(&own, &snapshot.state, &blobs)
+        let _permit = own_permit;
+        make_backup(&own, &snapshot.state, &parts)
     });
-    let send = |blob: Blob| {
-        let response = SnapshotResponse {
+    let send = |part: Part| {
+        let response = |blob: Part| SnapshotResponse {
             header: header.clone(),
             remaining_bytes: blob.remaining_bytes as u64,
-            blob: blob.bytes.into(),
+            blob: blob.bytes,
             version: ETCD_VERSION.to_owned(),
         };
-        send_unless_stalled(&api, &responses, response)
+        send_unless_stalled(&api, &responses, part.split(BLOB_BYTES).map(response).collect())
     };
     let sending = async {
         let mut hash = Context::new(&SHA256);
-        while let Some(blob) = made.recv().await {
-            hash.update(&blob.bytes);
-            send(blob).await?;
+        while let Some(part) = made.recv().await {
+            for piece in part.split(WRITE_BYTES) {
+                hash.update(&piece.bytes);
+                send(piece).await?;
+            }
         }
         Ok(hash.finish())
     };
@@ -137,7 +145,7 @@ pub async fn snapshot(
     let making = async { making.await.ok_or(Error::Stopped)?.map_err(cause) };
 
     let ((), hash) = tokio::try_join!(making, sending)?;
-    send(Blob { bytes: hash.as_ref().into(), remaining_bytes: 0 }).await?;
+    send(Part { bytes: Bytes::copy_from_slice(hash.as_ref()), remaining_bytes: 0 }).await?;
     api.meters.set_last_backup(unix_now());
     Ok(())
 }
@@ -145,9 +153,9 @@ pub async fn snapshot(
 async fn send_unless_stalled(
     api: &Api,
     responses: &Responses<SnapshotResponse>,
-    response: SnapshotResponse,
+    batch: Vec<SnapshotResponse>,
 ) -> Result<(), Error> {
-    let mut sending = std::pin::pin!(responses.send(response));
+    let mut sending = std::pin::pin!(responses.send_all(batch));
     loop {
         if let Ok(sent) = tokio::time::timeout(STALL_TIMEOUT, &mut sending).await {
             return sent;
@@ -160,9 +168,22 @@ async fn send_unless_stalled(
 }
 
 /// A part of the database.
-struct Blob {
-    bytes: Vec<u8>,
+struct Part {
+    bytes: Bytes,
+    /// The bytes of the database after this part.
     remaining_bytes: usize,
+}
+
+impl Part {
+    /// Its pieces of at most `size` bytes.
+    fn split(&self, size: usize) -> impl Iterator<Item = Part> {
+        let length = self.bytes.len();
+        (0..length).step_by(size).map(move |start| {
+            let end = length.min(start + size);
+            let remaining_bytes = self.remaining_bytes + length - end;
+            Part { bytes: self.bytes.slice(start..end), remaining_bytes }
+        })
+    }
 }
 
 /// The versions of a backup.
@@ -232,8 +253,8 @@ impl BackupReader<'_> {
     }
 }
 
-/// Passes the database to `blobs`, until it ends or their receiver is gone.
-fn make_backup(api: &Api, state: &State, blobs: &mpsc::Sender<Blob>) -> io::Result<()> {
+/// Passes the database to `parts`, until it ends or their receiver is gone.
+fn make_backup(api: &Api, state: &State, parts: &mpsc::Sender<Part>) -> io::Result<()> {
     let head = DatabaseMetadata {
         compacted: state.keys.compacted(),
         leases: state.leases.iter().collect(),
@@ -253,14 +274,14 @@ fn make_backup(api: &Api, state: &State, blobs: &mpsc::Sender<Blob>) -> io::Resu
     let layout = Layout::of(&head, reader.without_omitted(reader.placeholders()))?;
 
     let mut remaining_bytes = layout.bytes() as usize;
-    let mut unsent = Vec::with_capacity(BLOB_BYTES);
+    let mut unsent = Vec::with_capacity(PART_BYTES);
     etcd_file::write(&head, reader.without_omitted(reader.load_all()), layout, |pages| {
         for page in pages.chunks(etcd_file::PAGE_BYTES) {
             unsent.extend_from_slice(page);
             remaining_bytes -= page.len();
-            if unsent.len() == BLOB_BYTES || remaining_bytes == 0 {
-                let bytes = std::mem::replace(&mut unsent, Vec::with_capacity(BLOB_BYTES));
-                let sent = blobs.blocking_send(Blob { bytes, remaining_bytes });
+            if unsent.len() == PART_BYTES || remaining_bytes == 0 {
+                let bytes = std::mem::replace(&mut unsent, Vec::with_capacity(PART_BYTES));
+                let sent = parts.blocking_send(Part { bytes: bytes.into(), remaining_bytes });
                 sent.map_err(|_| io::Error::other(Error::Stopped))?;
             }
         }
