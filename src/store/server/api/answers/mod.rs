@@ -21,7 +21,7 @@ mod tests;
 
 pub use body::{HttpResponse, LastFrameFn, ResponseBody, ResponseReceiver};
 pub use ledger::ResponseLedger;
-pub use permit::UNCOUNTED_RESPONSE_BYTES;
+pub use permit::{SMALL_RESPONSE_BYTES, UNCOUNTED_RESPONSE_BYTES};
 pub use reader::Transport;
 pub use reservation::{ConnectionBacklog, Encoding, Reservation};
 pub use response_buffer::{CallKind, Payload, ResponseBuffer};

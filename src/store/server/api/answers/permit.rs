@@ -22,6 +22,9 @@ pub struct MemoryPool {
 pub const COMMON_POOL: MemoryPool =
     MemoryPool { index: 0, bytes: 192 << 20, max_response_bytes: u64::MAX };
 
+/// The largest response that every pool takes.
+pub const SMALL_RESPONSE_BYTES: u64 = 128 << 10;
+
 /// The memory pools for unread responses. A response takes the first pool that has enough free
 /// memory, so the later pools, which take only smaller responses, stay free for as long as
 /// possible. A small response therefore never waits because much larger ones are read slowly.
@@ -34,7 +37,7 @@ pub const POOLS: [MemoryPool; 5] = [
     // This pool is sized for a batch of events for a watcher that is catching up.
     MemoryPool { index: 3, bytes: 8 << 20, max_response_bytes: 512 << 10 },
     // This pool is sized for a typical value, or one chunk of a backup.
-    MemoryPool { index: 4, bytes: 8 << 20, max_response_bytes: 128 << 10 },
+    MemoryPool { index: 4, bytes: 8 << 20, max_response_bytes: SMALL_RESPONSE_BYTES },
 ];
 
 /// The pools that are open to an answer with this many `bytes`.

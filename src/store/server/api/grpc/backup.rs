@@ -19,6 +19,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::access;
 use super::stream::{Requests, Responses};
+use crate::api::answers::SMALL_RESPONSE_BYTES;
 use crate::api::context::Api;
 use crate::flags::ETCD_VERSION;
 use crate::member::contact::Availability;
@@ -30,7 +31,7 @@ use crate::telemetry::{account, damage};
 const PART_BYTES: usize = 256 << 10;
 /// What is sent at once. It fits the pool of the smallest answers, also as JSON, so a backup does
 /// not wait behind slow readers of larger ones.
-const WRITE_BYTES: usize = 64 << 10;
+const WRITE_BYTES: usize = SMALL_RESPONSE_BYTES as usize / 2;
 /// The size of a message, as in etcd. Clients time each message, so a thin link needs small ones.
 const BLOB_BYTES: usize = 32 << 10;
 /// A backup whose reader has taken nothing for this long is ended, if it keeps old files.
@@ -137,6 +138,8 @@ pub async fn snapshot(
             for piece in part.split(WRITE_BYTES) {
                 hash.update(&piece.bytes);
                 send(piece).await?;
+                // A runtime that always has work rarely looks for other clients' requests.
+                tokio::task::yield_now().await;
             }
         }
         Ok(hash.finish())
