@@ -19,7 +19,6 @@ OF_A_RUN = [
     "sim scenario.json --seed 1 --out run",
     "budget run",
     "budget run --format html -o report.html",
-    "budget run --set linger_us=2ms",
     "budget diff run run",
     "whatif run --set linger_us=2ms",
     "compare profiles course quiet --scenario scenario.json",
