@@ -26,16 +26,14 @@ dependencies() {
 
 step packages "" "installs Debian's packages"
 packages() {
-    local names=(btrfs-progs chromium chromium-headless-shell curl etcd-client etcd-server g++
-        iproute2 nftables openssl postgresql prometheus protobuf-compiler python3-venv qemu-user
-        shellcheck strace systemd tcpdump valgrind vde-switch vde-wirefilter)
-    command -v npm >/dev/null || names+=(nodejs npm)
-    install_packages "${names[@]}"
+    install_packages btrfs-progs chromium chromium-headless-shell curl etcd-client etcd-server g++ \
+        iproute2 nftables openssl postgresql prometheus protobuf-compiler qemu-user shellcheck \
+        strace systemd tcpdump valgrind vde-switch vde-wirefilter
 }
 
 step tools "packages" "installs etcd, its clients, Kubernetes, Playwright and Grafana's libraries"
 tools() {
-    require go micromamba
+    require go micromamba npm python3
     tests/tools python etcd-3.7 storm kubernetes node-client browser grafana-page
 }
 

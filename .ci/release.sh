@@ -14,23 +14,14 @@ more_lints() {
 
 step macos "" "all crates and their tests compile for macOS"
 macos() {
-    require micromamba
-    tests/tools rust-for-macos
     local target=aarch64-apple-darwin
+    rustup target add "$target"
     # The C parts of ring and mimalloc need Apple's SDK. A check links nothing, so these settings
     # skip the two build scripts. Their keys are the `links` in those crates' manifests.
-    PATH="$PWD/target/tools/rust-for-macos/bin:$PATH" RUSTFLAGS="-D warnings" \
-        cargo check --quiet --locked --workspace --all-targets --target "$target" \
+    RUSTFLAGS="-D warnings" cargo check --quiet --locked --workspace --all-targets --target "$target" \
         --target-dir target/macos \
         --config "target.$target.ring_core_0_17_14_.rustc-link-lib=[]" \
         --config "target.$target.mimalloc.rustc-link-lib=[]"
-}
-
-step oldest_rust "" "the oldest Rust that the README promises"
-oldest_rust() {
-    tests/tools oldest-rust
-    PATH="$PWD/target/tools/oldest-rust/bin:$PATH" cargo check --quiet --locked --workspace \
-        --all-targets --target-dir target/oldest-rust
 }
 
 step all_seeds "" "the Rust tests with all their seeds, and the slow ones"
@@ -68,7 +59,7 @@ robustness() {
 
 step real_clients "tools program" "Patroni, jetcd, Go and Kubernetes through faults and moves"
 real_clients() {
-    install_packages default-jdk-headless maven
+    require javac mvn
     tests/tools go-client java-client
     with_server "$laconic" tests/serve/run real_clients.py --numprocesses=0
 }

@@ -15,7 +15,7 @@ concurrency:
 
 env:
   # A newer clippy can have new warnings, so this version changes only with a commit.
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   lints:

@@ -68,8 +68,8 @@ impl Header {
         bytes[12..16].copy_from_slice(&(ids.len() as u32).to_le_bytes());
         bytes[16..24].copy_from_slice(&self.id.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.segment.to_le_bytes());
-        for (place, id) in bytes[32..80].chunks_exact_mut(2).zip(ids) {
-            place.copy_from_slice(&id.0.to_le_bytes());
+        for (place, id) in bytes[32..80].as_chunks_mut().0.iter_mut().zip(ids) {
+            *place = id.0.to_le_bytes();
         }
         bytes[80..88].copy_from_slice(&self.first.0.to_le_bytes());
         bytes[88..96].copy_from_slice(&self.first.1.to_le_bytes());
@@ -105,8 +105,8 @@ impl Header {
         if !(1..=VERSION).contains(&version) {
             return Err(StoreError::Version { file: name.to_owned(), found: version });
         }
-        let ids = header[32..80].chunks_exact(2).take(count.min(MAX_RANKS));
-        let ids = ids.map(|id| Address(u16::from_le_bytes([id[0], id[1]]))).collect();
+        let ids = header[32..80].as_chunks().0.iter().take(count.min(MAX_RANKS));
+        let ids = ids.map(|id| Address(u16::from_le_bytes(*id))).collect();
         let found = Owner::from_ids(ids);
         if !found.is_still(expected) {
             let file = name.to_owned();

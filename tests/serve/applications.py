@@ -147,7 +147,7 @@ class Kubernetes(Application):
         change = {"turn": str(self.counted.total())}
         try:
             written = self.writer.call("PATCH", f"{MAPS}/busy?timeout=5s", data=change)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             written = False
             self.writer.connection.close()
         self.counted["writes" if written else "errors"] += 1

@@ -10,13 +10,12 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 import grpc
 
 from rpc import PATIENCE, Client
 
-T = TypeVar("T")
 Store = Literal["laconic", "etcd", "etcd-3.6", "etcd-3.5", "etcd-3.4"]
 """`etcd` is 3.7, the version that Laconic reports."""
 
@@ -61,7 +60,7 @@ class NoSeries(AssertionError):
     """A page of metrics lacks a series. Many series appear only with their first event."""
 
 
-def until(condition: Callable[[], T | None]) -> T:
+def until[T](condition: Callable[[], T | None]) -> T:
     """Polls until the result is true. A failed request or a missing series counts as false."""
     deadline, failure = time.monotonic() + PATIENCE, None
     while time.monotonic() < deadline:
@@ -167,10 +166,10 @@ class Lab:
         self.cleanup.callback(client.channel.close)
         return client
 
-    def cluster(self, *flags: str, store: Store = "laconic", size: int = 3) -> list["Member"]:
+    def cluster(self, *flags: str, store: Store = "laconic", size: int = 3) -> list[Member]:
         return found([Member(self, store) for _ in range(size)], *flags)
 
-    def single(self, *flags: str, store: Store = "laconic") -> "Member":
+    def single(self, *flags: str, store: Store = "laconic") -> Member:
         return self.cluster(*flags, store=store, size=1)[0]
 
 

@@ -63,7 +63,7 @@ class Client:
         else:
             self.channel = grpc.insecure_channel(address, pairs)
 
-    def using(self, token: str | None) -> "Client":
+    def using(self, token: str | None) -> Client:
         """A client on the same connection that sends this token."""
         client = copy.copy(self)
         client.token = token

@@ -185,7 +185,7 @@ impl Engine {
         let limited = !self.profile.budget.is_empty() || !job.scenario.budget.is_empty();
         let analyses = (self.analyses || limited) && !self.setup.foreign;
         let tuned = Tuned {
-            tuning: Some(&self.profile.tuning).filter(|_| !self.setup.foreign),
+            tuning: (!self.setup.foreign).then_some(&self.profile.tuning),
             budget: &self.profile.budget,
         };
         if let Some(out) = &job.out {

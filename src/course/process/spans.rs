@@ -53,7 +53,7 @@ impl FromStr for Sampling {
             None if text == "1" => 1,
             None => return Err(()),
         };
-        Some(Sampling(every)).filter(|_| (1..=MAX_EVERY).contains(&every)).ok_or(())
+        (1..=MAX_EVERY).contains(&every).then_some(Sampling(every)).ok_or(())
     }
 }
 

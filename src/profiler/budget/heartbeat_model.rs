@@ -91,7 +91,7 @@ impl HeartbeatModel {
     fn turn(&mut self, at: Micros, leader: Member) {
         // Followers that were never addressed come first. Ties go to the lower rank.
         let ranks = self.addressed.iter().copied().zip((0..).map(Member));
-        let mut others: SmallVec<[_; MAX_RANKS]> = ranks.filter(|it| it.1 != leader).collect();
+        let mut others: SmallVec<_, MAX_RANKS> = ranks.filter(|it| it.1 != leader).collect();
         others.sort_unstable();
         for (_, member) in others.into_iter().take(self.others_needed) {
             self.address(member, at);

@@ -33,7 +33,7 @@ struct Slot {
     /// The receivers that the sender names.
     addressed: MemberSet,
     /// What was recorded of the way to each receiver.
-    legs: SmallVec<[(Member, Ends); 1]>,
+    legs: SmallVec<(Member, Ends), 1>,
     before: Option<Rc<Hop>>,
 }
 

@@ -136,9 +136,9 @@ fn inquiries_take_a_timeout_and_the_gaps_before_the_last_one() {
 fn leader(core: &mut Core) -> Leader {
     let mut leader = Leader::new(core, Micros(0));
     leader.batches.clear();
-    for rank in 1..5 {
+    for progress in &mut leader.progress[1..5] {
         let round = SentRound { number: 1, ..SentRound::default() };
-        leader.progress[rank].record_ack(&round, 0, Micros(0));
+        progress.record_ack(&round, 0, Micros(0));
     }
     leader
 }

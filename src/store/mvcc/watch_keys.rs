@@ -27,7 +27,7 @@ impl KeyBudget {
     pub fn take(&self, key_bytes: usize) -> Option<KeyBudgetPermit> {
         let bytes = if key_bytes > LONG_KEY_THRESHOLD_BYTES { key_bytes } else { 0 };
         let add = |used: usize| Some(used + bytes).filter(|sum| *sum <= LONG_KEY_BUDGET_BYTES);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(KeyBudgetPermit { budget: self.clone(), bytes })
     }
 }

@@ -90,11 +90,14 @@ impl<'a> Visit<'a> for Places {
     }
 
     fn visit_arm(&mut self, node: &'a syn::Arm) {
-        let guard = node.guard.as_ref().map(|(_, guard)| (**guard).clone());
+        let (pattern, guard) = match &node.pat {
+            syn::Pat::Guard(guarded) => (&*guarded.pat, Some((*guarded.guard).clone())),
+            pattern => (pattern, None),
+        };
         if let Some(guard) = &guard {
             self.guards.insert(range(guard).start, range(guard));
         }
-        self.arms.insert(range(node).start, (range(&node.pat).end, guard));
+        self.arms.insert(range(node).start, (range(pattern).end, guard));
         visit::visit_arm(self, node);
     }
 

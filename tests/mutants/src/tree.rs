@@ -69,7 +69,14 @@ struct Target {
 struct Said {
     message: Option<Diagnostic>,
     target: Option<Target>,
+    profile: Option<Profile>,
     executable: Option<PathBuf>,
+}
+
+#[derive(Deserialize)]
+struct Profile {
+    /// Whether the target was built with its tests.
+    test: bool,
 }
 
 /// The packages in which the tests spend their time. Level 2 would cost more than it saves.
@@ -259,11 +266,8 @@ impl Tree {
                 errors.collect::<Vec<_>>().pop().unwrap_or(other)
             )));
         }
-        let programs =
-            said.into_iter().filter_map(|line| Some((line.target?.name, line.executable?)));
-        Ok(programs
-            .filter(|(_, path)| path.parent().is_some_and(|at| at.ends_with("deps")))
-            .collect())
+        let tests = said.into_iter().filter(|line| line.profile.as_ref().is_some_and(|it| it.test));
+        Ok(tests.filter_map(|line| Some((line.target?.name, line.executable?))).collect())
     }
 }
 

@@ -20,10 +20,10 @@ fn put(mid: &str, value: &str) -> Value {
 /// Sends the same datagram to every replica until one answers `ok`.
 fn send_until_ok(cluster: &mut Cluster, request: &Value) {
     for _ in 0..100 {
-        for rank in 0..cluster.replicas.len() {
+        for (rank, replica) in cluster.replicas.iter_mut().enumerate() {
             let mut request = request.clone();
             request["dst"] = json!(format!("{rank:04X}"));
-            cluster.replicas[rank].deliver(request.to_string().as_bytes()).unwrap();
+            replica.deliver(request.to_string().as_bytes()).unwrap();
         }
         cluster.carry_for(100);
         let is_ok = |answer| -> bool {

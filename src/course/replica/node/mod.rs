@@ -413,7 +413,7 @@ impl Replica {
             is_own_append = true;
             // Rule R2: no commit index goes out before the puts up to it are answered (R27).
             append.commit = append.commit.min(self.applied);
-            own_round = Some((append.term, append.round)).filter(|_| append.wants_answer);
+            own_round = append.wants_answer.then_some((append.term, append.round));
         }
         if let Message::VoteReply(reply) = &mut message {
             // Rule R3: the next leader answers what this one had committed and not answered.

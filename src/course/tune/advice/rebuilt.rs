@@ -64,6 +64,7 @@ pub fn rebuilt_scenario(
 /// The share of messages that no living receiver has read. The median ignores short partitions.
 fn usual_loss(messages: &[MessageRow]) -> f64 {
     let is_lost = |row: &&MessageRow| Fate::ALL[usize::from(row.fate)] == Fate::UnreadByReceiver;
-    let share = |group: &[MessageRow]| group.iter().filter(is_lost).count() as f64 / GROUP as f64;
-    Quantiles::of(messages.chunks_exact(GROUP).map(share)).map_or(0.0, |it| it.median)
+    let share =
+        |group: &[MessageRow; GROUP]| group.iter().filter(is_lost).count() as f64 / GROUP as f64;
+    Quantiles::of(messages.as_chunks().0.iter().map(share)).map_or(0.0, |it| it.median)
 }

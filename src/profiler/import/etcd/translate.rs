@@ -189,7 +189,7 @@ fn translate(at: Micros, from: Member, to: Member, found: &Found) -> SeenMessage
     };
     message.kind = Some(kind);
     let is_known = etcd.kind != kind::APPEND || etcd.term > 0;
-    message.index = Some(etcd.index).filter(|_| is_known);
+    message.index = is_known.then_some(etcd.index);
     // Linearizable reads ask with a heartbeat that names them, and so does its answer.
     let beat = if etcd.reads.is_none() { Cause::Heartbeat } else { Cause::Confirm };
     match etcd.kind {

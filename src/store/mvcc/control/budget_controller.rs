@@ -74,7 +74,7 @@ impl RequiredGap {
         let aim = allowed.max(least * (1.0 + TOLERANCE / 2.0));
         let shortfall =
             Shortfall { smallest: least, obstacle: forecast.obstacle_to_saving(resource) };
-        let shortfall = Some(shortfall).filter(|_| least > allowed * (1.0 + TOLERANCE));
+        let shortfall = (least > allowed * (1.0 + TOLERANCE)).then_some(shortfall);
         RequiredGap {
             compliance: LimitCompliance { resource, allowed, spent, shortfall },
             gap: forecast.shortest_gap(resource, aim),

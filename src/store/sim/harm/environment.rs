@@ -168,7 +168,10 @@ impl Environment {
                 .collect(),
             paths: choices.paths(members),
             lease_holder: choices.host(members),
-            has_hiccups: Some(choices.host(members)).filter(|_| choices.one_in(5)),
+            has_hiccups: {
+                let host = choices.host(members);
+                choices.one_in(5).then_some(host)
+            },
             incident: choices.incident(members),
             has_lease_reads: choices.one_in(4),
             has_users: choices.one_in(2),

@@ -72,7 +72,7 @@ impl Tracer {
         Tracer {
             has_output: flags.chrome_trace.is_some() || flags.enable_distributed_tracing,
             records_origin: flags.chrome_trace.as_ref().map(|_| origin_of(clock)),
-            messages: MessageSampler::new(Some(flags.spans).filter(|_| !flags.no_instruments)),
+            messages: MessageSampler::new((!flags.no_instruments).then_some(flags.spans)),
             requests: Requests::default(),
             entries: TracedEntries::default(),
             outgoing_record: None,

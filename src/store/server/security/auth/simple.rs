@@ -83,7 +83,7 @@ impl SimpleTokens {
     /// Takes over the uses that an earlier process has seen.
     pub fn restore_uses(&self, bytes: &[u8], now: Duration) {
         let mut used_at = locked(&self.used_at);
-        for one in bytes.chunks_exact(USE_RECORD_BYTES) {
+        for one in bytes.as_chunks::<USE_RECORD_BYTES>().0 {
             let (signature, time) = one.split_last_chunk().expect("a use ends with its time");
             let time = Duration::from_nanos(u64::from_le_bytes(*time));
             // A damaged time in the future would keep its token valid for ever.
