@@ -18,8 +18,8 @@ use laconic_server::for_admin::snapshot_contents;
 use tempfile::NamedTempFile;
 use tonic::Code;
 
-/// The read rate from which the timeout for a snapshot is computed. A member that may leave out lost
-/// values, and a member of 0.6.0, read all their values before they send the first part.
+/// The read rate from which the timeout for a snapshot is computed. A member that may leave out
+/// lost values, and a member of 0.6.0, read all their values before they send the first part.
 const SLOW_READ_BYTES_PER_SECOND: u64 = 2 << 20;
 
 pub fn members(client: &mut Client) -> Result<Vec<MemberInfo>, Failure> {
