@@ -20,7 +20,7 @@ OF_A_RUN = [
     "budget run",
     "budget run --format html -o report.html",
     "budget diff run run",
-    "whatif run --set linger_us=2ms",
+    "whatif run --at 1s --set linger_us=2ms",
     "compare profiles course quiet --scenario scenario.json",
     "tune scenario.json",
     "trace run -o trace.json",
@@ -31,7 +31,7 @@ OF_A_RUN = [
 OF_A_CLUSTER = [
     "doctor --endpoints {}",
     "budget --endpoints {} --since 10s",
-    "budget --endpoints {} --since 10s --set linger_us=2ms",
+    "budget --endpoints {} --since 10s --set batch-wait=2ms",
     "trace --endpoints {} -o trace.json",
     "backup backups --endpoints {}",
 ]

@@ -61,10 +61,10 @@ class Requests:
 
 
 ALL = {
-    "put": Requests("KV/Put", put, KEYS, 88_000, 0.5),
-    "get": Requests("KV/Range", get, KEYS, 72_000, 0.5),
-    "page of 40": Requests("KV/Range", page, 1_024, 250_000, 5),
-    "put of 100 kB": Requests("KV/Put", large_put, 512, 1_470_000, 12, wave=4),
+    "put": Requests("KV/Put", put, KEYS, 83_000, 0.3),
+    "get": Requests("KV/Range", get, KEYS, 67_000, 0.3),
+    "page of 40": Requests("KV/Range", page, 1_024, 240_000, 4),
+    "put of 100 kB": Requests("KV/Put", large_put, 512, 1_430_000, 10, wave=4),
 }
 
 
