@@ -140,7 +140,6 @@ pub async fn snapshot(
                 send(piece).await?;
                 // A runtime that always has work rarely looks for other clients' requests.
                 tokio::task::yield_now().await;
-                share_the_core();
             }
         }
         Ok(hash.finish())
@@ -152,12 +151,6 @@ pub async fn snapshot(
     send(Part { bytes: Bytes::copy_from_slice(hash.as_ref()), remaining_bytes: 0 }).await?;
     api.meters.set_last_backup(unix_now());
     Ok(())
-}
-
-/// A backup keeps two threads busy. On a small machine, a thread that serves another client would
-/// wait for the end of a time slice.
-fn share_the_core() {
-    std::thread::yield_now();
 }
 
 async fn send_unless_stalled(
@@ -289,9 +282,6 @@ fn make_backup(api: &Api, state: &State, parts: &mpsc::Sender<Part>) -> io::Resu
         for page in pages.chunks(etcd_file::PAGE_BYTES) {
             unsent.extend_from_slice(page);
             remaining_bytes -= page.len();
-            if unsent.len().is_multiple_of(WRITE_BYTES) {
-                share_the_core();
-            }
             if unsent.len() == PART_BYTES || remaining_bytes == 0 {
                 let bytes = std::mem::replace(&mut unsent, Vec::with_capacity(PART_BYTES));
                 let sent = parts.blocking_send(Part { bytes: bytes.into(), remaining_bytes });
