@@ -241,3 +241,13 @@ fn a_routine_message_does_not_hide_the_fault_in_its_error() {
         assert_eq!(kinds(start(0) + &ready(1) + &failure(9, "warn", message, error)), [kind]);
     }
 }
+
+#[test]
+fn a_connection_that_breaks_in_the_last_line_is_no_partition() {
+    let running = start(0) + &ready(1) + &calm(9);
+    let other = running.replace(OWN_ID, OTHER_ID).replace("one", "two").replace("//a:", "//b:");
+    let fields = format!(r#","peer-id":"{OTHER_ID}","error":"unexpected EOF""#);
+    let broken = line(9, "warn", "peer became inactive (message send to peer failed)", &fields);
+    let logs = format!("==> one.log <==\n{running}{broken}==> two.log <==\n{other}");
+    assert_eq!(kinds(logs), []);
+}
