@@ -72,20 +72,11 @@ pub struct Replay<'a> {
     /// The term of that leader, if a line has shown it.
     term: Option<u64>,
     leaderless_since: Option<Micros>,
-    down_peers: BTreeMap<u8, DownPeer>,
+    /// The peers that do not answer, with what is known of why, and until when that holds.
+    down_peers: BTreeMap<u8, (Link, Micros)>,
     /// When each peer that is connected answered again.
     up_since: BTreeMap<u64, Micros>,
     store: Store,
-}
-
-/// A peer that does not answer.
-struct DownPeer {
-    /// What is known of the cause.
-    link: Link,
-    /// The time of the first line that reported the peer.
-    since: Micros,
-    /// Until when the reports hold.
-    until: Micros,
 }
 
 fn link_with(error: &str) -> Link {
@@ -150,11 +141,11 @@ impl Replay<'_> {
         }
 
         let (last, has_stopped) = (replay.last_line_at, replay.has_stopped());
-        if has_stopped {
-            replay.slice().period.until = last + Micros(1);
+        // The log shows nothing after its last line.
+        if let Some(slice) = replay.slices.last_mut() {
+            slice.period.until = last + Micros(1);
         }
         replay.end_slice();
-        replay.end_downtimes_at(last);
         replay.message_runs.on_end(last, has_stopped);
         let lacks_leader = replay.leaderless_since.is_some() || replay.message_runs.lacks_leader();
         replay.etcd.remarks.extend(std::mem::take(&mut replay.message_runs).into_all());
@@ -264,10 +255,10 @@ impl Replay<'_> {
     fn end_slice(&mut self) {
         let Some(slice) = self.slices.last_mut() else { return };
         let length = slice.period.length().0;
-        self.down_peers.retain(|_, peer| peer.until >= slice.period.until);
+        self.down_peers.retain(|_, (_, until)| *until >= slice.period.until);
         for rank in self.members.peers.keys().filter(|rank| **rank != self.rank) {
             let down =
-                self.down_peers.get(rank).map(|peer| Link { down_us: length, ..peer.link.clone() });
+                self.down_peers.get(rank).map(|(link, _)| Link { down_us: length, ..link.clone() });
             slice.links.entry(*rank).or_default().merge(&down.unwrap_or_default());
         }
         slice.standing.leader = self.leader.filter(|_| self.leaderless_since.is_none());
@@ -282,17 +273,6 @@ impl Replay<'_> {
         }
         add_requests(slice, &std::mem::take(&mut self.requests), &self.members.main_readers);
         slice.trim();
-    }
-
-    /// The last slice runs to a full second, but the log shows no downtime after its `last` line.
-    fn end_downtimes_at(&mut self, last: Micros) {
-        let Some(slice) = self.slices.last_mut() else { return };
-        for (rank, link) in &mut slice.links {
-            if let Some(peer) = self.down_peers.get(rank) {
-                let shown = (last + Micros(1)).since(peer.since);
-                link.down_us = link.down_us.min(shown.0);
-            }
-        }
     }
 
     /// Records that the member has a leader again, or may have one.
@@ -382,10 +362,9 @@ impl Replay<'_> {
     fn on_peer_down(&mut self, id: u64, error: &str, until: Micros) {
         if self.is_missed(id) {
             let rank = self.members.rank_of(id);
-            let earlier = self.down_peers.get(&rank);
-            let since = earlier.map_or(self.last_line_at, |peer| peer.since);
-            let until = earlier.map_or(until, |peer| until.max(peer.until));
-            self.down_peers.insert(rank, DownPeer { link: link_with(error), since, until });
+            let until =
+                self.down_peers.get(&rank).map_or(until, |(_, earlier)| until.max(*earlier));
+            self.down_peers.insert(rank, (link_with(error), until));
         }
     }
 

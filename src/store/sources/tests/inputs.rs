@@ -205,7 +205,7 @@ fn settings_other_programs_and_the_terminal_are_no_members() {
     }
 
     let undated = diagnose(format!("==> etcd [0a] <==\n{log}==> etcd-b <==\npanic: odd"));
-    assert!(undated.verdict.words.contains("cover 10 seconds"));
+    assert!(undated.verdict.words.contains("cover 9 seconds"));
 }
 
 #[test]
