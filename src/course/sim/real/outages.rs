@@ -1,5 +1,7 @@
 //! The schedule of a scenario's `restart` and `restart_all` faults.
 
+use std::collections::BTreeMap;
+
 use laconic_raft::{Member, Micros};
 
 use crate::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
@@ -24,11 +26,17 @@ struct End {
     told: bool,
 }
 
+/// The next start of a process.
+struct Launch {
+    at: Micros,
+    found: Found,
+}
+
 /// The pending stops and launches.
 pub(super) struct Outages {
     /// The pending stops, with the next one last.
     ends: Vec<End>,
-    launches: Vec<(Micros, Member, Found)>,
+    launches: BTreeMap<Member, Launch>,
 }
 
 impl Outages {
@@ -45,18 +53,22 @@ impl Outages {
         };
         let mut ends: Vec<_> = each.filter_map(end).collect();
         ends.sort_by_key(|end| std::cmp::Reverse(end.at));
-        Outages { ends, launches: Vec::new() }
+        Outages { ends, launches: BTreeMap::new() }
     }
 
     /// Takes the next action due at `now`. `leader` is the believed leader.
     pub fn take_due(&mut self, now: Micros, leader: Option<Member>) -> Option<Turn> {
-        if let Some(place) = self.launches.iter().position(|(at, ..)| *at <= now) {
-            let (_, member, found) = self.launches.swap_remove(place);
-            return Some(Turn::Launch(member, found));
+        if let Some((member, launch)) = self.launches.extract_if(.., |_, it| it.at <= now).next() {
+            return Some(Turn::Launch(member, launch.found));
         }
         let End { lasts, whom, found, told, .. } = self.ends.pop_if(|end| end.at <= now)?;
         let member = whom.resolve(leader)?;
-        self.launches.push((now + lasts, member, found));
+        // A replica that is down already is launched once, after its last outage.
+        let launch = self.launches.entry(member).or_insert(Launch { at: now, found });
+        launch.at = launch.at.max(now + lasts);
+        if found == Found::New {
+            launch.found = found;
+        }
         Some(if told { Turn::Stop(member) } else { Turn::Kill(member) })
     }
 }
@@ -81,5 +93,21 @@ mod tests {
         assert_eq!(due(115, None), Some(Turn::Launch(Member(2), Found::New)));
         assert_eq!(due(120, None), None, "nobody leads");
         assert_eq!(due(200, Some(Member(1))), None);
+    }
+
+    #[test]
+    fn overlapping_outages_end_with_one_launch() {
+        let mut scenario = Scenario::load("simple-1").unwrap();
+        scenario.start_wait = Micros(0);
+        let whom = FaultTarget::Replica(Member(1));
+        let fault = |found, at, lasts| {
+            let kind = FaultKind::Restart { whom, found, told: false };
+            Fault { kind, at: Micros(at), lasts: Micros(lasts) }
+        };
+        scenario.network.faults = vec![fault(Found::Kept, 1, 8), fault(Found::New, 2, 1)];
+        let mut outages = Outages::new(&scenario);
+        let turns = (0..20).filter_map(|at| Some((at, outages.take_due(Micros(at), None)?)));
+        let (kill, launch) = (Turn::Kill(Member(1)), Turn::Launch(Member(1), Found::New));
+        assert_eq!(Vec::from_iter(turns), [(1, kill), (2, kill), (9, launch)]);
     }
 }

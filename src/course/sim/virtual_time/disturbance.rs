@@ -36,6 +36,34 @@ pub(super) enum Change {
     Vanish,
     /// This fault ends.
     End(FaultKind),
+    /// It restarts, if it is down.
+    Start,
+}
+
+impl Change {
+    /// The state in which a fault of this `kind` keeps its replica while it lasts.
+    const fn lasting(kind: FaultKind) -> Option<Change> {
+        match kind {
+            FaultKind::Slow { turn, .. } => Some(Change::Turn(turn)),
+            FaultKind::SlowDisk { sync, .. } => Some(Change::Sync(sync)),
+            FaultKind::FullDisk { .. } => Some(Change::Full),
+            FaultKind::SmallSocket { bytes, .. } => Some(Change::Socket(bytes)),
+            _ => None,
+        }
+    }
+}
+
+/// Whether a replica restarts when the fault `ended` is over, while these `others` still affect it.
+fn restarts_after(ended: FaultKind, others: &[FaultKind]) -> bool {
+    use FaultKind::{Crash, FullDisk, Leave, Restart};
+    let is_held_by = |other: &FaultKind| match (ended, other) {
+        // The lab restarts a server with a short crash, whatever else has stopped it.
+        (Crash { .. }, other) => matches!(other, Crash { .. }),
+        (_, Crash { .. } | Restart { .. }) => true,
+        (_, other) => ended.name() == other.name(),
+    };
+    matches!(ended, Crash { .. } | Restart { .. } | Leave { .. } | FullDisk { .. })
+        && !others.iter().any(is_held_by)
 }
 
 /// An active fault.
@@ -83,13 +111,12 @@ impl Disturbance {
     /// Ends and begins what is due at `now`. Returns what changes for which replica.
     pub fn advance(&mut self, now: Micros, leader: Option<Member>) -> Vec<(Member, Change)> {
         let mut changes = Vec::new();
-        self.active.retain(|fault| {
-            let is_over = fault.until <= now;
-            if let Some(member) = fault.whom.filter(|_| is_over) {
-                changes.push((member, Change::End(fault.kind)));
+        while let Some(place) = self.active.iter().position(|fault| fault.until <= now) {
+            let ActiveFault { kind, whom, .. } = self.active.remove(place);
+            if let Some(member) = whom {
+                changes.extend(self.after_end(kind, member).map(|change| (member, change)));
             }
-            !is_over
-        });
+        }
         while let Some(fault) = self.coming.pop_if(|fault| fault.at <= now) {
             self.begin(now, fault, leader, &mut changes);
         }
@@ -97,6 +124,15 @@ impl Disturbance {
         let begins = self.coming.last().map(|fault| fault.at);
         self.next_at = ends.into_iter().chain(begins).min().unwrap_or(Micros::NEVER);
         changes
+    }
+
+    /// What changes for `member` when a fault of this `kind` has ended. Its other faults go on.
+    fn after_end(&self, kind: FaultKind, member: Member) -> impl Iterator<Item = Change> {
+        let own = self.active.iter().filter(|fault| fault.whom == Some(member));
+        let others = Vec::from_iter(own.map(|fault| fault.kind));
+        let start = restarts_after(kind, &others).then_some(Change::Start);
+        let lasting = others.into_iter().filter_map(Change::lasting);
+        std::iter::once(Change::End(kind)).chain(lasting).chain(start)
     }
 
     fn begin(
@@ -131,12 +167,8 @@ impl Disturbance {
                 FaultKind::Mute { .. } => cut = Some((MemberSet::only(member), self.all)),
                 FaultKind::Deaf { .. } => cut = Some((self.all, MemberSet::only(member))),
                 FaultKind::ClockJump { by, .. } => apply(Change::Jump(by)),
-                FaultKind::Slow { turn, .. } => apply(Change::Turn(turn)),
-                FaultKind::SlowDisk { sync, .. } => apply(Change::Sync(sync)),
-                FaultKind::FullDisk { .. } => apply(Change::Full),
                 FaultKind::Leave { .. } => apply(Change::Leave(now)),
-                FaultKind::SmallSocket { bytes, .. } => apply(Change::Socket(bytes)),
-                _ => apply(Change::Pause(until)),
+                _ => apply(Change::lasting(kind).unwrap_or(Change::Pause(until))),
             }
         }
         use FaultKind::{Crash, Leave, Restart};

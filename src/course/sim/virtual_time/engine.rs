@@ -75,6 +75,8 @@ pub(super) struct Engine<'a> {
     disturbance: Disturbance,
     link_queues: LinkQueues,
     outages: Vec<Outage>,
+    /// The replicas that are down, and will restart from an old copy of their disks.
+    with_old_disks: MemberSet,
     /// MIDs of requests that came twice to their replica.
     repeated: Vec<Text>,
     effects: Vec<Effect>,
@@ -142,6 +144,7 @@ impl<'a> Engine<'a> {
             disturbance: Disturbance::new(scenario, options.seed),
             link_queues: LinkQueues::default(),
             outages: Vec::new(),
+            with_old_disks: MemberSet::default(),
             repeated: Vec::new(),
             effects: Vec::new(),
             over: false,
@@ -219,10 +222,10 @@ impl<'a> Engine<'a> {
                 Change::Stop => self.terminate(rank),
                 Change::Crash => self.end(self.now, member, true),
                 Change::Vanish => self.vanish(member),
-                Change::End(FaultKind::Crash { .. }) => self.revive(member),
-                Change::End(FaultKind::Restart { found, .. }) => self.restart(rank, found),
-                Change::End(FaultKind::Leave { .. }) => self.restart(rank, Found::New),
-                Change::End(FaultKind::FullDisk { .. }) => self.restart(rank, Found::Kept),
+                Change::End(FaultKind::Crash { .. }) => self.keep_state(member),
+                Change::End(FaultKind::Restart { found, .. }) => self.change_disk(member, found),
+                Change::End(FaultKind::Leave { .. }) => self.change_disk(member, Found::New),
+                Change::Start => self.restart(member),
                 _ => {}
             }
         }
@@ -324,9 +327,11 @@ impl<'a> Engine<'a> {
 
         if let Some(at) = self.nodes[rank].ends_at() {
             let is_outdated = self.nodes[rank].is_outdated();
-            self.end(at, Member(rank as u8), false);
+            let member = Member(rank as u8);
+            self.end(at, member, false);
             if is_outdated {
-                self.restart(rank, Found::New);
+                self.change_disk(member, Found::New);
+                self.restart(member);
             }
         }
     }

@@ -377,7 +377,7 @@ impl Node {
             Change::End(FaultKind::Slow { .. }) => self.turn = Micros(0),
             Change::End(FaultKind::SmallSocket { .. }) => self.inbox.limit(SOCKET_BYTES),
             Change::Pause(_) | Change::Leave(_) | Change::End(_) => {}
-            Change::Stop | Change::Crash | Change::Vanish => {}
+            Change::Stop | Change::Crash | Change::Vanish | Change::Start => {}
         }
     }
 

@@ -52,6 +52,38 @@ fn a_full_disk_ends_a_replica_until_there_is_room_again() {
     assert!(!is_behind(&run));
 }
 
+/// Faults of these `kinds` from 5 to 15 s, and from 7 to 9 s.
+fn nested(kinds: [FaultKind; 2]) -> Vec<Fault> {
+    let (at, lasts) = (Micros::from_seconds(7), Micros::from_seconds(2));
+    vec![fault(kinds[0]), Fault { kind: kinds[1], at, lasts }]
+}
+
+#[test]
+fn a_replica_is_down_until_its_last_outage_ends() {
+    let whom = FaultTarget::Replica(Member(1));
+    let restart = |found| FaultKind::Restart { whom, found, told: false };
+    let (crash, full) = (FaultKind::Crash { whom }, FaultKind::FullDisk { whom });
+    let kept = restart(Found::Kept);
+    for kinds in [[kept, kept], [crash, crash], [crash, kept], [kept, full], [full, full]] {
+        let run = run_with(nested(kinds), 1);
+        let ends = Vec::from_iter(run.outages.iter().map(|outage| outage.until));
+        assert_eq!(ends, [Micros::from_seconds(18)], "{kinds:?}");
+    }
+
+    let rotten = nested([kept, restart(Found::Rotten)]);
+    let refuses = |seed| run_with(rotten.clone(), seed).outages[0].until == Micros::NEVER;
+    assert!((1..=8).any(refuses), "the shorter outage damages the disk too");
+}
+
+#[test]
+fn a_replica_stays_slow_when_a_shorter_fault_ends() {
+    let turn = Micros::from_millis(20);
+    let all = (0..5).map(|rank| FaultKind::Slow { whom: FaultTarget::Replica(Member(rank)), turn });
+    let latency = |faults| run_with(faults, 1).conclusion.mean_latency.unwrap();
+    let alone = latency(all.clone().map(fault).collect());
+    assert_eq!(latency(all.flat_map(|slow| nested([slow, slow])).collect()), alone);
+}
+
 #[test]
 fn a_replica_whose_disk_has_rotted_refuses_to_begin_or_has_lost_nothing() {
     let whom = FaultTarget::Replica(Member(1));

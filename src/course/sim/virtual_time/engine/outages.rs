@@ -28,12 +28,11 @@ impl Engine<'_> {
         self.course.on_crashed(self.now, member);
     }
 
-    /// Restarts a replica with all that it knew, whatever has ended it.
-    pub(super) fn revive(&mut self, member: Member) {
+    /// Lets a replica restart with all that it knew, whatever has ended it.
+    pub(super) fn keep_state(&mut self, member: Member) {
         let node = &mut self.nodes[member.rank()];
         if !node.alive {
             node.keep_state(self.now, self.options);
-            self.restart(member.rank(), Found::Kept);
         }
     }
 
@@ -47,19 +46,29 @@ impl Engine<'_> {
         }
     }
 
-    /// Restarts a replica with the disk state `found`, unless the simulator has killed it.
-    pub(super) fn restart(&mut self, rank: usize, found: Found) {
-        self.nodes[rank].change_disk(found);
+    /// Puts the disk of a replica that is down into the state `found`.
+    pub(super) fn change_disk(&mut self, member: Member, found: Found) {
+        let node = &mut self.nodes[member.rank()];
+        node.change_disk(found);
+        if found == Found::Old && !node.alive {
+            self.with_old_disks.insert(member);
+        }
+    }
+
+    /// Restarts a replica that is down, unless the simulator has killed it.
+    pub(super) fn restart(&mut self, member: Member) {
+        let rank = member.rank();
         if self.nodes[rank].restart(self.now, self.options, &mut self.splitter) {
-            if let Some(outage) = self.outages.iter_mut().rfind(|one| one.member.rank() == rank) {
+            if let Some(outage) = self.outages.iter_mut().rfind(|one| one.member == member) {
                 outage.until = self.now;
             }
             self.invariants.note_begin(self.nodes[rank].replica.raft());
             self.grounds.note_begin(self.nodes[rank].replica.raft());
-            if found == Found::Old {
-                self.grounds.note_outdated(self.nodes[rank].replica.raft().member());
+            if self.with_old_disks.contains(member) {
+                self.with_old_disks.remove(member);
+                self.grounds.note_outdated(member);
             }
-            self.course.on_restarted(Member(rank as u8));
+            self.course.on_restarted(member);
             self.check_step(rank);
             self.send(rank);
             self.show_turn(rank);

@@ -131,7 +131,7 @@ impl Node {
         self.replica = begin(members, &self.tuning, options.seed, local, found);
         self.alive = true;
         self.deadline = None;
-        (self.busy_until, self.active_at, self.turn) = (at, at, Micros(0));
+        (self.busy_until, self.active_at) = (at, at);
         self.leaves_at = Micros::NEVER;
         self.made = vec![self.replica.hello()];
         let incarnation = self.storage.as_ref().map_or(1, Storage::incarnation);
