@@ -15,6 +15,7 @@ GREEDY = {
     "4,000 small puts": ("put", 4_000, 256),
     "200 puts of 100 kB": ("put", 200, 100_000),
     "64 lists of 20,000 keys": ("list", 64, 20_000),
+    "a backup of 200 MB": ("backup", 1, 50_000),
 }
 
 

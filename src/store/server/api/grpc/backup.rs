@@ -15,7 +15,8 @@ use laconic_mvcc::recovery::with_whole_log;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Auth, Keys, State, Version};
 use ring::digest::{Context, SHA256};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
 use super::access;
 use super::stream::{Requests, Responses};
@@ -27,11 +28,9 @@ use crate::member::values::RepairWait;
 use crate::tasks;
 use crate::telemetry::{account, damage};
 
-/// What the making thread passes on at once. Each such part costs a change of threads.
-const PART_BYTES: usize = 256 << 10;
 /// What is sent at once. It fits the pool of the smallest answers, also as JSON, so a backup does
 /// not wait behind slow readers of larger ones.
-const WRITE_BYTES: usize = SMALL_RESPONSE_BYTES as usize / 2;
+const PART_BYTES: usize = SMALL_RESPONSE_BYTES as usize / 2;
 /// The size of a message, as in etcd. Clients time each message, so a thin link needs small ones.
 const BLOB_BYTES: usize = 32 << 10;
 /// A backup whose reader has taken nothing for this long is ended, if it keeps old files.
@@ -100,8 +99,7 @@ pub async fn snapshot(
     if requests.has_failed() {
         return Ok(());
     }
-    // The making thread and this task each keep the permit, because either can outlast the other.
-    let permit = Arc::new(BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?);
+    let permit = BACKUP_PERMITS.try_acquire().map_err(|_| Error::TooManyRequests)?;
     let snapshot = if request.allow_stale {
         snapshot_of_own_log(&api).await?.pin()
     } else {
@@ -116,40 +114,26 @@ pub async fn snapshot(
     api.profiler.record(Event::Acted { who, act: AdminAction::Backup });
     let header = api.header_at(snapshot.state.keys.revision());
 
-    // One thread makes the next part, while this task hashes and sends the last one.
-    let (parts, mut made) = mpsc::channel(2);
-    let (own, own_permit) = (api.clone(), permit.clone());
-    let making = tasks::blocking(move || {
-        let _permit = own_permit;
-        make_backup(&own, &snapshot.state, &parts)
+    // Another thread makes, hashes and encodes the backup, so this one stays free for the clients.
+    let meters = api.meters.clone();
+    let sent = tasks::blocking(move || {
+        // The thread keeps the permit, because it can outlast the call.
+        let _permit = permit;
+        send_backup(&api, &snapshot.state, |part| {
+            let response = |blob: Part| SnapshotResponse {
+                header: header.clone(),
+                remaining_bytes: blob.remaining_bytes as u64,
+                blob: blob.bytes,
+                version: ETCD_VERSION.to_owned(),
+            };
+            let sending =
+                send_unless_stalled(&api, &responses, part.blobs().map(response).collect());
+            Handle::current().block_on(sending).map_err(io::Error::other)
+        })
     });
-    let send = |part: Part| {
-        let response = |blob: Part| SnapshotResponse {
-            header: header.clone(),
-            remaining_bytes: blob.remaining_bytes as u64,
-            blob: blob.bytes,
-            version: ETCD_VERSION.to_owned(),
-        };
-        send_unless_stalled(&api, &responses, part.split(BLOB_BYTES).map(response).collect())
-    };
-    let sending = async {
-        let mut hash = Context::new(&SHA256);
-        while let Some(part) = made.recv().await {
-            for piece in part.split(WRITE_BYTES) {
-                hash.update(&piece.bytes);
-                send(piece).await?;
-                // A runtime that always has work rarely looks for other clients' requests.
-                tokio::task::yield_now().await;
-            }
-        }
-        Ok(hash.finish())
-    };
     let cause = |error: io::Error| error.downcast::<Error>().unwrap_or(Error::Unreadable);
-    let making = async { making.await.ok_or(Error::Stopped)?.map_err(cause) };
-
-    let ((), hash) = tokio::try_join!(making, sending)?;
-    send(Part { bytes: Bytes::copy_from_slice(hash.as_ref()), remaining_bytes: 0 }).await?;
-    api.meters.set_last_backup(unix_now());
+    sent.await.ok_or(Error::Stopped)?.map_err(cause)?;
+    meters.set_last_backup(unix_now());
     Ok(())
 }
 
@@ -178,11 +162,11 @@ struct Part {
 }
 
 impl Part {
-    /// Its pieces of at most `size` bytes.
-    fn split(&self, size: usize) -> impl Iterator<Item = Part> {
+    /// Its pieces, one for each message.
+    fn blobs(&self) -> impl Iterator<Item = Part> {
         let length = self.bytes.len();
-        (0..length).step_by(size).map(move |start| {
-            let end = length.min(start + size);
+        (0..length).step_by(BLOB_BYTES).map(move |start| {
+            let end = length.min(start + BLOB_BYTES);
             let remaining_bytes = self.remaining_bytes + length - end;
             Part { bytes: self.bytes.slice(start..end), remaining_bytes }
         })
@@ -256,8 +240,8 @@ impl BackupReader<'_> {
     }
 }
 
-/// Passes the database to `parts`, until it ends or their receiver is gone.
-fn make_backup(api: &Api, state: &State, parts: &mpsc::Sender<Part>) -> io::Result<()> {
+/// Sends the database, and then its SHA-256.
+fn send_backup(api: &Api, state: &State, send: impl Fn(Part) -> io::Result<()>) -> io::Result<()> {
     let head = DatabaseMetadata {
         compacted: state.keys.compacted(),
         leases: state.leases.iter().collect(),
@@ -277,6 +261,7 @@ fn make_backup(api: &Api, state: &State, parts: &mpsc::Sender<Part>) -> io::Resu
     let layout = Layout::of(&head, reader.without_omitted(reader.placeholders()))?;
 
     let mut remaining_bytes = layout.bytes() as usize;
+    let mut hash = Context::new(&SHA256);
     let mut unsent = Vec::with_capacity(PART_BYTES);
     etcd_file::write(&head, reader.without_omitted(reader.load_all()), layout, |pages| {
         for page in pages.chunks(etcd_file::PAGE_BYTES) {
@@ -284,11 +269,11 @@ fn make_backup(api: &Api, state: &State, parts: &mpsc::Sender<Part>) -> io::Resu
             remaining_bytes -= page.len();
             if unsent.len() == PART_BYTES || remaining_bytes == 0 {
                 let bytes = std::mem::replace(&mut unsent, Vec::with_capacity(PART_BYTES));
-                let sent = parts.blocking_send(Part { bytes: bytes.into(), remaining_bytes });
-                sent.map_err(|_| io::Error::other(Error::Stopped))?;
+                hash.update(&bytes);
+                send(Part { bytes: bytes.into(), remaining_bytes })?;
             }
         }
         Ok(())
     })?;
-    Ok(())
+    send(Part { bytes: Bytes::copy_from_slice(hash.finish().as_ref()), remaining_bytes: 0 })
 }
