@@ -1,13 +1,17 @@
 //! The report as HTML: it is one file that loads nothing, holds the numbers of the JSON form, and
 //! draws as many marks as these numbers say.
 
+#[allow(dead_code, reason = "the tests of the program use the rest")]
+#[path = "program/workdir.rs"]
+mod workdir;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use workdir::{Done, node, program, project};
 
 /// The name of a scenario that tries to break out of the text around it.
 const HOSTILE: &str = "</script><script>alert('out')</script><!-- & {{style}}{{reports}} \"'";
@@ -15,10 +19,8 @@ const HOSTILE: &str = "</script><script>alert('out')</script><!-- & {{style}}{{r
 /// The most bytes of a page for simple-2.
 const MAX_BYTES: usize = 250_000;
 
-fn laconic(arguments: &[&str]) -> (Option<i32>, String) {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_laconic")).args(arguments).output().expect("laconic runs");
-    (output.status.code(), String::from_utf8(output.stdout).expect("UTF-8"))
+fn laconic(arguments: &[&str]) -> Done {
+    Done::run(&mut program(arguments))
 }
 
 /// Kept runs, and the directory that holds them.
@@ -53,8 +55,7 @@ impl Runs {
 
     /// A run with more replicas than a small chart can label one by one.
     fn of_many_replicas() -> Runs {
-        let project = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let short = fs::read(project.join("scenarios/short.json")).unwrap();
+        let short = fs::read(project("scenarios/short.json")).unwrap();
         let mut scenario: Value = serde_json::from_slice(&short).unwrap();
         scenario["replicas"] = json!(12);
         let directory = tempfile::tempdir().unwrap();
@@ -69,7 +70,7 @@ impl Runs {
     fn told(&self, format: &str) -> String {
         let mut arguments = vec!["budget", "--full", "--seeds", "0", "--format", format];
         arguments.extend(self.paths.iter().map(|path| path.to_str().unwrap()));
-        laconic(&arguments).1
+        laconic(&arguments).out
     }
 
     fn reports(&self) -> Vec<Value> {
@@ -112,7 +113,7 @@ fn slow_a_page_with_advice_is_small() {
 
 fn assert_is_small(runs: &Runs, seeds: &str) {
     let run = runs.paths[0].to_str().unwrap();
-    let page = laconic(&["budget", run, "--seeds", seeds, "--format", "html"]).1;
+    let page = laconic(&["budget", run, "--seeds", seeds, "--format", "html"]).out;
     assert!(page.len() < MAX_BYTES, "{} bytes", page.len());
 }
 
@@ -121,12 +122,12 @@ fn a_difference_is_a_page_of_both_runs() {
     let runs = Runs::of(&["simple-1", "simple-2"]);
     let paths: Vec<&str> = runs.paths.iter().map(|path| path.to_str().unwrap()).collect();
     let told = |format| laconic(&["budget", "diff", paths[0], paths[1], "--format", format]);
-    let (status, page) = told("html");
-    assert_eq!((status, embedded(&page)), (Some(0), runs.reports()));
+    let Done { status, out: page, .. } = told("html");
+    assert_eq!((status, embedded(&page)), (0, runs.reports()));
     let (_, rest) = page.split_once("id=\"difference\">").unwrap();
     let (difference, _) = rest.split_once("</script>").unwrap();
     let [difference, wanted]: [Value; 2] =
-        [difference, &told("json").1].map(|text| serde_json::from_str(text).unwrap());
+        [difference, &told("json").out].map(|text| serde_json::from_str(text).unwrap());
     assert_eq!(difference, wanted);
     let (shown, _) = page.split_once("<template").unwrap();
     assert_eq!(shown.matches("The second sends").count(), 1, "the verdict is said once");
@@ -163,7 +164,7 @@ fn all_text_is_escaped() {
 
 /// The names of the charts, as the help text lists them.
 fn chart_names() -> Vec<String> {
-    let help = laconic(&["budget", "--help"]).1;
+    let help = laconic(&["budget", "--help"]).out;
     let (_, rest) = help.split_once("Charts: ").unwrap();
     let names = rest.split_once(".\n").unwrap().0.split_whitespace();
     names.map(str::to_owned).collect()
@@ -199,8 +200,8 @@ fn check_charts(runs: &Runs, missing: &[&str]) {
     let report = &runs.reports()[0];
     let mut seen: BTreeMap<String, u64> = BTreeMap::new();
     for name in chart_names().iter().filter(|name| !missing.contains(&name.as_str())) {
-        let (status, picture) = told(name);
-        assert_eq!(status, Some(0), "{name}");
+        let Done { status, out: picture, .. } = told(name);
+        assert_eq!(status, 0, "{name}");
         let title = picture.split_once("<title>").map(|(_, rest)| rest.trim().len());
         assert!(title > Some(0) && picture.contains("prefers-color-scheme: dark"), "{picture}");
         assert!(!picture.contains("var(") && !picture.contains("<script"), "{picture}");
@@ -219,15 +220,14 @@ fn check_charts(runs: &Runs, missing: &[&str]) {
     assert!(seen.remove("frontier.mark") > Some(4), "{seen:?}");
     assert_eq!(seen, expected(report));
     for name in missing {
-        assert_eq!(told(name), (Some(2), String::new()), "{name}");
+        told(name).assert_refused(2, &[]);
     }
 }
 
 /// The decisions in a run's records: time, replica, setting and measurement.
 fn decided(runs: &Runs) -> Vec<[Value; 4]> {
-    let lines = laconic(&["records", runs.paths[0].to_str().unwrap()]).1;
-    let facts = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let decisions = facts.filter(|fact| fact["fact"] == "decided");
+    let facts = laconic(&["records", runs.paths[0].to_str().unwrap()]).json_lines();
+    let decisions = facts.iter().filter(|fact| fact["fact"] == "decided");
     decisions.map(|of| ["at_us", "source", "knob", "measured"].map(|key| of[key].clone())).collect()
 }
 
@@ -247,7 +247,7 @@ fn each_decision_of_a_controller_is_told_with_its_reason_and_drawn_where_its_rep
     // The text lists them, and the chart has a tooltip for each.
     let run = runs.paths[0].to_str().unwrap();
     let text = runs.told("text");
-    let chart = laconic(&["budget", run, "--format", "svg", "--chart", "knobs"]).1;
+    let chart = laconic(&["budget", run, "--format", "svg", "--chart", "knobs"]).out;
     let row = rows.iter().find(|row| row["led"] == true && row["knob"] == "linger_us").unwrap();
     let (_, table) = text.split_once("What the controller decided").unwrap();
     let [at, member] = ["at_us", "member"].map(|key| row[key].as_u64().unwrap());
@@ -270,11 +270,6 @@ fn each_decision_of_a_controller_is_told_with_its_reason_and_drawn_where_its_rep
 fn a_chart_that_is_unknown_or_missing_is_refused_in_a_line_with_the_list() {
     let runs = Runs::of(&["simple-2"]);
     let run = runs.paths[0].to_str().unwrap();
-    let told = |arguments: &[&str]| {
-        let binary = env!("CARGO_BIN_EXE_laconic");
-        let output = Command::new(binary).args(["budget", run]).args(arguments).output().unwrap();
-        (output.status.code(), String::from_utf8(output.stderr).unwrap())
-    };
     let list = chart_names().join(", ");
     for (arguments, wanted) in [
         (
@@ -291,24 +286,17 @@ fn a_chart_that_is_unknown_or_missing_is_refused_in_a_line_with_the_list() {
             "--format svg and csv take one run at a time".to_owned(),
         ),
     ] {
-        assert_eq!(told(&arguments), (Some(2), format!("laconic: {wanted}\n")));
+        let done = Done::run(program(&["budget", run]).args(arguments));
+        assert_eq!((done.status, done.err), (2, format!("laconic: {wanted}\n")));
     }
 }
 
 /// What a script saw when it opened a page in Chromium, at two sizes and in two themes.
 fn seen(runs: &Runs) -> Vec<Value> {
-    let project = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = runs.directory.path().join("report.html");
     fs::write(&page, runs.told("html")).unwrap();
-    let output = Command::new("node")
-        .arg(project.join("tests/browser/report.mjs"))
-        .arg(&page)
-        .env("NODE_PATH", project.join("target/tools/browser/node_modules"))
-        .output()
-        .expect("node runs");
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{complaint}");
-    let visits: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+    let visits: Vec<Value> =
+        serde_json::from_str(&workdir::printed(node("report.mjs").arg(&page))).unwrap();
     assert_eq!(visits.len(), 4);
     visits
 }

@@ -1,34 +1,24 @@
 //! The lab as a program: its results match the command line, it accepts only its own page's
 //! requests, and it works in a browser.
 
+#[allow(dead_code, reason = "the tests of the program use the rest")]
+#[path = "program/workdir.rs"]
+mod workdir;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use workdir::{Done, Guarded, PROGRAM, Workdir, node, printed, program, project};
 
 /// A lab that does not outlive its test.
 struct Lab {
-    child: Child,
+    child: Guarded,
     /// Its host and port.
     address: String,
-}
-
-impl Drop for Lab {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn laconic(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(arguments);
-    command
 }
 
 /// The status and the body of an answer.
@@ -37,13 +27,13 @@ type Answer = (u16, Vec<u8>);
 impl Lab {
     /// A lab on a free port, for the run in a directory if one is named.
     fn start(run: &[&str]) -> Lab {
-        let mut command = laconic(&[&["lab", "--port", "0"], run].concat());
+        let mut command = program(&[&["lab", "--port", "0"], run].concat());
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.strip_prefix("http://").and_then(|rest| rest.split_once('/'));
         let address = address.unwrap_or_else(|| panic!("{line}")).0.to_owned();
-        Lab { child, address }
+        Lab { child: Guarded(child), address }
     }
 
     /// Sends a raw request and reads the response, if any.
@@ -77,7 +67,7 @@ impl Lab {
     /// The most memory that it has used, in megabytes.
     #[cfg(target_os = "linux")]
     fn most_megabytes(&self) -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
+        let status = fs::read_to_string(format!("/proc/{}/status", self.child.0.id())).unwrap();
         let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
         line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() / 1024
     }
@@ -90,26 +80,20 @@ const OWN: &str = "scenario=crash-3&seed=7&replicas=4&network.one_way_ms=2&set.l
 #[test]
 fn the_command_line_does_the_same_run_to_the_bit() {
     let lab = Lab::start(&[]);
-    let directory = tempfile::tempdir().unwrap();
-    let path = |name: &str| directory.path().join(name).display().to_string();
+    let workdir = Workdir::new();
     for file in ["scenario", "profile"] {
         let (status, content) = lab.get(&format!("/export/{file}?{OWN}"), "");
         assert_eq!(status, 200, "{file}");
         let ending = if file == "scenario" { "json" } else { "toml" };
-        fs::write(path(&format!("lab.{ending}")), content).unwrap();
+        workdir.write(&format!("lab.{ending}"), content);
     }
     let picture = lab.post("/run", OWN);
     let command = picture["command"].as_str().unwrap();
-    let words: Vec<&str> = command.split(' ').skip(1).collect();
-    let trace = path("trace.json");
-    let told = laconic(&[&words[..], &["--json", "--trace", &trace]].concat())
-        .current_dir(directory.path())
-        .output()
-        .unwrap();
-    let told: Value = serde_json::from_slice(&told.stdout).unwrap();
+    let (_, words) = command.split_once(' ').unwrap();
+    let told = workdir.run(&format!("{words} --json --trace trace.json")).json();
     assert_eq!(picture["outcome"], told);
     let (_, exported) = lab.get(&format!("/export/trace?{OWN}"), "");
-    assert!(exported == fs::read(trace).unwrap(), "the traces differ");
+    assert!(exported == workdir.read("trace.json").as_bytes(), "the traces differ");
     let (_, page) = lab.get(&format!("/export/report?{OWN}"), "");
     let messages = format!("\"messages\":{}", told["messages"]["total"]);
     assert!(String::from_utf8(page).unwrap().contains(&messages), "{messages}");
@@ -192,14 +176,12 @@ fn the_lab_survives_any_request_in_bounded_memory() {
 
 #[test]
 fn a_run_that_was_kept_is_shown_as_it_was() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run").display().to_string();
-    laconic(&["sim", "crash-3", "--seed", "5", "--out", &run]).output().unwrap();
-    let lab = Lab::start(&[&run]);
+    let workdir = Workdir::new();
+    workdir.run("sim crash-3 --seed 5 --out run");
+    let lab = Lab::start(&[workdir.join("run").to_str().unwrap()]);
     let shown = lab.post("/run", "");
     // Like the lab, a difference has the report without the results of reruns.
-    let page = laconic(&["budget", "diff", &run, &run, "--format", "html"]).output().unwrap();
-    let page = String::from_utf8(page.stdout).unwrap();
+    let page = workdir.run("budget diff run run --format html").out;
     let (_, reports) = page.split_once("id=\"reports\">").unwrap();
     let told: Value = serde_json::from_str(reports.split_once("</script>").unwrap().0).unwrap();
     assert_eq!(shown["report"], told[0]);
@@ -208,21 +190,17 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     assert_eq!(lab.get("/export/report", "").0, 404);
     assert_eq!(lab.get("/report", "").0, 200);
     let port = lab.address.rsplit(':').next().unwrap();
-    let busy = laconic(&["lab", "--port", port]).output().unwrap();
-    let line = String::from_utf8(busy.stderr).unwrap();
-    assert_eq!(busy.status.code(), Some(4));
-    assert!(line.contains("--port 0 takes any free one") && line.lines().count() == 1, "{line}");
+    let busy = workdir.run(&format!("lab --port {port}"));
+    busy.assert_refused(4, &["--port 0 takes any free one"]);
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_the_reruns_of_a_budget_change_only_the_findings_that_the_lab_shows() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run").display().to_string();
-    laconic(&["sim", "crash-3", "--seed", "5", "--out", &run]).output().unwrap();
-    let shown = Lab::start(&[&run]).post("/run", "");
-    let measured = laconic(&["budget", &run, "--format", "json", "--seeds", "1"]).output().unwrap();
-    let measured: Value = serde_json::from_slice(&measured.stdout).unwrap();
+    let workdir = Workdir::new();
+    workdir.run("sim crash-3 --seed 5 --out run");
+    let shown = Lab::start(&[workdir.join("run").to_str().unwrap()]).post("/run", "");
+    let measured = workdir.run("budget run --format json --seeds 1").json();
     for (key, value) in shown["report"].as_object().unwrap() {
         assert!(key == "findings" || *value == measured[0][key], "{key}");
     }
@@ -236,8 +214,7 @@ fn the_lab_the_terminal_and_the_report_show_one_median() {
         let picture = lab.post("/run", &link);
         let figure = list(&picture, "headline").iter().find(|of| of["name"] == "p50_latency_us");
         let median_ms = figure.unwrap()["value"].as_f64().unwrap() / 1e3;
-        let printed = laconic(&["sim", scenario, "--seed", "1"]).output().unwrap().stdout;
-        let printed = String::from_utf8(printed).unwrap();
+        let printed = Done::run(&mut program(&["sim", scenario, "--seed", "1"])).out;
         assert!(printed.contains(&format!("/{median_ms:.3} ms")), "{median_ms}: {printed}");
         let report = String::from_utf8(lab.get(&format!("/report?{link}"), "").1).unwrap();
         assert!(report.contains(&format!(" {median_ms} ms median latency")), "{link}");
@@ -264,17 +241,7 @@ fn the_lab_and_the_report_start_with_what_went_wrong() {
 /// Runs a script of tests/browser on a new lab, and returns what it printed.
 fn browse(script: &str) -> String {
     let lab = Lab::start(&[]);
-    let project = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let output = Command::new("node")
-        .arg(project.join("tests/browser").join(script))
-        .arg(format!("http://{}/", lab.address))
-        .arg(env!("CARGO_BIN_EXE_laconic"))
-        .env("NODE_PATH", project.join("target/tools/browser/node_modules"))
-        .output()
-        .expect("node runs");
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{complaint}");
-    String::from_utf8(output.stdout).unwrap()
+    printed(node(script).arg(format!("http://{}/", lab.address)).arg(PROGRAM))
 }
 
 #[test]
@@ -305,10 +272,9 @@ fn perfetto_takes_an_exported_trace() {
     let (_, exported) = Lab::start(&[]).get("/export/trace?scenario=simple-2&profile=fast", "");
     fs::write(&trace, exported).unwrap();
 
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/perfetto/check.mjs");
-    let output = Command::new("node").arg(script).arg(trace).arg("2").output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let found: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let mut check = Command::new("node");
+    check.arg(project("tests/perfetto/check.mjs")).arg(trace).arg("2");
+    let found: Value = serde_json::from_str(&printed(&mut check)).unwrap();
     for followed in ["puts", "reached", "back"] {
         assert_eq!(found[followed], 20, "{found}");
     }

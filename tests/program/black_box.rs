@@ -2,11 +2,8 @@
 //! them.
 
 use std::fs;
-use std::io::Read;
 use std::net::{SocketAddr, UdpSocket};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use laconic_instruments::recorder::{ReadBox, read_box};
@@ -19,7 +16,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::workdir::{Guarded, PATIENCE, PROGRAM};
+use crate::process::Running;
+use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, Workdir, program};
 
 /// A replica, and the test's socket for it.
 struct Replica {
@@ -119,9 +117,8 @@ fn launch(rank: usize, boxes: &Path) -> Replica {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let port = socket.local_addr().unwrap().port();
     let others = IDS.iter().filter(|id| **id != IDS[rank]);
-    let mut command = Command::new(PROGRAM);
-    command.arg("replica").arg(port.to_string()).arg(IDS[rank]).args(others);
-    command.env_remove("LACONIC_LOG").env_remove("LACONIC_OUT");
+    let mut command = program(&["replica", &port.to_string(), IDS[rank]]);
+    command.args(others).env_remove("LACONIC_LOG").env_remove("LACONIC_OUT");
     command.env("LACONIC_PROFILE", boxes.join("patient.toml"));
     let child = Guarded(command.env("LACONIC_BLACK_BOX", boxes).spawn().unwrap());
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -154,9 +151,8 @@ fn last_sent(records: &[Record]) -> u64 {
     records.iter().rev().find_map(number).expect("something was sent")
 }
 
-fn postmortem(directory: &Path, json: bool) -> Output {
-    let mut command = Command::new(PROGRAM);
-    command.arg("postmortem").arg(directory).args(json.then_some("--json")).output().unwrap()
+fn postmortem(directory: &Path, json: bool) -> Done {
+    Done::run(program(&["postmortem"]).arg(directory).args(json.then_some("--json")))
 }
 
 #[test]
@@ -198,8 +194,8 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
     }
 
     let output = postmortem(cluster.directory.path(), true);
-    assert_eq!((output.status.code(), output.stderr.len()), (Some(0), 0));
-    let found: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status, output.err.as_str()), (0, ""));
+    let found = output.json();
     assert_eq!(found["failure"]["replica"], IDS[leader]);
     assert_eq!(found["failure"]["kind"], "silent", "nobody tells of a kill");
     let term = append["term"].as_u64().unwrap();
@@ -236,7 +232,7 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
     );
     assert_eq!(brief[2], ["get", "0016", "reading", "lost"]);
 
-    let text = String::from_utf8(postmortem(cluster.directory.path(), false).stdout).unwrap();
+    let text = postmortem(cluster.directory.path(), false).out;
     for words in [
         format!("Replica {} fell silent first", IDS[leader]),
         format!("It led in term {term}, elected"),
@@ -288,16 +284,13 @@ fn kill_the_leader(out: &Path, pids: &Path) -> u8 {
 #[test]
 #[ignore = "slow"]
 fn slow_a_kept_real_run_has_boxes_that_agree_with_its_records_and_outlive_sigkill() {
-    let bench = tempfile::tempdir().unwrap();
+    let bench = Workdir::new();
     let (out, pids) = (bench.path().join("out"), bench.path().to_owned());
-    let program = bench.path().join("program");
     let script =
         format!("#!/bin/sh\necho $$ >{}/$2\nexec {PROGRAM} replica \"$@\"\n", pids.display());
-    fs::write(&program, script).unwrap();
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
     let options = RealOptions {
         seed: 4,
-        program: Some(program),
+        program: Some(bench.write_program("program", script)),
         out: Some(out.clone()),
         precise: true,
         ..RealOptions::default()
@@ -328,8 +321,8 @@ fn slow_a_kept_real_run_has_boxes_that_agree_with_its_records_and_outlive_sigkil
     assert!(killed.records.len() > file.records.len());
 
     let output = postmortem(&out, true);
-    assert_eq!((output.status.code(), output.stderr.len()), (Some(0), 0));
-    let found: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status, output.err.as_str()), (0, ""));
+    let found = output.json();
     let failure = &found["failure"];
     assert_eq!(
         (&failure["replica"], &failure["kind"]),
@@ -374,17 +367,12 @@ fn missing_foreign_and_truncated_boxes_are_a_line_each_and_the_rest_is_told() {
     let directory = cluster.directory.path();
     let whole = fs::read(directory.join("0002.box")).unwrap();
     let refused = |words: &[&str]| {
-        let output = postmortem(directory, false);
-        let lines = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(
-            (output.status.code(), lines.lines().count()),
-            (Some(2), words.len()),
-            "{lines}"
-        );
+        let Done { status, out, err: lines } = postmortem(directory, false);
+        assert_eq!((status, lines.lines().count()), (2, words.len()), "{lines}");
         for (line, words) in lines.lines().zip(words) {
             assert!(line.starts_with("laconic: ") && line.contains(words), "{words:?} in {lines}");
         }
-        String::from_utf8(output.stdout).unwrap()
+        out
     };
     fs::write(directory.join("0002.box"), &whole[..100_000]).unwrap();
     assert!(refused(&["0002.box: 63975 slots are damaged or cut off"]).contains("\n0002 "));
@@ -396,7 +384,7 @@ fn missing_foreign_and_truncated_boxes_are_a_line_each_and_the_rest_is_told() {
     fs::remove_file(directory.join("0000.box")).unwrap();
     fs::remove_file(directory.join("0001.box")).unwrap();
     assert_eq!(refused(&["holds no black boxes"]), "");
-    assert_eq!(postmortem(&directory.join("no-such"), false).status.code(), Some(2));
+    assert_eq!(postmortem(&directory.join("no-such"), false).status, 2);
 }
 
 #[test]
@@ -404,19 +392,10 @@ fn a_directory_that_cannot_be_written_is_a_line_and_the_replica_serves_on() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("file");
     fs::write(&file, "no directory").unwrap();
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    let port = socket.local_addr().unwrap().port().to_string();
-    let mut command = Command::new(PROGRAM);
-    command.args(["replica", &port, "0000", "0001", "0002"]).stderr(Stdio::piped());
-    let child = Guarded(command.env("LACONIC_BLACK_BOX", &file).spawn().unwrap());
-    let address = socket.recv_from(&mut [0; 1_000]).expect("a hello").1;
-    let mut replica = Replica { child, socket, address, newest: 0 };
     // It starts a campaign, so it is serving.
-    while replica.receive().expect("a pre-vote").1["type"] != "pre_vote" {}
-    replica.end(Signal::TERM);
-    let mut printed = String::new();
-    replica.child.0.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
+    let replica = Running::start(&[("LACONIC_BLACK_BOX", &file)]);
+    replica.read_until(|message| message["type"] == "pre_vote");
+    let (_, printed) = replica.stop(Signal::TERM);
     assert_eq!(printed.lines().count(), 1, "{printed}");
     let wanted = format!("LACONIC_BLACK_BOX: {}: ", file.display());
     assert!(printed.contains(&wanted) && printed.contains("continuing without it"), "{printed}");

@@ -1,7 +1,5 @@
 //! The store's campaign is driven like the course's: it resumes, and its shards merge.
 
-use std::fs;
-
 use crate::workdir::{Done, Workdir};
 
 /// The printed results, without the line about the speed.
@@ -36,7 +34,7 @@ fn slow_a_store_campaign_resumes_without_repeating_a_seed() {
     let command = "campaign --store --seeds 1..7 -o found.jsonl";
     let whole = workdir.run(command);
     assert_eq!(results(&whole).last(), Some(&"6 runs good, 0 wrong"));
-    let saved = || fs::read_to_string(workdir.path().join("found.jsonl")).unwrap();
+    let saved = || workdir.read("found.jsonl");
     let lines = saved();
     let kept = lines.split_inclusive('\n').filter(|line| !line.starts_with(r#"{"first":6"#));
     workdir.write("found.jsonl", kept.collect::<String>());

@@ -1,23 +1,29 @@
 //! The program as a user meets it: help, errors, output and exit status.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read};
-use std::net::UdpSocket;
-use std::os::unix::fs::symlink;
-use std::process::{Command, Stdio};
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
-use serde_json::Value;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use serde_json::{Value, json};
 
-use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, Workdir, wait_until};
+use crate::workdir::{Done, Guarded, Workdir, wait_until};
 
 /// The columns of the terminal that the output is made for.
 const WIDTH: usize = 80;
 
+/// The text of the scenario `simple-1`, with more `keys`.
+fn simple_1_with(keys: &str) -> String {
+    include_str!("../../scenarios/simple-1.json").replacen(
+        "\"tests\"",
+        &format!("{keys}, \"tests\""),
+        1,
+    )
+}
+
 /// Runs the program, but reads only the first line that it prints.
 fn first_line(workdir: &Workdir, words: &str) -> (String, Done) {
-    let mut command = workdir.command(words);
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = workdir.spawn(words);
     let mut line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
     (line, Done::of(child.wait_with_output().unwrap()))
@@ -96,15 +102,13 @@ fn every_help_has_examples_and_fits_a_terminal() {
         "replica",
     ];
     for command in commands {
-        let help = workdir.run(&format!("{command} --help"));
-        assert_eq!((help.status, help.err.as_str()), (0, ""), "{command}");
+        let help = workdir.run_cleanly(&format!("{command} --help"));
         assert!(help.out.contains("Example"), "{command}: {}", help.out);
         assert!(help.out.contains(&format!("laconic {command}")), "{command}: {}", help.out);
         let long = help.out.lines().find(|line| line.chars().count() > WIDTH);
         assert_eq!(long, None, "{command}");
     }
-    let narrow = workdir.command("--help").env("COLUMNS", "40").output().unwrap();
-    let narrow = String::from_utf8(narrow.stdout).unwrap();
+    let narrow = Done::run(workdir.command("--help").env("COLUMNS", "40")).out;
     assert!(narrow.contains("  laconic budget run"), "{narrow}");
     assert_eq!(narrow.lines().find(|line| line.chars().count() > 40), None);
     let sim = workdir.run("sim --help").out;
@@ -117,30 +121,19 @@ fn every_help_has_examples_and_fits_a_terminal() {
 #[test]
 fn built_in_names_are_listed() {
     let workdir = Workdir::new();
-    let text = workdir.run("list");
-    assert_eq!((text.status, text.err.as_str()), (0, ""));
+    let text = workdir.run_cleanly("list");
     assert!(text.out.lines().all(|line| line.chars().count() <= WIDTH), "{}", text.out);
-    let json: Value = serde_json::from_str(&workdir.run("list --json").out).unwrap();
+    let json = workdir.run("list --json").json();
     let listed = |key: &str| json[key].as_array().unwrap().clone();
     assert_eq!((listed("scenarios").len(), listed("profiles").len()), (21, 9));
     for entry in listed("scenarios").iter().chain(&listed("profiles")) {
         let name = entry["name"].as_str().unwrap();
         assert!(text.out.contains(&format!("  {name} ")), "{name}: {}", text.out);
     }
-    let bases = listed("profiles").into_iter().map(|entry| entry["base"].clone());
-    let [course, fast] = ["course", "fast"].map(Value::from);
-    let wanted = [
-        Value::Null,
-        fast.clone(),
-        fast.clone(),
-        course.clone(),
-        Value::Null,
-        course.clone(),
-        course.clone(),
-        course.clone(),
-        course,
-    ];
-    assert_eq!(bases.collect::<Vec<_>>(), wanted);
+    let bases = Value::from_iter(listed("profiles").iter().map(|entry| entry["base"].clone()));
+    let wanted =
+        json!([null, "fast", "fast", "course", null, "course", "course", "course", "course"]);
+    assert_eq!(bases, wanted);
     assert_eq!(text.out.matches(" (base: course)\n").count(), 5, "{}", text.out);
     let crash = listed("scenarios").into_iter().find(|entry| entry["name"] == "crash-1").unwrap();
     let file = fs::read_to_string("scenarios/crash-1.json").unwrap();
@@ -195,7 +188,7 @@ fn no_output_takes_the_place_of_another_file_of_the_command() {
     let scenario = fs::read_to_string("scenarios/simple-1.json").unwrap();
     workdir.write("mine.json", &scenario);
     workdir.write("mine.toml", "base = \"course\"\n");
-    let run = fs::read(workdir.path().join("run/run.json")).unwrap();
+    let run = fs::read(workdir.join("run/run.json")).unwrap();
     for (words, named) in [
         ("sim simple-2 --report z.html --trace z.html", "z.html"),
         ("sim mine.json --report ./mine.json", "./mine.json"),
@@ -212,24 +205,23 @@ fn no_output_takes_the_place_of_another_file_of_the_command() {
         let refused = workdir.run(words);
         refused.assert_refused(2, &[&format!("laconic: {named}: "), "would overwrite"]);
     }
-    assert_eq!(fs::read_to_string(workdir.path().join("mine.json")).unwrap(), scenario);
-    assert_eq!(fs::read(workdir.path().join("run/run.json")).unwrap(), run);
+    assert_eq!(workdir.read("mine.json"), scenario);
+    assert_eq!(fs::read(workdir.join("run/run.json")).unwrap(), run);
 }
 
 #[test]
 fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
     let workdir = Workdir::new();
     keep_run(&workdir);
-    workdir
-        .write("mine.json", "\u{feff}".to_owned() + include_str!("../../scenarios/simple-1.json"));
+    let scenario = include_str!("../../scenarios/simple-1.json");
+    workdir.write("mine.json", format!("\u{feff}{scenario}"));
     workdir.write("mine.toml", "\u{feff}base = \"course\"\n");
-    let done = workdir.run("sim mine.json --profile mine.toml --seed 1 --strict");
-    assert_eq!((done.status, done.err.as_str()), (0, ""));
-    let run = fs::read_to_string(workdir.path().join("run/run.json")).unwrap();
+    workdir.run_cleanly("sim mine.json --profile mine.toml --seed 1 --strict");
+    let run = workdir.read("run/run.json");
     workdir.write("run/run.json", "\u{feff}".to_owned() + &run);
     assert_eq!(workdir.run("budget run --seeds 0").status, 0);
     workdir.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 8 MB"]);
-    fs::File::create(workdir.path().join("backup")).unwrap().set_len(1 << 30).unwrap();
+    fs::File::create(workdir.join("backup")).unwrap().set_len(1 << 30).unwrap();
     for command in ["sim", "sim simple-1 --profile", "compare engines --delays", "campaign merge"] {
         workdir.run(&format!("{command} backup")).assert_refused(2, &["backup: ", "the limit for"]);
     }
@@ -256,8 +248,8 @@ fn a_record_file_that_is_missing_is_named_by_every_reader() {
     let workdir = Workdir::new();
     keep_run(&workdir);
     for name in ["run/records/0003.bin", "run/simulator.bin"] {
-        let whole = fs::read(workdir.path().join(name)).unwrap();
-        fs::remove_file(workdir.path().join(name)).unwrap();
+        let whole = fs::read(workdir.join(name)).unwrap();
+        fs::remove_file(workdir.join(name)).unwrap();
         for words in ["records run", "budget run --seeds 0", "trace run -o t.json"] {
             let done = workdir.run(words);
             assert_eq!(done.status, 2, "{words}");
@@ -317,8 +309,6 @@ fn a_bad_scenario_is_refused_with_file_key_and_rule() {
 #[test]
 fn a_real_run_refuses_virtual_only_keys() {
     let workdir = Workdir::new();
-    let good = fs::read_to_string("scenarios/simple-1.json").unwrap();
-    let tests = good.find("\"tests\"").unwrap();
     for (keys, key) in [
         (r#""network": {"duplicates": 0.1}"#, "network.duplicates"),
         (r#""network": {"one_way_ms": 50}"#, "network.one_way_ms"),
@@ -329,7 +319,7 @@ fn a_real_run_refuses_virtual_only_keys() {
         ),
         (r#""clock_drift_ppm": [0, 100]"#, "clock_drift_ppm"),
     ] {
-        workdir.write("mine.json", &(good[..tests].to_owned() + keys + ", " + &good[tests..]));
+        workdir.write("mine.json", simple_1_with(keys));
         workdir.run("sim mine.json --real").assert_refused(2, &["mine.json", key, "virtual time"]);
         assert_eq!(workdir.run("sim mine.json --seed 1 --json").status, 0, "{key}");
     }
@@ -339,9 +329,6 @@ fn a_real_run_refuses_virtual_only_keys() {
 #[test]
 fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
     let workdir = Workdir::new();
-    let good = fs::read_to_string("scenarios/simple-1.json").unwrap();
-    let tests = good.find("\"tests\"").unwrap();
-    let with = |keys: &str| good[..tests].to_owned() + keys + ", " + &good[tests..];
     for (keys, key, nearest) in [
         ("\"bugdet\": {}", "bugdet", "budget"),
         ("\"clock_drift\": []", "clock_drift", "clock_drift_ppm"),
@@ -352,7 +339,7 @@ fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
             "time",
         ),
     ] {
-        workdir.write("mine.json", with(keys));
+        workdir.write("mine.json", simple_1_with(keys));
         let line =
             format!("laconic: mine.json: {key}: unknown scenario key, did you mean {nearest}?");
         let warned = workdir.run("sim mine.json --seed 1");
@@ -360,24 +347,20 @@ fn a_misspelt_key_is_named_with_the_nearest_and_refused_if_strict() {
         let refused = workdir.run("sim mine.json --seed 1 --strict");
         refused.assert_refused(2, &[&line]);
     }
-    workdir.write("mine.json", with("\"comment\": \"mine\""));
+    workdir.write("mine.json", simple_1_with("\"comment\": \"mine\""));
     let warned = workdir.run("sim mine.json --seed 1");
     assert_eq!(warned.err, "laconic: mine.json: comment: unknown scenario key (ignored)\n");
     // The course's own files have this key outside `tests`.
-    workdir.write("mine.json", with("\"maximum_get_generation_fail_fraction\": 0.4"));
+    workdir.write("mine.json", simple_1_with("\"maximum_get_generation_fail_fraction\": 0.4"));
     assert_eq!(workdir.run("sim mine.json --seed 1 --strict").err, "");
-    workdir.write("mine.json", with("\"budget\": {\"mesages_a_commit\": 3}"));
+    workdir.write("mine.json", simple_1_with("\"budget\": {\"mesages_a_commit\": 3}"));
     let refused = workdir.run("sim mine.json");
-    refused.assert_refused(
-        2,
-        &["budget: unknown field `mesages_a_commit`, did you mean messages_per_commit?"],
-    );
+    let words = "budget: unknown field `mesages_a_commit`, did you mean messages_per_commit?";
+    refused.assert_refused(2, &[words]);
     workdir.run("sim simple2").assert_refused(2, &["\"simple2\"", "did you mean simple-2?"]);
     workdir.run("sim simple-2 --profile corse").assert_refused(2, &["did you mean course?"]);
-    workdir.write(
-        "mine.toml",
-        include_str!("../../profiles/course.toml").replace("pre_vote =", "prevote ="),
-    );
+    let course = include_str!("../../profiles/course.toml");
+    workdir.write("mine.toml", course.replace("pre_vote =", "prevote ="));
     let refused = workdir.run("sim simple-2 --profile mine.toml");
     refused.assert_refused(2, &["unknown field `prevote`, did you mean pre_vote?"]);
 }
@@ -453,12 +436,11 @@ fn all_names_are_tried_before_anything_runs() {
             waitid(WaitId::Pid(pid), options).unwrap().is_some()
         };
         wait_until(words, has_ended);
-        let (mut out, mut err) = (String::new(), String::new());
-        child.0.stdout.take().unwrap().read_to_string(&mut out).unwrap();
-        child.0.stderr.take().unwrap().read_to_string(&mut err).unwrap();
+        let out = std::io::read_to_string(child.0.stdout.take().unwrap()).unwrap();
+        let err = child.errors();
         let status_seen = child.0.wait().unwrap().code().unwrap();
         Done { status: status_seen, out, err }.assert_refused(status, &[named]);
-        assert!(!workdir.path().join("kept").exists(), "{words}");
+        assert!(!workdir.join("kept").exists(), "{words}");
     }
 }
 
@@ -482,8 +464,7 @@ fn json_is_one_object_with_the_keys_that_help_documents() {
         assert!(number(key) > 0, "{key}");
     }
     let both = workdir.run("sim crash-4 --seed 1 --json --repeat 2");
-    let second = both.out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let seeds: Vec<_> = second.map(|outcome| outcome["seed"].clone()).collect();
+    let seeds: Vec<_> = both.json_lines().iter().map(|outcome| outcome["seed"].clone()).collect();
     assert_eq!(seeds, [1, 2]);
     assert_eq!(both.out.lines().next(), done.out.lines().next());
 }
@@ -491,8 +472,7 @@ fn json_is_one_object_with_the_keys_that_help_documents() {
 #[test]
 fn a_report_fits_a_terminal_and_says_what_happened() {
     let workdir = Workdir::new();
-    let done = workdir.run("sim crash-4 --seed 1");
-    assert_eq!((done.status, done.err.as_str()), (0, ""));
+    let done = workdir.run_cleanly("sim crash-4 --seed 1");
     let parts =
         ["crash-4, seed 1:", "Correctness:", "Tiers:", "Unanswered:", "type ", "total ", "= "];
     for part in parts {
@@ -559,10 +539,9 @@ fn slow_twelve_runs_are_printed_in_the_order_of_seeds() {
 fn records_are_json_lines_in_the_order_of_time() {
     let workdir = Workdir::new();
     keep_run(&workdir);
-    let all = workdir.run("records run");
-    assert_eq!((all.status, all.err.as_str()), (0, ""));
-    let lines = all.out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let times: Vec<u64> = lines.map(|line| line["at_us"].as_u64().unwrap()).collect();
+    let all = workdir.run_cleanly("records run");
+    let times: Vec<u64> =
+        all.json_lines().iter().map(|line| line["at_us"].as_u64().unwrap()).collect();
     assert!(times.len() > 1_000 && times.is_sorted());
     let one = workdir.run("records run/records/0002.bin");
     assert!(one.status == 0 && one.out.lines().count() < times.len());
@@ -572,7 +551,7 @@ fn records_are_json_lines_in_the_order_of_time() {
 fn of_damaged_records_what_can_be_read_is_printed() {
     let workdir = Workdir::new();
     keep_run(&workdir);
-    let whole = fs::read(workdir.path().join("run/simulator.bin")).unwrap();
+    let whole = fs::read(workdir.join("run/simulator.bin")).unwrap();
     workdir.write("torn.bin", &whole[..64 * 5 + 40]);
     let torn = workdir.run("records torn.bin");
     assert_eq!((torn.status, torn.out.lines().count()), (2, 4), "{torn:?}");
@@ -583,7 +562,7 @@ fn of_damaged_records_what_can_be_read_is_printed() {
     workdir.write("foreign.bin", "something else".repeat(20));
     workdir.run("records foreign.bin").assert_refused(2, &["foreign.bin", "not a record file"]);
     workdir.run("records nowhere").assert_refused(2, &["nowhere: No such file"]);
-    fs::create_dir(workdir.path().join("hollow")).unwrap();
+    fs::create_dir(workdir.join("hollow")).unwrap();
     workdir.run("records hollow").assert_refused(2, &["hollow: holds no record files"]);
     workdir.write("run/records/0001.bin", "something else");
     let rest = workdir.run("records run");
@@ -593,8 +572,7 @@ fn of_damaged_records_what_can_be_read_is_printed() {
 
 #[test]
 fn all_prints_a_line_for_each_of_the_seventeen_and_how_many_passed() {
-    let done = Workdir::new().run("sim all --seed 1");
-    assert_eq!((done.status, done.err.as_str()), (0, ""));
+    let done = Workdir::new().run_cleanly("sim all --seed 1");
     let lines: Vec<&str> = done.out.lines().collect();
     assert_eq!(lines.len(), 18, "{}", done.out);
     assert!(lines[..17].iter().all(|line| line.contains(" PASS  tiers: ")), "{}", done.out);
@@ -620,8 +598,6 @@ fn of_several_runs_one_that_could_not_be_done_decides_the_status() {
     let workdir = Workdir::new();
     workdir.write("loud.json", too_loud());
     // The second run cannot write its directory, and the first fails its check.
-    fs::create_dir(workdir.path().join("out")).unwrap();
-    fs::create_dir(workdir.path().join("out/loud-seed-6")).unwrap();
     workdir.write("out/loud-seed-6/records", "no directory");
     let done = workdir.run("sim loud.json --repeat 2 --out out");
     assert_eq!(done.status, 4, "{done:?}");
@@ -629,28 +605,6 @@ fn of_several_runs_one_that_could_not_be_done_decides_the_status() {
     assert!(done.out.contains("FAIL") && done.out.contains("Passed 0 out of 2 runs"));
     // Bad input is reported before anything else.
     assert_eq!(workdir.run("sim loud.json --repeat 2 --out out --profile none").status, 2);
-}
-
-#[test]
-fn under_the_courses_names_the_program_is_a_replica() {
-    for name in ["4730kvstore", "3700kvstore"] {
-        let workdir = Workdir::new();
-        let program = workdir.path().join(name);
-        symlink(PROGRAM, &program).unwrap();
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        let port = socket.local_addr().unwrap().port().to_string();
-        let mut command = Command::new(&program);
-        let mut child = Guarded(command.args([&port, "0001", "0000", "0002"]).spawn().unwrap());
-        let mut bytes = [0; 1_000];
-        let length = socket.recv(&mut bytes).expect("a hello");
-        let hello: Value = serde_json::from_slice(&bytes[..length]).unwrap();
-        assert_eq!((&hello["type"], &hello["src"]), (&"hello".into(), &"0001".into()));
-        kill_process(Pid::from_child(&child.0), Signal::TERM).unwrap();
-        assert!(child.0.wait().unwrap().success());
-        let bad = Done::of(Command::new(&program).arg("--help").output().unwrap());
-        assert!(bad.status == 2 && bad.err.contains("usage: PORT ID"), "{bad:?}");
-    }
 }
 
 /// The course's simulator takes thresholds in any order.
@@ -690,16 +644,13 @@ fn slow_every_instrument_on_or_off_leaves_the_same_records() {
             workdir.run(&format!("sim {scenario} --seed 5 --force --out watched {instruments}"));
         assert_eq!(plain.status, watched.status, "{}", watched.err);
         for instrument in ["t.json", "m.om", "r.html"] {
-            assert!(
-                fs::metadata(workdir.path().join(instrument)).unwrap().len() > 10_000,
-                "{instrument}"
-            );
-            fs::remove_file(workdir.path().join(instrument)).unwrap();
+            assert!(workdir.read(instrument).len() > 10_000, "{instrument}");
+            fs::remove_file(workdir.join(instrument)).unwrap();
         }
         let replicas = (0..5).map(|rank| format!("records/{rank:04X}.bin"));
         for name in replicas.chain(["simulator.bin".into(), "history.jsonl".into()]) {
-            let [one, other] = ["plain", "watched"]
-                .map(|run| fs::read(workdir.path().join(run).join(&name)).unwrap());
+            let [one, other] =
+                ["plain", "watched"].map(|run| fs::read(workdir.join(run).join(&name)).unwrap());
             assert!(one == other && one.len() > 64, "{scenario}: {name}");
         }
     }

@@ -3,8 +3,6 @@
 //! machine.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
 
 use laconic_model::tuning_file;
 use laconic_raft::{Member, Micros};
@@ -15,7 +13,8 @@ use laconic_sim::delays::{Delays, Quantiles};
 use laconic_sim::real::{self, RealOptions, RealRun};
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{self, Keep, VirtualOptions, VirtualRun};
-use tempfile::TempDir;
+
+use crate::workdir::Workdir;
 
 fn options(seed: u64) -> VirtualOptions {
     VirtualOptions { records: Keep::Memory, ..crate::virtual_runs::options(seed) }
@@ -25,10 +24,13 @@ fn run_virtual(scenario: &Scenario, options: &VirtualOptions) -> VirtualRun {
     virtual_time::run(scenario, options).unwrap()
 }
 
+fn run_real(scenario: &Scenario, options: &RealOptions) -> RealRun {
+    real::run(scenario, options).unwrap()
+}
+
 /// Requests 60 ms apart, from the very start.
 fn every_60_ms(seconds: u64) -> Scenario {
     let mut scenario = Scenario::load("simple-2").unwrap();
-    scenario.lifetime = Micros::from_seconds(seconds);
     scenario.requests = seconds * 1_000 / 60;
     scenario.lifetime = Micros::from_millis(scenario.requests * 60);
     scenario.start_wait = Micros(0);
@@ -266,13 +268,13 @@ fn a_partition_is_recorded_by_its_majority_side_when_it_begins_and_ends() {
 }
 
 /// A replica written in bash, with a directory for its notes.
-struct Script(TempDir);
+struct Script(Workdir);
 
 impl Script {
     /// Says hello and then runs `lines`. In them, `$1` is the port, `$2` is the ID, and `note` adds
     /// a line to the notes.
     fn new(lines: &str) -> Script {
-        let script = Script(tempfile::tempdir().unwrap());
+        let script = Script(Workdir::new());
         let notes = script.0.path().join("notes").display().to_string();
         let text = format!(
             "#!/bin/bash\n\
@@ -282,22 +284,13 @@ impl Script {
              $2 >&3\n\
              {lines}\n"
         );
-        fs::write(script.program(), text).unwrap();
-        fs::set_permissions(script.program(), fs::Permissions::from_mode(0o755)).unwrap();
+        script.0.write_program("replica", text);
         script
     }
 
-    fn program(&self) -> PathBuf {
-        self.0.path().join("replica")
-    }
-
     fn options(&self) -> RealOptions {
-        let program = Some(self.program());
+        let program = Some(self.0.join("replica"));
         RealOptions { seed: 1, program, foreign: true, ..RealOptions::default() }
-    }
-
-    fn run(&self, scenario: &Scenario, options: &RealOptions) -> RealRun {
-        real::run(scenario, options).unwrap()
     }
 
     fn notes(&self) -> Vec<String> {
@@ -322,7 +315,7 @@ fn with_a_kill() -> Scenario {
 #[test]
 fn the_other_ids_come_in_arbitrary_order_different_for_each_replica() {
     let script = Script::new(&format!("note \"$@\"; {STAY}"));
-    script.run(&every_60_ms(1), &script.options());
+    run_real(&every_60_ms(1), &script.options());
     let notes = script.notes();
     assert_eq!(notes.len(), 5, "{notes:?}");
     let mut orders = Vec::new();
@@ -344,21 +337,21 @@ fn the_other_ids_come_in_arbitrary_order_different_for_each_replica() {
 fn stdout_and_stderr_are_pipes_or_dev_null_with_silence() {
     let lines = format!("note $(readlink /proc/$$/fd/1) $(readlink /proc/$$/fd/2); {STAY}");
     let script = Script::new(&lines);
-    script.run(&every_60_ms(1), &script.options());
+    run_real(&every_60_ms(1), &script.options());
     let pipes = script.notes();
     let both = |note: &String| note.matches("pipe:").count() == 2;
     assert!(pipes.len() == 5 && pipes.iter().all(both), "{pipes:?}");
     let script = Script::new(&lines);
-    script.run(&every_60_ms(1), &RealOptions { silence: true, ..script.options() });
+    run_real(&every_60_ms(1), &RealOptions { silence: true, ..script.options() });
     assert_eq!(script.notes(), ["/dev/null /dev/null"; 5]);
 }
 
 #[test]
 fn with_silence_a_replica_that_ends_by_itself_is_not_noticed() {
     let script = Script::new("sleep 0.5");
-    let run = script.run(&every_60_ms(2), &script.options());
+    let run = run_real(&every_60_ms(2), &script.options());
     assert_eq!((run.conclusion.counts.died, run.conclusion.over), (5, Some(Over::NobodyLives)));
-    let run = script.run(&every_60_ms(2), &RealOptions { silence: true, ..script.options() });
+    let run = run_real(&every_60_ms(2), &RealOptions { silence: true, ..script.options() });
     assert_eq!((run.conclusion.counts.died, run.conclusion.over), (0, Some(Over::TimeIsUp)));
 }
 
@@ -366,7 +359,7 @@ fn with_silence_a_replica_that_ends_by_itself_is_not_noticed() {
 fn closing_stdout_or_stderr_is_taken_for_the_replicas_death() {
     for closed in ["1", "2"] {
         let script = Script::new(&format!("exec {closed}>&-; {STAY}"));
-        let run = script.run(&every_60_ms(2), &script.options());
+        let run = run_real(&every_60_ms(2), &script.options());
         assert_eq!(run.conclusion.counts.died, 5, "descriptor {closed}");
     }
 }
@@ -388,7 +381,7 @@ fn the_simulator_closes_the_replicas_socket_first_and_then_waits_for_the_process
          {STAY}"
     );
     let script = Script::new(&lines);
-    let run = script.run(&with_a_kill(), &script.options());
+    let run = run_real(&with_a_kill(), &script.options());
     let notes = script.notes();
     let count = |note: &str| notes.iter().filter(|other| *other == note).count();
     assert_eq!((count("start 1"), count("stop 0")), (5, 5), "{notes:?}");
@@ -403,16 +396,16 @@ fn the_simulator_closes_the_replicas_socket_first_and_then_waits_for_the_process
 fn on_a_quiet_network_requests_go_out_in_bunches_in_a_real_run_too() {
     let script = Script::new(STAY);
     let mut scenario = every_60_ms(3);
-    let run = script.run(&scenario, &script.options());
+    let run = run_real(&scenario, &script.options());
     let gaps = gaps_within_edges(&run.conclusion);
     // At the pace no request is created sooner after another than the pace's shortest time.
     assert!(gaps.len() >= 12 && gaps.iter().all(|gap| *gap >= 82), "{gaps:?}");
     scenario.pace = false;
-    let run = script.run(&scenario, &script.options());
+    let run = run_real(&scenario, &script.options());
     assert_eq!(run.conclusion.history.len(), 50);
     assert!(bunched(&run.conclusion) >= 30, "{} of 50", bunched(&run.conclusion));
     let precise = RealOptions { precise: true, ..script.options() };
-    let run = script.run(&every_60_ms(3), &precise);
+    let run = run_real(&every_60_ms(3), &precise);
     // On a busy machine a few requests may be held up.
     assert!(bunched(&run.conclusion) <= 15, "{} of 50", bunched(&run.conclusion));
 }

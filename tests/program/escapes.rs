@@ -1,33 +1,30 @@
 //! Text from files cannot control the terminal, in any command or format.
 
-use std::path::Path;
-use std::process::Command;
-
 use serde_json::{Value, json};
+
+use crate::workdir::{Done, Workdir};
 
 /// It would hide, overwrite, restyle and reverse the text around it.
 const NAME: &str = "a\u{1b}[8m\r\u{9b}1m\u{202e}\u{7f}z";
 const ESCAPED: &str = r"a\u{1b}[8m\r\u009b1m\u202e\u007fz";
 
 /// All that a command prints, with colours as on a terminal.
-fn printed(directory: &Path, words: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(words).current_dir(directory).env("CLICOLOR_FORCE", "1").env_remove("NO_COLOR");
-    let output = command.output().unwrap();
-    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+fn printed(directory: &Workdir, words: &[&str]) -> String {
+    let mut command = directory.command("");
+    let done = Done::run(command.args(words).env("CLICOLOR_FORCE", "1").env_remove("NO_COLOR"));
+    done.out + &done.err
 }
 
 #[test]
 fn names_are_escaped_everywhere_and_our_own_styles_stay() {
-    let directory = tempfile::tempdir().unwrap();
-    let directory = directory.path();
+    let directory = &Workdir::new();
     let (scenario, log) = (format!("{NAME}.json"), format!("{NAME}.jsonl"));
     let small = json!({"lifetime": 6, "replicas": 3, "requests": 20});
-    std::fs::write(directory.join(&scenario), small.to_string()).unwrap();
+    directory.write(&scenario, small.to_string());
     let lines = [("b", "append"), ("c", "append"), ("c", NAME)].map(|(to, kind)| {
         format!("{}\n", json!({"at_us": 1, "from": NAME, "to": to, "kind": kind, NAME: 1}))
     });
-    std::fs::write(directory.join(&log), lines.concat()).unwrap();
+    directory.write(&log, lines.concat());
 
     for words in [
         &["sim", &scenario, "--seed", "1", "--full"][..],

@@ -1,8 +1,8 @@
 //! Short runs over real UDP, with the program's own replicas as child processes.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::PathBuf;
+use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use laconic_raft::Micros;
@@ -12,36 +12,21 @@ use laconic_sim::course::Over;
 use laconic_sim::real::{RealError, RealOptions, RealRun, run};
 use laconic_sim::scenario::{Event, EventKind, Scenario};
 use rustix::process::{Pid, test_kill_process};
-use tempfile::TempDir;
 
-use crate::workdir::PATIENCE;
+use crate::workdir::{PATIENCE, PROGRAM, Workdir};
 
-/// A directory with the program in it, under the course's name.
-struct Bench(TempDir);
+/// The options of a run of our replica, which is linked into `directory` and writes to its `out`.
+pub fn options(directory: &Path, seed: u64) -> RealOptions {
+    let program = directory.join("4730kvstore");
+    symlink(PROGRAM, &program).unwrap();
+    let out = Some(directory.join("out"));
+    RealOptions { seed, program: Some(program), out, ..RealOptions::default() }
+}
 
-impl Bench {
-    fn new() -> Bench {
-        let bench = Bench(tempfile::tempdir().unwrap());
-        symlink(env!("CARGO_BIN_EXE_laconic"), bench.program()).unwrap();
-        bench
-    }
-
-    fn program(&self) -> PathBuf {
-        self.0.path().join("4730kvstore")
-    }
-
-    fn options(&self, seed: u64) -> RealOptions {
-        let out = Some(self.0.path().join("out"));
-        RealOptions { seed, program: Some(self.program()), out, ..RealOptions::default() }
-    }
-
-    /// Options with a program that runs these `lines` of shell script.
-    fn script(&self, lines: &str) -> RealOptions {
-        let path = self.0.path().join("script");
-        fs::write(&path, format!("#!/bin/sh\n{lines}\n")).unwrap();
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-        RealOptions { program: Some(path), foreign: true, ..RealOptions::default() }
-    }
+/// The options of a run whose replicas are a shell script of `lines`.
+fn script_options(workdir: &Workdir, lines: &str) -> RealOptions {
+    let program = workdir.write_program("script", format!("#!/bin/sh\n{lines}\n"));
+    RealOptions { program: Some(program), foreign: true, ..RealOptions::default() }
 }
 
 /// Five replicas and 60 requests in eight seconds; the first two seconds are quiet.
@@ -57,7 +42,7 @@ pub fn short_scenario() -> Scenario {
     scenario
 }
 
-fn event(kind: EventKind, seconds: u64) -> Event {
+pub fn event(kind: EventKind, seconds: u64) -> Event {
     Event { kind, at: Micros::from_seconds(seconds) }
 }
 
@@ -82,8 +67,8 @@ fn assert_books_balance(run: &RealRun) {
 
 #[test]
 fn a_run_without_faults_passes_and_its_books_balance() {
-    let bench = Bench::new();
-    let run = run(&short_scenario(), &bench.options(1)).unwrap();
+    let bench = Workdir::new();
+    let run = run(&short_scenario(), &options(bench.path(), 1)).unwrap();
     assert_passed(&run);
     assert_books_balance(&run);
     assert_eq!(run.conclusion.over, Some(Over::TimeIsUp));
@@ -92,7 +77,7 @@ fn a_run_without_faults_passes_and_its_books_balance() {
     let unread: u64 = run.balances.iter().map(|balance| balance.unread + balance.lost).sum();
     assert!(unread <= 10, "{:?}", run.balances);
     assert!(run.records.is_sorted_by_key(|record| record.at));
-    let simulators = read_records(&bench.0.path().join("out/simulator.bin")).unwrap();
+    let simulators = read_records(&bench.join("out/simulator.bin")).unwrap();
     assert_eq!((simulators.header.source, simulators.unread_bytes), (SIMULATOR, 0));
 }
 
@@ -101,9 +86,9 @@ fn kills_and_drops_are_survived_and_accounted_for() {
     let mut scenario = short_scenario();
     scenario.drops = 0.1;
     scenario.events = vec![event(EventKind::KillNonLeader, 1), event(EventKind::KillLeader, 3)];
-    let bench = Bench::new();
+    let bench = Workdir::new();
     // A request that is due when its leader is killed is lost with it (interface §4).
-    let run = run(&scenario, &RealOptions { precise: true, ..bench.options(2) }).unwrap();
+    let run = run(&scenario, &RealOptions { precise: true, ..options(bench.path(), 2) }).unwrap();
     assert_passed(&run);
     assert_books_balance(&run);
     let counts = &run.conclusion.counts;
@@ -124,20 +109,20 @@ fn kills_and_drops_are_survived_and_accounted_for() {
 
 #[test]
 fn a_run_without_a_directory_has_its_table_all_the_same() {
-    let bench = Bench::new();
+    let bench = Workdir::new();
     let mut scenario = short_scenario();
     scenario.requests = 20;
-    let options = RealOptions { out: None, silence: true, ..bench.options(3) };
+    let options = RealOptions { out: None, silence: true, ..options(bench.path(), 3) };
     let run = run(&scenario, &options).unwrap();
     assert_passed(&run);
     assert_books_balance(&run);
-    assert!(!bench.0.path().join("out").exists());
+    assert!(!bench.join("out").exists());
 }
 
 #[test]
 fn a_program_that_does_not_exist_is_named() {
-    let bench = Bench::new();
-    let program = bench.0.path().join("no-such-program");
+    let bench = Workdir::new();
+    let program = bench.join("no-such-program");
     let options = RealOptions { program: Some(program), foreign: true, ..RealOptions::default() };
     let error = run(&short_scenario(), &options).unwrap_err();
     assert!(matches!(error, RealError::Launch { .. }));
@@ -147,8 +132,9 @@ fn a_program_that_does_not_exist_is_named() {
 
 #[test]
 fn replicas_that_end_by_themselves_fail_the_run_at_once() {
-    let bench = Bench::new();
-    let run = run(&short_scenario(), &bench.script("echo no such thing >&2; exit 3")).unwrap();
+    let bench = Workdir::new();
+    let run =
+        run(&short_scenario(), &script_options(&bench, "echo no such thing >&2; exit 3")).unwrap();
     assert_eq!(run.conclusion.over, Some(Over::NobodyLives));
     assert_eq!(run.conclusion.counts.died, 5);
     assert!(!run.conclusion.passed() && run.conclusion.ended_at < Micros::from_seconds(2));
@@ -157,14 +143,14 @@ fn replicas_that_end_by_themselves_fail_the_run_at_once() {
 
 #[test]
 fn the_children_of_a_killed_replica_are_killed_with_it() {
-    let bench = Bench::new();
-    let note = bench.0.path().join("grandchildren");
+    let bench = Workdir::new();
+    let note = bench.join("grandchildren");
     let stubborn = "(trap '' TERM; exec sleep 600) &";
     let script = format!("{stubborn} echo $! >>{}; exec sleep 600", note.display());
     let mut scenario = short_scenario();
     scenario.lifetime = Micros::from_seconds(1);
     scenario.start_wait = Micros(0);
-    let run = run(&scenario, &bench.script(&script)).unwrap();
+    let run = run(&scenario, &script_options(&bench, &script)).unwrap();
     // No replica said hello, so the first message to each marked it dead (interface §2).
     assert_eq!((run.conclusion.over, run.conclusion.counts.died), (Some(Over::NobodyLives), 5));
     let pids: Vec<_> = fs::read_to_string(&note).unwrap().lines().map(str::to_owned).collect();

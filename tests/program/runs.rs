@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 
 use laconic_instruments::recorder::read_box;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -18,37 +17,30 @@ fn a_directory_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
     workdir.write("run/notes.txt", "mine");
     let refused = workdir.run("sim simple-2 --seed 1 --out run");
     refused.assert_refused(2, &["run: holds a run", "--force"]);
-    for name in ["run/boxes", "run/spans"] {
-        fs::create_dir(workdir.path().join(name)).unwrap();
-    }
     for name in ["records/0014.bin", "boxes/0000.box", "spans/0000.json", "0001.prom"] {
         workdir.write(&format!("run/{name}"), "of an earlier run");
     }
     assert_eq!(workdir.run("sim simple-2 --seed 1 --out run --force").status, 0);
     assert_eq!(workdir.run("sim simple-2 --seed 1 --out fresh").status, 0);
-    assert_eq!(fs::read_to_string(workdir.path().join("run/notes.txt")).unwrap(), "mine");
-    fs::remove_file(workdir.path().join("run/notes.txt")).unwrap();
-    let same = std::process::Command::new("diff")
-        .args(["-r", "run", "fresh"])
-        .current_dir(workdir.path())
-        .output()
-        .unwrap();
-    assert!(same.status.success(), "{}", String::from_utf8_lossy(&same.stdout));
+    assert_eq!(workdir.read("run/notes.txt"), "mine");
+    fs::remove_file(workdir.join("run/notes.txt")).unwrap();
+    let mut diff = Command::new("diff");
+    let same = Done::run(diff.args(["-r", "run", "fresh"]).current_dir(workdir.path()));
+    assert_eq!(same.status, 0, "{}", same.out);
     // Of several runs, the first directory that exists already is named before anything runs.
     assert_eq!(workdir.run("sim simple-1 --seed 2 --out many/simple-1-seed-2").status, 0);
     let refused = workdir.run("sim simple-1 --seed 1 --repeat 2 --out many");
     refused.assert_refused(2, &["many/simple-1-seed-2: holds a run"]);
-    assert!(!workdir.path().join("many/simple-1-seed-1").exists());
+    assert!(!workdir.join("many/simple-1-seed-1").exists());
     assert_eq!(workdir.run("sim simple-2 --force").status, 2, "--force without a directory");
 }
 
 #[test]
 fn a_profile_and_a_program_are_kept_by_name() {
     let workdir = Workdir::new();
-    fs::create_dir(workdir.path().join("mine")).unwrap();
     workdir.write("mine/loud.toml", include_str!("../../profiles/eager.toml"));
     assert_eq!(workdir.run("sim simple-1 --seed 1 --profile mine/loud.toml --out run").status, 0);
-    let told = fs::read_to_string(workdir.path().join("run/run.json")).unwrap();
+    let told = workdir.read("run/run.json");
     let run: Value = serde_json::from_str(&told).unwrap();
     assert_eq!(run["outcome"]["profile"], "loud.toml");
     assert!(!told.contains("mine/"), "{told}");
@@ -57,7 +49,7 @@ fn a_profile_and_a_program_are_kept_by_name() {
 #[test]
 fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
     let workdir = Workdir::new();
-    let read = |words: &str| serde_json::from_str::<Value>(&workdir.run(words).out).unwrap();
+    let read = |words: &str| workdir.run(words).json();
     for (words, settings) in
         [("simple-2 --seed 1", false), ("crash-1 --seed 7 --precise --profile quiet", true)]
     {
@@ -65,21 +57,16 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
         let report = &read("budget run --format json --seeds 0")[0];
         let run = &report["run"];
         assert_eq!(run["command"], format!("laconic sim {words}"));
-        let again = read(&format!(
-            "{} --json",
-            run["command"].as_str().unwrap().split_once(' ').unwrap().1
-        ));
+        let (_, arguments) = run["command"].as_str().unwrap().split_once(' ').unwrap();
+        let again = read(&format!("{arguments} --json"));
         assert_eq!(again["messages"]["counted"], report["books"]["counted"]);
         assert_eq!(again["passed"], run["verdict"]["passed"]);
         let unanswered = again["unanswered"].as_array().unwrap().len();
         assert_eq!(run["verdict"]["unanswered"], unanswered);
         assert_eq!(run["verdict"]["tiers"][0][1], again["benchmarks"][0]["tier"]);
         let changed = run["knobs"].as_array().unwrap();
-        assert_eq!(
-            changed.iter().any(|setting| setting["knob"] == "quiet"),
-            settings,
-            "{changed:?}"
-        );
+        let is_quiet = changed.iter().any(|setting| setting["knob"] == "quiet");
+        assert_eq!(is_quiet, settings, "{changed:?}");
         // The start of a run is time without a leader too.
         assert!(run["leaderless_us"].as_u64() > Some(100_000), "{run}");
         let told = workdir.run("budget run --full --seeds 0").out;
@@ -105,19 +92,18 @@ fn slow_every_reader_takes_the_files_that_run_json_names() {
         "trace run -o t.json",
     ];
     let told = || readers.map(|words| workdir.run(words)).map(|done| (done.status, done.out));
-    let trace = || fs::read(workdir.path().join("t.json")).unwrap();
+    let trace = || fs::read(workdir.join("t.json")).unwrap();
     let (before, drawn) = (told(), trace());
     assert!(before.iter().all(|(status, _)| *status == 0));
-    for entry in fs::read_dir(workdir.path().join("large/records")).unwrap() {
+    for entry in fs::read_dir(workdir.join("large/records")).unwrap() {
         let path = entry.unwrap().path();
-        let copy = workdir.path().join("run/records").join(path.file_name().unwrap());
+        let copy = workdir.join("run/records").join(path.file_name().unwrap());
         if !copy.exists() {
             fs::copy(&path, copy).unwrap();
         }
     }
-    fs::create_dir(workdir.path().join("run/boxes")).unwrap();
     workdir.write("run/boxes/0000.box", "of an earlier, real run");
-    assert_eq!(fs::read_dir(workdir.path().join("run/records")).unwrap().count(), 21);
+    assert_eq!(fs::read_dir(workdir.join("run/records")).unwrap().count(), 21);
     assert!(told() == before && trace() == drawn);
     let refused = workdir.run("postmortem run");
     refused.assert_refused(2, &["run: no failure found: no replica was killed or fell silent"]);
@@ -127,9 +113,7 @@ fn slow_every_reader_takes_the_files_that_run_json_names() {
 fn a_run_without_black_boxes_tells_of_its_last_failure_from_its_records() {
     let workdir = Workdir::new();
     assert_eq!(workdir.run("sim crash-4 --seed 1 --out run").status, 0);
-    let told = workdir.run("postmortem run --json");
-    assert_eq!((told.status, told.err.as_str()), (0, ""), "{told:?}");
-    let told: Value = serde_json::from_str(&told.out).unwrap();
+    let told = workdir.run_cleanly("postmortem run --json").json();
     let records = workdir.run("records run").out;
     let last = |fact: &str| -> Value {
         let fact = format!("\"fact\":\"{fact}\"");
@@ -155,13 +139,9 @@ fn newest(text: &str) -> BTreeMap<String, String> {
 fn slow_a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
     let workdir = Workdir::new();
     // Both exports must end at the same second.
-    let run = |words| {
-        crate::workdir::Done::of(
-            workdir.command(words).env("SOURCE_DATE_EPOCH", "1800000000").output().unwrap(),
-        )
-    };
+    let run = |words| Done::run(workdir.command(words).env("SOURCE_DATE_EPOCH", "1800000000"));
     assert_eq!(run("sim crash-4 --seed 2 --out run --open-metrics run.om").status, 0);
-    let then = newest(&fs::read_to_string(workdir.path().join("run.om")).unwrap());
+    let then = newest(&workdir.read("run.om"));
     let told = run("records run --as open-metrics");
     assert!(told.status == 0 && told.out.ends_with("# EOF\n"), "{}", told.err);
     let now = newest(&told.out);
@@ -188,10 +168,8 @@ fn slow_a_kept_run_has_the_metrics_that_it_had_while_it_went_on() {
 
 /// Starts a real run, kept in `run`, and waits until some of it is recorded.
 fn under_way(workdir: &Workdir, words: &str) -> Child {
-    let words = format!("sim simple-2 --real --seed 1 --out run {words}");
-    let mut command = workdir.command(&words);
-    let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let told = workdir.path().join("run/boxes/0000.box");
+    let run = workdir.spawn(&format!("sim simple-2 --real --seed 1 --out run {words}"));
+    let told = workdir.join("run/boxes/0000.box");
     wait_idly_until("the run", || read_box(&told).is_ok_and(|found| found.records.len() > 100));
     run
 }
@@ -206,19 +184,16 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
     assert!(done.err.starts_with("laconic: interrupted at "), "{done:?}");
     assert!(done.out.starts_with("simple-2, seed 1: interrupted at "), "{done:?}");
     assert!(done.out.contains("Messages by type and cause"), "{done:?}");
-    let told: Value =
-        serde_json::from_str(&fs::read_to_string(workdir.path().join("run/run.json")).unwrap())
-            .unwrap();
+    let told = workdir.read_json("run/run.json");
     let outcome = told["outcome"].as_object().unwrap();
     assert!(outcome["over"].is_null() && outcome["ended_at_us"].as_u64().unwrap() > 1_000_000);
     for name in ["run.html", "run.json", "run/history.jsonl"] {
-        assert!(fs::metadata(workdir.path().join(name)).unwrap().len() > 0, "{name}");
+        assert!(fs::metadata(workdir.join(name)).unwrap().len() > 0, "{name}");
     }
     for words in
         ["budget run --seeds 0", "records run", "trace run -o again.json", "postmortem run"]
     {
-        let read = workdir.run(words);
-        assert_eq!((read.status, read.err.as_str()), (0, ""), "{words}: {read:?}");
+        workdir.run_cleanly(words);
     }
 }
 
@@ -231,7 +206,7 @@ fn check_sigkill_of_the_simulator() -> Workdir {
     let replicas = children_of(run.id());
     assert_eq!(replicas.len(), 5);
     // It writes out its records every second.
-    let of_simulator = workdir.path().join("run/simulator.bin");
+    let of_simulator = workdir.join("run/simulator.bin");
     wait_until("its records", || fs::metadata(&of_simulator).unwrap().len() > 64);
     let campaigns_before = campaigns(&workdir);
     run.kill().unwrap();
@@ -283,7 +258,7 @@ fn campaigns(workdir: &Workdir) -> usize {
     use laconic_raft::Event;
     use laconic_records::{Fact, Record};
 
-    let boxes = fs::read_dir(workdir.path().join("run/boxes")).unwrap();
+    let boxes = fs::read_dir(workdir.join("run/boxes")).unwrap();
     let records = boxes.flat_map(|path| read_box(&path.unwrap().path()).unwrap().records);
     let begins =
         |record: &Record| matches!(record.fact, Fact::State(Event::BecamePreCandidate { .. }));
@@ -313,8 +288,7 @@ fn is_running(pid: &str) -> bool {
 #[test]
 fn a_campaign_that_is_interrupted_sums_up_what_was_done() {
     let workdir = Workdir::new();
-    let mut command = workdir.command("sim advanced-4 --repeat 2000 --seed 1");
-    let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let run = workdir.spawn("sim advanced-4 --repeat 2000 --seed 1");
     // It catches the signal only from the first run on, so wait until it does.
     wait_until("the campaign", || watches_interrupts(run.id()));
     kill_process(Pid::from_child(&run), Signal::INT).unwrap();
@@ -337,13 +311,9 @@ fn watches_interrupts(pid: u32) -> bool {
 #[test]
 fn ctrl_c_in_a_real_run_ends_it_and_all_its_replicas() {
     let workdir = Workdir::new();
-    let script = "#!/bin/sh\necho $$ >>replicas\nexec sleep 600\n";
-    workdir.write("replica", script);
-    let program = workdir.path().join("replica");
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    let mut command = workdir.command("sim simple-2 --real --replica ./replica");
-    let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let launched = || fs::read_to_string(workdir.path().join("replicas")).unwrap_or_default();
+    workdir.write_program("replica", "#!/bin/sh\necho $$ >>replicas\nexec sleep 600\n");
+    let run = workdir.spawn("sim simple-2 --real --replica ./replica");
+    let launched = || fs::read_to_string(workdir.join("replicas")).unwrap_or_default();
     wait_until("five replicas", || launched().lines().count() == 5);
     let replicas: Vec<String> = launched().lines().map(str::to_owned).collect();
     kill_process(Pid::from_child(&run), Signal::INT).unwrap();

@@ -15,8 +15,7 @@ use crate::workdir::{Done, Workdir, wait_until};
 fn shells_complete_every_command() {
     let workdir = Workdir::new();
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        let done = workdir.run(&format!("completions {shell}"));
-        assert_eq!((done.status, done.err.as_str()), (0, ""), "{shell}");
+        let done = workdir.run_cleanly(&format!("completions {shell}"));
         for word in ["postmortem", "calibrate", "repeat", "verify"] {
             assert!(done.out.contains(word), "{shell}: no {word}");
         }
@@ -29,9 +28,7 @@ fn the_manual_has_a_page_a_command_with_its_flags() {
     let workdir = Workdir::new();
     let done = workdir.run("man share/man1");
     assert_eq!((done.status, done.out.as_str(), done.err.as_str()), (0, "", ""));
-    let page = |name: &str| {
-        fs::read_to_string(workdir.path().join(format!("share/man1/{name}.1"))).expect(name)
-    };
+    let page = |name: &str| workdir.read(&format!("share/man1/{name}.1"));
     assert!(page("laconic").contains("laconic\\-sim(1)"));
     assert!(page("laconic-sim").contains("\\-\\-open\\-metrics"));
     assert!(page("laconic-sim").contains("Exit status: 0 success"));
@@ -45,16 +42,15 @@ fn the_manual_has_a_page_a_command_with_its_flags() {
 fn check_page_opens(command: &str) {
     let workdir = Workdir::new();
     let name = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
-    let opener = format!("bin/{name}");
-    workdir.write(&opener, "#!/bin/sh\necho \"$1\" > opened.draft\nmv opened.draft opened\n");
-    fs::set_permissions(workdir.path().join(opener), fs::Permissions::from_mode(0o755)).unwrap();
+    let opener = "#!/bin/sh\necho \"$1\" > opened.draft\nmv opened.draft opened\n";
+    workdir.write_program(&format!("bin/{name}"), opener);
     let run = |words: &str, path: &str| {
         let path = format!("{}/{path}:/usr/bin:/bin", workdir.path().display());
         let path = if words.contains("none") { "nowhere".to_owned() } else { path };
         Done::of(workdir.command(words).env("PATH", path).output().unwrap())
     };
     let opened = || {
-        let file = workdir.path().join("opened");
+        let file = workdir.join("opened");
         wait_until("something is opened", || file.exists());
         let text = fs::read_to_string(&file).unwrap();
         fs::remove_file(&file).unwrap();
@@ -71,7 +67,7 @@ fn check_page_opens(command: &str) {
         "laconic: --open: {name}: No such file or directory (os error 2); the page is none.html\n"
     );
     assert_eq!(done.err, line);
-    assert!(workdir.path().join("none.html").exists());
+    assert!(workdir.join("none.html").exists());
 }
 
 #[test]
@@ -122,7 +118,7 @@ fn a_program_that_cannot_be_started_is_told_with_what_to_do() {
         if let Some(text) = text {
             workdir.write("replica", text);
             let mode = fs::Permissions::from_mode(mode);
-            fs::set_permissions(workdir.path().join("replica"), mode).unwrap();
+            fs::set_permissions(workdir.join("replica"), mode).unwrap();
         }
         let refused = workdir.run("sim simple-2 --real --replica ./replica");
         refused.assert_refused(4, &[&["replica: cannot be launched: "], words].concat());
@@ -141,9 +137,7 @@ fn a_program_that_cannot_be_started_is_told_with_what_to_do() {
 fn another_program_has_a_report_and_a_trace() {
     let workdir = Workdir::new();
     let program = format!("#!/bin/sh\nexec {} replica \"$@\"\n", env!("CARGO_BIN_EXE_laconic"));
-    workdir.write("any", program);
-    let path = workdir.path().join("any");
-    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
+    workdir.write_program("any", program);
     let short = scenario_with(r#""lifetime": 5, "replicas": 3, "requests": 60, "mix": 0.5"#);
     workdir.write("short.json", short);
     let told = workdir.run(
@@ -153,10 +147,8 @@ fn another_program_has_a_report_and_a_trace() {
         told.out.contains("Messages per commit") && told.out.contains("Written: run"),
         "{told:?}"
     );
-    let page = std::fs::read_to_string(workdir.path().join("x.html")).unwrap();
-    assert!(page.contains("Confidence in the causes"));
-    let trace = std::fs::read_to_string(workdir.path().join("x.json")).unwrap();
-    assert!(trace.contains("replicate"));
+    assert!(workdir.read("x.html").contains("Confidence in the causes"));
+    assert!(workdir.read("x.json").contains("replicate"));
     let lexicon = workdir.run("lexicon suggest run").out;
     assert!(lexicon.contains("kind = \"append_reply\""), "{lexicon}");
 }
@@ -176,8 +168,7 @@ fn files_are_read_as_people_type_and_save_them() {
     let plain = scenario_with(r#""lifetime": 5, "replicas": 5, "requests": 50, "mix": 0.2"#);
     let told = |text: &[u8]| {
         workdir.write("mine.json", text);
-        let done = workdir.run("sim mine.json --seed 1 --json");
-        assert_eq!((done.status, done.err.as_str()), (0, ""), "{text:?}");
+        let done = workdir.run_cleanly("sim mine.json --seed 1 --json");
         done.out
     };
     let expected = told(plain.as_bytes());
@@ -188,20 +179,16 @@ fn files_are_read_as_people_type_and_save_them() {
     assert_eq!(told(&utf_16), expected);
     workdir
         .write("mine.toml", b"base = \"course\"\n# f\xfcr das \xdcbungsnetz\nlinger_us = 2000\n");
-    workdir
-        .run("sim simple-1 --profile mine.toml")
-        .assert_refused(2, &["mine.toml: line 2: ", "Windows-1252", "save it as UTF-8"]);
+    let run = || workdir.run("sim simple-1 --profile mine.toml");
+    run().assert_refused(2, &["mine.toml: line 2: ", "Windows-1252", "save it as UTF-8"]);
     workdir.write("mine.toml", "base = \"course\"\nlinger_us = 2ms\n");
-    workdir
-        .run("sim simple-1 --profile mine.toml")
-        .assert_refused(2, &["mine.toml:2: linger_us takes microseconds: 2000"]);
+    run().assert_refused(2, &["mine.toml:2: linger_us takes microseconds: 2000"]);
 }
 
 fn check_idle_cluster(flags: &str) {
     let workdir = Workdir::new();
     workdir.write("idle.json", scenario_with(r#""lifetime": 10, "replicas": 5, "requests": 0"#));
-    let done = workdir.run(&format!("sim idle.json --seed 1 {flags}"));
-    assert_eq!((done.status, done.err.as_str()), (0, ""), "{}", done.out);
+    let done = workdir.run_cleanly(&format!("sim idle.json --seed 1 {flags}"));
     assert!(done.out.contains("Idle messages per second"), "{}", done.out);
 }
 

@@ -3,20 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::net::UdpSocket;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use laconic_raft::Event;
 use laconic_records::archive::read_records;
 use laconic_records::{Fact, Record, request_id};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::workdir::{PATIENCE, PROGRAM};
+use crate::process::Running;
+use crate::workdir::{Done, Workdir, program, project, wait_until};
 
 const NAMES: [&str; 7] = ["receive", "decode", "step", "apply", "answer", "encode", "send"];
 
@@ -74,21 +71,19 @@ fn spans_of(path: &Path) -> Vec<Span> {
 
 /// A short real run of five replicas.
 struct Run {
-    directory: TempDir,
+    directory: Workdir,
     spans: Vec<Vec<Span>>,
     records: Vec<Vec<Record>>,
 }
 
 impl Run {
     fn with(sampling: &str, profile: &str) -> Run {
-        let directory = tempfile::tempdir().unwrap();
-        let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
-        let mut command = Command::new(PROGRAM);
-        command.arg("sim").arg(scenario).args(["--real", "--seed", "1", "--out", "run"]);
-        command.args(["--profile", profile]);
-        command.env("LACONIC_SPANS", sampling).current_dir(directory.path());
-        let output = command.output().unwrap();
-        assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
+        let directory = Workdir::new();
+        let mut command =
+            directory.command(&format!("sim --real --seed 1 --out run --profile {profile}"));
+        let done =
+            Done::run(command.arg(project("scenarios/short.json")).env("LACONIC_SPANS", sampling));
+        assert!(matches!(done.status, 0 | 1), "{done:?}");
         let path = |what: &str, rank: u8| directory.path().join(format!("run/{what}/{rank:04X}"));
         let spans = (0..5).map(|rank| spans_of(&path("spans", rank).with_extension("json")));
         let spans = spans.collect();
@@ -100,7 +95,7 @@ impl Run {
     /// All answered requests: the replica that answered, the MID, and whether it was a put answered
     /// ok.
     fn answered(&self) -> Vec<(usize, String, bool)> {
-        let history = fs::read_to_string(self.directory.path().join("run/history.jsonl")).unwrap();
+        let history = self.directory.read("run/history.jsonl");
         let lines = history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         let answered = lines.filter_map(|line| {
             let mid = line["mid"].as_str().unwrap().to_owned();
@@ -123,13 +118,8 @@ fn counts<T: Ord>(of: impl Iterator<Item = T>) -> BTreeMap<T, usize> {
 
 /// The budget must have timed each append at its sender and at its receiver.
 fn check_times_in_budget(run: &Run) {
-    let budget = |format| {
-        let mut command = Command::new(PROGRAM);
-        command
-            .args(["budget", "run", "--seeds", "0", "--full", "--format", format])
-            .current_dir(run.directory.path());
-        String::from_utf8(command.output().unwrap().stdout).unwrap()
-    };
+    let budget =
+        |format| run.directory.run(&format!("budget run --seeds 0 --full --format {format}")).out;
     let reports: Value = serde_json::from_str(&budget("json")).unwrap();
     let rows = reports[0]["message_times"].as_array().unwrap();
     let row = rows.iter().find(|row| row["kind"] == "append").unwrap();
@@ -246,19 +236,16 @@ fn slow_a_sampled_request_is_whole_and_others_leave_nothing() {
 #[ignore = "slow"]
 fn slow_a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
     let run = Run::with("1", "course");
-    let directory = run.directory.path();
     // The election decides which replicas form the quorum. The others may see few requests.
     let mut ranks = Vec::from_iter(0..run.spans.len());
     let is_of_request = |span: &&Span| span.mids().next().is_some();
     ranks.sort_by_key(|rank| Reverse(run.spans[*rank].iter().filter(is_of_request).count()));
     let file = |place: usize| format!("spans/{:04X}.json", ranks[place]);
-    let path = |place: usize| directory.join("run").join(file(place));
+    let path = |place: usize| run.directory.join("run").join(file(place));
     let drawn = |status: i32| {
-        let mut command = Command::new(PROGRAM);
-        let output = command.args(["trace", "run"]).current_dir(directory).output().unwrap();
-        assert_eq!(output.status.code(), Some(status), "{output:?}");
-        let trace = fs::read(directory.join("trace.json")).unwrap();
-        let trace: Value = serde_json::from_slice(&trace).unwrap();
+        let done = run.directory.run("trace run");
+        assert_eq!(done.status, status, "{done:?}");
+        let trace = run.directory.read_json("trace.json");
         let events = trace["traceEvents"].as_array().unwrap();
         let of = |place: usize| {
             let name = format!("{:04X} spans · row", ranks[place]);
@@ -269,7 +256,7 @@ fn slow_a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
             };
             events.iter().filter(is).count()
         };
-        ([0, 1, 2].map(of), String::from_utf8(output.stderr).unwrap())
+        ([0, 1, 2].map(of), done.err)
     };
     let (whole, printed) = drawn(0);
     assert_eq!((&whole.map(|count| count > 50), printed.as_str()), (&[true; 3], ""));
@@ -285,54 +272,26 @@ fn slow_a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
     assert!(printed.contains(&format!("{}: not a span file", file(2))), "{printed}");
 }
 
-/// Runs a replica with this environment until it has said hello and `meanwhile` is done. Then
-/// SIGTERM ends it.
-fn serve(environment: &[(&str, &Path)], meanwhile: impl FnOnce(&UdpSocket)) -> (Output, Duration) {
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    let port = socket.local_addr().unwrap().port().to_string();
-    let mut command = Command::new(PROGRAM);
-    command.args(["replica", &port, "0001", "0000", "0002"]).env_remove("LACONIC_LOG");
-    command.envs(environment.iter().copied()).stderr(Stdio::piped());
-    let child = command.spawn().unwrap();
-    let hello = socket.recv_from(&mut [0; 1_000]);
-    if let Ok((_, address)) = &hello {
-        socket.connect(address).unwrap();
-        meanwhile(&socket);
-    }
-    let start = Instant::now();
-    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert!(hello.is_ok(), "{output:?}");
-    (output, start.elapsed())
-}
-
-fn sampling(text: &str) -> (&str, &Path) {
-    ("LACONIC_SPANS", Path::new(text))
+/// Starts a replica that writes all its spans to `out`.
+fn serve(out: &Path) -> Running {
+    Running::start(&[("LACONIC_OUT", out), ("LACONIC_SPANS", Path::new("1"))])
 }
 
 #[test]
 fn sigterm_leaves_a_whole_file() {
     let out = tempfile::tempdir().unwrap();
-    let environment = [("LACONIC_OUT", out.path()), sampling("1")];
-    let (output, took) = serve(&environment, |socket| {
-        for _ in 0..200 {
-            socket.send(b"{\"type\": \"nothing\"}").unwrap();
-        }
-        // The answer to a later request shows that the replica has read them all.
-        let get = json!({"src": "0100", "dst": "0001", "leader": "FFFF", "type": "get",
+    let replica = serve(out.path());
+    for _ in 0..200 {
+        replica.send(b"{\"type\": \"nothing\"}");
+    }
+    // The answer to a later request shows that the replica has read them all.
+    let get = json!({"src": "0100", "dst": "0001", "leader": "FFFF", "type": "get",
             "MID": "last", "key": "k"});
-        socket.send(get.to_string().as_bytes()).unwrap();
-        let mut bytes = [0; 1_000];
-        loop {
-            let length = socket.recv(&mut bytes).unwrap();
-            if serde_json::from_slice::<Value>(&bytes[..length]).unwrap()["MID"] == "last" {
-                break;
-            }
-        }
-    });
-    println!("exited after {took:?}");
-    assert!(output.status.success(), "{output:?}");
+    replica.send(get.to_string().as_bytes());
+    replica.read_until(|answer| answer["MID"] == "last");
+
+    let (status, printed) = replica.stop(Signal::TERM);
+    assert!(status.success(), "{printed}");
     let spans = spans_of(&out.path().join("spans/0001.json"));
     let garbage = spans.iter().filter(|span| span.name == "step" && span.text("kind") == "garbage");
     assert_eq!(garbage.count(), 200);
@@ -343,18 +302,12 @@ fn sigterm_leaves_a_whole_file() {
 fn spans_are_written_while_the_replica_runs() {
     let out = tempfile::tempdir().unwrap();
     let file = out.path().join("spans/0001.json");
-    let environment = [("LACONIC_OUT", out.path()), sampling("1")];
-    serve(&environment, |socket| {
-        socket.send(b"{\"type\": \"nothing\"}").unwrap();
-        let start = Instant::now();
-        let written = || fs::read_to_string(&file).unwrap_or_default();
-        while !written().contains("\"kind\":\"garbage\"") {
-            assert!(start.elapsed() < PATIENCE, "no span was written");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        // A buffer that is only written when it is full would have written twice as much.
-        assert!(written().len() < 4_096, "{}", written());
-    });
+    let replica = serve(out.path());
+    replica.send(b"{\"type\": \"nothing\"}");
+    let written = || fs::read_to_string(&file).unwrap_or_default();
+    wait_until("no span was written", || written().contains("\"kind\":\"garbage\""));
+    // A buffer that is only written when it is full would have written twice as much.
+    assert!(written().len() < 4_096, "{}", written());
 }
 
 #[test]
@@ -367,20 +320,17 @@ fn an_obstacle_is_one_line_and_the_replica_serves() {
     // Only Linux has /dev/full.
     let obstacles = [cfg!(target_os = "linux").then_some(full.path()), Some(blocked.path())];
     for out in obstacles.into_iter().flatten() {
-        let (output, _) = serve(&[("LACONIC_OUT", out), sampling("1")], |_| {});
-        let printed = String::from_utf8(output.stderr).unwrap();
-        assert_eq!((output.status.code(), printed.lines().count()), (Some(0), 1), "{printed}");
+        let (status, printed) = serve(out).stop(Signal::TERM);
+        assert_eq!((status.code(), printed.lines().count()), (Some(0), 1), "{printed}");
         let path: PathBuf = out.join("spans/0001.json");
         let wanted = format!("LACONIC_SPANS: {}: ", path.display());
         assert!(printed.contains(&wanted) && printed.contains("continuing"), "{printed}");
     }
     for (out, text, named) in [("out", "1/0", "\"1/0\" is neither"), ("", "1", "LACONIC_OUT")] {
-        let mut command = Command::new(PROGRAM);
-        command.args(["replica", "4000", "0001", "0000"]).current_dir(full.path());
-        command.env("LACONIC_OUT", out).env("LACONIC_SPANS", text);
-        let output = command.output().unwrap();
-        let printed = String::from_utf8(output.stderr).unwrap();
-        assert_eq!((output.status.code(), printed.lines().count()), (Some(2), 1), "{printed}");
-        assert!(printed.contains(named), "{printed}");
+        let mut command = program(&["replica", "4000", "0001", "0000"]);
+        command.current_dir(full.path()).env("LACONIC_OUT", out).env("LACONIC_SPANS", text);
+        let done = Done::run(&mut command);
+        assert_eq!((done.status, done.err.lines().count()), (2, 1), "{done:?}");
+        assert!(done.err.contains(named), "{done:?}");
     }
 }

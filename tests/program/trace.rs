@@ -7,20 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Read;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use laconic_records::request_id;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::workdir::PROGRAM;
-
-fn laconic(directory: &Path, words: &str) -> Output {
-    let mut command = Command::new(PROGRAM);
-    // Replicas of real runs also write spans.
-    command.env("LACONIC_SPANS", "1");
-    command.args(words.split_whitespace()).current_dir(directory).output().unwrap()
-}
+use crate::workdir::{Done, Workdir, project};
 
 /// The `name` of a row or a counter, without the replica's ID that it may begin with.
 fn without_id(name: &str) -> &str {
@@ -29,7 +21,7 @@ fn without_id(name: &str) -> &str {
 
 /// A kept run and its trace.
 struct Kept {
-    directory: TempDir,
+    directory: Workdir,
     counts: Value,
     messages: Value,
     trace: Trace,
@@ -37,13 +29,13 @@ struct Kept {
 
 impl Kept {
     fn of(scenario: &str) -> Kept {
-        let directory = tempfile::tempdir().unwrap();
-        let output = laconic(directory.path(), &format!("sim {scenario} --out run"));
-        assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
-        let output = laconic(directory.path(), "trace run -o trace.json");
-        assert_eq!((output.status.code(), output.stderr.len()), (Some(0), 0), "{output:?}");
-        let run = fs::read_to_string(directory.path().join("run/run.json")).unwrap();
-        let mut run: Value = serde_json::from_str(&run).unwrap();
+        let directory = Workdir::new();
+        let mut command = directory.command(&format!("sim {scenario} --out run"));
+        // Replicas of real runs also write spans.
+        let done = Done::run(command.env("LACONIC_SPANS", "1"));
+        assert!(matches!(done.status, 0 | 1), "{done:?}");
+        directory.run_cleanly("trace run -o trace.json");
+        let mut run = directory.read_json("run/run.json");
         let trace = read_trace(&directory.path().join("trace.json"));
         let [counts, messages] = ["counts", "messages"].map(|key| run["outcome"][key].take());
         Kept { directory, counts, messages, trace: Trace::parse(&trace) }
@@ -73,13 +65,11 @@ impl Kept {
 /// The text of a trace, which may be compressed in its file.
 fn read_trace(path: &Path) -> String {
     let bytes = fs::read(path).unwrap();
-    let mut text = String::new();
     if bytes.starts_with(&[0x1F, 0x8B]) {
-        flate2::read::GzDecoder::new(&bytes[..]).read_to_string(&mut text).unwrap();
+        std::io::read_to_string(flate2::read::GzDecoder::new(&bytes[..])).unwrap()
     } else {
-        text = String::from_utf8(bytes).unwrap();
+        String::from_utf8(bytes).unwrap()
     }
-    text
 }
 
 /// A slice of a track. Its times are in nanoseconds.
@@ -113,6 +103,7 @@ type At = ((u64, u64), usize);
 type Ways<'a> = BTreeMap<At, Vec<&'a Arrow>>;
 
 /// A trace that follows Perfetto's rules.
+#[derive(Default)]
 struct Trace {
     tracks: BTreeMap<(u64, u64), Vec<Slice>>,
     /// The names of processes and of their tracks.
@@ -133,14 +124,11 @@ impl Trace {
         let file: Value = serde_json::from_str(text).unwrap();
         let events = file["traceEvents"].as_array().unwrap();
         let summary = file["otherData"]["messages"].clone();
-        let (tracks, names) = (BTreeMap::new(), BTreeMap::new());
-        let (arrows, moments, counters) = (Vec::new(), Vec::new(), BTreeSet::new());
-        let mut trace = Trace { tracks, names, arrows, moments, counters, summary };
+        let mut trace = Trace { summary, ..Trace::default() };
         events.iter().for_each(|event| trace.take_in(event));
-        trace
-            .tracks
-            .values_mut()
-            .for_each(|slices| slices.sort_by_key(|slice| (slice.begin, Reverse(slice.end))));
+        for slices in trace.tracks.values_mut() {
+            slices.sort_by_key(|slice| (slice.begin, Reverse(slice.end)));
+        }
         trace.assert_slices_nest();
         trace.bind_arrows(events);
         trace
@@ -237,11 +225,7 @@ impl Trace {
     /// For each request, the distance in nanoseconds between its step, on the track of spans, and
     /// the records of its handling.
     fn distances(&self, rank: u64) -> Vec<u64> {
-        let track = |name: &str| {
-            let name = format!("{rank:04X} {name}");
-            let (place, _) = self.names.iter().find(|(_, of)| **of == name).unwrap();
-            &self.tracks[place]
-        };
+        let track = |name: &str| self.row(&format!("{rank:04X} {name}"));
         let asked = track("handling").iter().filter(|handling| {
             let first = &handling.args["facts"][0];
             // Requests from before the run began are all drawn at its beginning.
@@ -264,6 +248,13 @@ impl Trace {
     /// A track's kind: its name, without the ID if it is a replica's.
     fn kind(&self, track: &(u64, u64)) -> &str {
         without_id(&self.names[track])
+    }
+
+    /// The slices on all tracks whose kind begins with `kind`.
+    fn slices(&self, kind: &str) -> impl Iterator<Item = &Slice> {
+        let tracks =
+            self.tracks.iter().filter(move |(track, _)| self.kind(track).starts_with(kind));
+        tracks.flat_map(|(_, slices)| slices)
     }
 
     /// The number of arrows of a category, by the kind of the track where they end.
@@ -375,19 +366,13 @@ fn check_quiet_run(requests: u64) {
     let clients = Vec::from_iter(trace.names.values().filter(|name| name.starts_with("client ")));
     let once: BTreeSet<&String> = clients.iter().copied().collect();
     assert_eq!((clients.len(), clients.is_sorted()), (once.len(), true), "{clients:?}");
-    let roles = trace.tracks.iter().filter(|(track, _)| trace.kind(track) == "role");
-    let led = roles.flat_map(|(_, slices)| slices).filter(|s| s.name == "leader of term 1");
+    let led = trace.slices("role").filter(|s| s.name == "leader of term 1");
     assert_eq!(led.count(), 1);
-    let facts: usize = trace
-        .tracks
-        .iter()
-        .filter(|(track, _)| trace.kind(track) == "handling")
-        .flat_map(|(_, slices)| slices)
-        .map(|slice| slice.args["facts"].as_array().unwrap().len())
-        .sum();
-    let lines = laconic(kept.directory.path(), "records run").stdout;
+    let facts_in = |slice: &Slice| slice.args["facts"].as_array().unwrap().len();
+    let facts: usize = trace.slices("handling").map(facts_in).sum();
+    let lines = kept.directory.run("records run").out;
     let by_replicas = |line: &&str| !line.contains(r#""source":"simulator""#);
-    let lines = std::str::from_utf8(&lines).unwrap().lines().filter(by_replicas).count();
+    let lines = lines.lines().filter(by_replicas).count();
     assert_eq!(facts, lines, "every record is in one slice");
 }
 
@@ -405,8 +390,7 @@ fn slow_every_put_of_a_long_quiet_run_can_be_followed() {
 fn check_decisions(requests: usize) {
     let kept = Kept::of(&format!("simple-2 --seed 1 --profile adaptive --set requests={requests}"));
     kept.assert_accounts();
-    let lines = laconic(kept.directory.path(), "records run --text").stdout;
-    let lines = String::from_utf8(lines).unwrap();
+    let lines = kept.directory.run("records run --text").out;
     // "turns linger_us from 0 to 187: arrivals, 500"
     let turned: Vec<&str> =
         lines.lines().filter_map(|line| line.split_once("turns ")).map(|it| it.1).collect();
@@ -422,7 +406,7 @@ fn check_decisions(requests: usize) {
         assert!(kept.trace.counters.contains(&format!("{setting}, {unit}")), "{setting}");
     }
     // The part after the last decision begins with the values that the settings have by then.
-    laconic(kept.directory.path(), "trace run --from 20 --to 21 -o part.json");
+    kept.directory.run("trace run --from 20 --to 21 -o part.json");
     let part = Trace::parse(&read_trace(&kept.directory.path().join("part.json")));
     assert_eq!(part.counters, kept.trace.counters);
     assert!(!part.moments.iter().any(|moment| moment.contains("linger")), "{:?}", part.moments);
@@ -450,8 +434,7 @@ fn check_kills(requests: u64) {
         .iter()
         .map(|key| kept.counts[*key].as_u64().unwrap_or_else(|| panic!("{}", kept.counts)))
         .sum();
-    let open = trace.tracks.iter().filter(|(track, _)| trace.kind(track).starts_with("client "));
-    let open = open.flat_map(|(_, slices)| slices).filter(|s| s.name.ends_with("unanswered"));
+    let open = trace.slices("client ").filter(|s| s.name.ends_with("unanswered"));
     assert_eq!(open.count() as u64, unanswered);
     assert!(ends["handling"] >= requests, "{ends:?}");
     let followed = trace.follow_puts(2, 1);
@@ -472,18 +455,14 @@ fn slow_kills_in_a_busy_run_leave_arrows_to_the_dead_and_moments() {
 
 /// Each sync is drawn with its duration. Only a leader's own appends leave during a sync.
 fn check_syncs(requests: usize) {
-    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/restarts.json");
+    let scenario = project("scenarios/restarts.json");
     let kept = Kept::of(&format!("{} --seed 1 --set requests={requests}", scenario.display()));
     kept.assert_accounts();
     let trace = &kept.trace;
-    let lines = laconic(kept.directory.path(), "records run").stdout;
-    let records = std::str::from_utf8(&lines).unwrap().lines();
-    let records = records.map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let stored = records.filter(|record| record["fact"] == "stored");
-    let mut took: Vec<u64> = stored.map(|fact| nanoseconds(&fact["took_us"])).collect();
+    let stored = kept.records("stored");
+    let mut took: Vec<u64> = stored.iter().map(|fact| nanoseconds(&fact["took_us"])).collect();
     let disks = || trace.tracks.iter().filter(|(track, _)| trace.kind(track) == "disk");
-    let syncs = disks().flat_map(|(_, slices)| slices);
-    let mut drawn: Vec<u64> = syncs.map(|slice| slice.end - slice.begin).collect();
+    let mut drawn: Vec<u64> = trace.slices("disk").map(|slice| slice.end - slice.begin).collect();
     took.sort_unstable();
     drawn.sort_unstable();
     assert!(took == drawn && took.len() > requests, "{} {}", took.len(), drawn.len());
@@ -524,8 +503,7 @@ fn check_drops_and_partitions(flags: &str, min_dropped: u64) {
     kept.assert_accounts();
     let trace = &kept.trace;
     assert!(trace.ends_of("message")["lost: cut off by a partition"] > 10);
-    let (place, _) = trace.names.iter().find(|(_, name)| *name == "partitions").unwrap();
-    assert_eq!(trace.tracks[place].len(), 2);
+    assert_eq!(trace.row("partitions").len(), 2);
     assert_eq!(trace.moments.iter().filter(|name| name.contains("partition")).count(), 4);
 }
 
@@ -542,7 +520,7 @@ fn slow_many_drops_and_partitions_keep_the_rules_and_the_sum() {
 
 #[test]
 fn copies_delays_and_clocks_that_drift_keep_the_rules_and_the_sum() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = Workdir::new();
     let scenario = json!({
         "lifetime": 5, "replicas": 3, "requests": 200, "mix": 0.3, "seed": 1,
         "network": {"duplicates": 0.2, "delayed": 0.1, "delay_max_ms": 30},
@@ -552,9 +530,8 @@ fn copies_delays_and_clocks_that_drift_keep_the_rules_and_the_sum() {
             "median_latency": [1, 2, 3],
         }},
     });
-    let path = directory.path().join("drifting.json");
-    fs::write(&path, scenario.to_string()).unwrap();
-    let kept = Kept::of(path.to_str().unwrap());
+    directory.write("drifting.json", scenario.to_string());
+    let kept = Kept::of(directory.join("drifting.json").to_str().unwrap());
     kept.assert_accounts();
     // Records are on the run's clock, whatever those of the replicas show.
     assert_eq!(kept.trace.ends_of("message").get("arrived before it was sent (clock skew)"), None);
@@ -588,12 +565,12 @@ fn a_coarse_clock_loses_no_arrow_of_an_imported_run() {
 }
 
 fn assert_imported_arrows_arrive(capture: &[u8]) {
-    let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("three.pcap"), capture).unwrap();
+    let directory = Workdir::new();
+    directory.write("three.pcap", capture);
 
     for command in ["import etcd three.pcap -o run", "trace run -o trace.json"] {
-        let output = laconic(directory.path(), command);
-        assert!(output.status.success(), "{output:?}");
+        let done = directory.run(command);
+        assert_eq!(done.status, 0, "{done:?}");
     }
 
     let trace = Trace::parse(&read_trace(&directory.path().join("trace.json")));
@@ -618,7 +595,7 @@ fn slow_a_real_run_with_pipelining_keeps_the_rules_and_the_sum() {
 }
 
 fn check_real_run(flags: &str) {
-    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
+    let scenario = project("scenarios/short.json");
     let kept = Kept::of(&format!("{} {flags}", scenario.display()));
     kept.assert_accounts();
     let ends = kept.trace.ends_of("message");
@@ -639,8 +616,7 @@ fn check_real_run(flags: &str) {
 fn a_window_holds_what_begins_in_it_and_its_arrows_have_both_ends() {
     let kept = Kept::of("crash-4 --seed 1");
     let (from, to) = (13_000_000_000, 14_500_000_000);
-    let output = laconic(kept.directory.path(), "trace run --from 13 --to 14.5 -o part.json");
-    assert!(output.status.success(), "{output:?}");
+    kept.directory.run_cleanly("trace run --from 13 --to 14.5 -o part.json");
     // Parsing also checks all rules on the part.
     let part = Trace::parse(&read_trace(&kept.directory.path().join("part.json")));
     let slices = part.tracks.values().flatten();
@@ -652,21 +628,16 @@ fn a_window_holds_what_begins_in_it_and_its_arrows_have_both_ends() {
     assert!(began(&part) > 50);
     assert_eq!((part.arrows.len(), began(&part)), (began(&kept.trace), began(&kept.trace)));
     let handlings = |trace: &Trace| {
-        let of = trace.tracks.iter().filter(|(track, _)| trace.kind(track) == "handling");
-        let all = of.flat_map(|(_, slices)| slices);
-        all.filter(|slice| (from..=to).contains(&slice.begin)).count()
+        trace.slices("handling").filter(|slice| (from..=to).contains(&slice.begin)).count()
     };
     assert_eq!(handlings(&part), handlings(&kept.trace));
     // The leader from before the window leads at its beginning, and counters keep their values.
     assert!(slices.clone().any(|slice| slice.begin == from && slice.name == "leader of term 1"));
     assert_eq!(part.counters, kept.trace.counters);
-    let refused = laconic(kept.directory.path(), "trace run --from 5 --to 5");
-    let printed = String::from_utf8(refused.stderr).unwrap();
+    let refused = kept.directory.run("trace run --from 5 --to 5");
     let wanted = "laconic: --from must be less than --to: nothing would be drawn\n";
-    assert_eq!((refused.status.code(), printed.as_str()), (Some(2), wanted));
-    let refused = laconic(kept.directory.path(), "trace run --from early");
-    let printed = String::from_utf8(refused.stderr).unwrap();
-    assert_eq!((refused.status.code(), printed.lines().count()), (Some(2), 1), "{printed}");
+    assert_eq!((refused.status, refused.err.as_str()), (2, wanted));
+    kept.directory.run("trace run --from early").assert_refused(2, &[]);
 }
 
 #[test]
@@ -675,7 +646,7 @@ fn slow_a_compressed_trace_says_the_same_in_a_fifth_of_the_room() {
     let kept = Kept::of("simple-1 --seed 1");
     let path = |name: &str| kept.directory.path().join(name);
     for words in ["trace run -o small.json.gz", "trace run --gzip -o small.bin"] {
-        assert!(laconic(kept.directory.path(), words).status.success());
+        kept.directory.run_cleanly(words);
     }
     let sizes = ["trace.json", "small.json.gz", "small.bin"]
         .map(|name| fs::metadata(path(name)).unwrap().len());
@@ -686,41 +657,33 @@ fn slow_a_compressed_trace_says_the_same_in_a_fifth_of_the_room() {
 #[test]
 fn sim_draws_the_same_and_leaves_nothing_else() {
     let kept = Kept::of("simple-1 --seed 1 --set requests=100");
-    let directory = kept.directory.path().join("elsewhere");
-    fs::create_dir(&directory).unwrap();
-    let output =
-        laconic(&directory, "sim simple-1 --seed 1 --set requests=100 --trace again.json --json");
-    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-    let outcome: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let directory = Workdir::new();
+    let words = "sim simple-1 --seed 1 --set requests=100 --trace again.json --json";
+    let outcome = directory.run_cleanly(words).json();
     assert_eq!(outcome["counts"], kept.counts);
     let names: Vec<_> =
-        fs::read_dir(&directory).unwrap().map(|it| it.unwrap().file_name()).collect();
+        fs::read_dir(directory.path()).unwrap().map(|it| it.unwrap().file_name()).collect();
     assert_eq!(names, ["again.json"]);
-    let read = |path: &Path| fs::read(path).unwrap();
-    assert!(read(&directory.join("again.json")) == read(&kept.directory.path().join("trace.json")));
+    assert!(directory.read("again.json") == kept.directory.read("trace.json"));
     for words in ["sim all --trace x.json", "sim simple-1 --repeat 2 --trace x.json"] {
-        assert_eq!(laconic(&directory, words).status.code(), Some(2), "{words}");
+        assert_eq!(directory.run(words).status, 2, "{words}");
     }
     assert!(!directory.join("x.json").exists());
 }
 
 #[test]
 fn bad_input_is_one_line_and_the_rest_is_drawn() {
-    let directory = tempfile::tempdir().unwrap();
-    let refused = |words: &str, status: i32, named: &str| {
-        let output = laconic(directory.path(), words);
-        let printed = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(status), "{printed}");
-        assert_eq!(printed.lines().count(), 1, "{printed}");
-        assert!(printed.starts_with("laconic: ") && printed.contains(named), "{printed}");
-    };
+    let directory = Workdir::new();
+    let refused = |words, status, named| directory.run(words).assert_refused(status, &[named]);
     refused("trace run", 2, "run: No such file");
-    laconic(directory.path(), "sim simple-1 --seed 1 --out run");
+    directory.run("sim simple-1 --seed 1 --out run");
     refused("trace run -o no-such-directory/trace.json", 4, "no-such-directory/trace.json");
-    let history = directory.path().join("run/history.jsonl");
-    let text = fs::read_to_string(&history).unwrap();
-    fs::write(&history, text.replacen("\"client\":\"", "\"client\":\"x", 2)).unwrap();
-    refused("trace run", 2, "history.jsonl: line 1: an ID is four hex digits");
+    let text = directory.read("run/history.jsonl");
+    directory.write("run/history.jsonl", text.replacen("\"client\":\"", "\"client\":\"x", 2));
+    let done = directory.run("trace run");
+    assert_eq!((done.status, done.err.lines().count()), (2, 1), "{done:?}");
+    assert!(done.err.starts_with("laconic: "), "{done:?}");
+    assert!(done.err.contains("history.jsonl: line 1: an ID is four hex digits"), "{done:?}");
     let trace = Trace::parse(&fs::read_to_string(directory.path().join("trace.json")).unwrap());
     assert!(trace.ends_of("message")["handling"] > 100);
     fs::remove_dir_all(directory.path().join("run/records")).unwrap();
@@ -730,7 +693,7 @@ fn bad_input_is_one_line_and_the_rest_is_drawn() {
 /// What Perfetto itself finds in `trace`, in a browser. It must load all of it.
 /// `tests/perfetto/page.mjs` says what this needs.
 fn in_perfetto(trace: &Path) -> Value {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/perfetto/check.mjs");
+    let script = project("tests/perfetto/check.mjs");
     let output = Command::new("node").arg(&script).arg(trace).arg("2").output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
     println!("{printed}");
@@ -743,20 +706,18 @@ fn in_perfetto(trace: &Path) -> Value {
 #[ignore = "needs node, playwright-core, chromium and PyPI's viztracer; .ci/run installs them"]
 fn perfetto_takes_a_members_own_file_and_the_merged_trace() {
     use std::io::{BufRead, BufReader};
-    use std::process::Stdio;
 
-    let directory = tempfile::tempdir().unwrap();
+    let directory = Workdir::new();
     // These ports are below those that the kernel hands out to other tests.
-    let words = "cluster data --chrome-trace --port 21790 -- --spans 1/1";
-    let mut command = Command::new(PROGRAM);
-    command.args(words.split(' ')).current_dir(directory.path()).stdout(Stdio::piped());
+    let mut command = directory.command("cluster data --chrome-trace --port 21790 -- --spans 1/1");
+    command.stdout(std::process::Stdio::piped());
     let mut cluster = command.spawn().unwrap();
     let mut banner = BufReader::new(cluster.stdout.take().unwrap()).lines();
     let is_ready = banner.any(|line| line.unwrap().contains("laconic trace data"));
     let pid = rustix::process::Pid::from_child(&cluster);
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     assert!(cluster.wait().unwrap().success() && is_ready);
-    assert!(laconic(directory.path(), "trace data").status.success());
+    assert_eq!(directory.run("trace data").status, 0);
 
     let found = in_perfetto(&directory.path().join("trace.json"));
     assert!(found["flows"].as_u64() > Some(0), "{found}");

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -25,15 +24,11 @@ fn check_comparison_on_the_same_seeds(flags: &str) {
     let comparison: Value = serde_json::from_str(&done.out).unwrap();
     for profile in ["fast", "quiet"] {
         let runs = workdir.run(&format!("sim simple-2 --profile {profile} {flags}"));
-        let mut ratios: Vec<f64> = runs
-            .out
-            .lines()
-            .map(|line| {
-                let messages = &serde_json::from_str::<Value>(line).unwrap()["messages"];
-                let number = |key: &str| messages[key].as_f64().unwrap();
-                number("total") / number("committed_puts")
-            })
-            .collect();
+        let per_put = |run: &Value| {
+            let number = |key: &str| run["messages"][key].as_f64().unwrap();
+            number("total") / number("committed_puts")
+        };
+        let mut ratios = Vec::from_iter(runs.json_lines().iter().map(per_put));
         ratios.sort_by(f64::total_cmp);
         let compared = row(&comparison, "messages_per_commit", profile);
         for (key, ratio) in ["p10", "median", "p90"].into_iter().zip(&ratios) {
@@ -70,8 +65,7 @@ fn check_forms_of_a_comparison(scenarios: &[&str], flags: &str) {
     let workdir = Workdir::new();
     let named = String::from_iter(scenarios.iter().map(|name| format!(" --scenario {name}")));
     let words = format!("compare profiles course quiet --repeat 2{named} {flags}");
-    let text = workdir.run(&words);
-    assert_eq!((text.status, text.err.as_str()), (0, ""));
+    let text = workdir.run_cleanly(&words);
     assert!(text.out.lines().all(|line| line.chars().count() <= 80), "{}", text.out);
     let heads = scenarios.iter().map(|name| format!("{name}, 2 seeds from 1"));
     for head in heads.chain(["messages per commit".to_owned()]) {
@@ -80,8 +74,7 @@ fn check_forms_of_a_comparison(scenarios: &[&str], flags: &str) {
     let said = workdir.run(&format!("{words} -o spread.svg")).out;
     assert_eq!(said.lines().last(), Some("Written: spread.svg"));
     assert_eq!(workdir.run(&format!("{words} -o spread.html --json")).out.lines().count(), 1);
-    let read = |name: &str| fs::read_to_string(workdir.path().join(name)).unwrap();
-    let (picture, page) = (read("spread.svg"), read("spread.html"));
+    let (picture, page) = (workdir.read("spread.svg"), workdir.read("spread.html"));
     let marks = picture.matches("class=\"median ").count();
     assert!(picture.starts_with("<svg") && marks >= scenarios.len() * 2 * 4, "{marks} marks");
     assert_eq!(page.matches("class=\"median ").count(), marks);
@@ -114,15 +107,13 @@ fn lists_of_values_are_a_sweep_with_a_table_a_picture_and_a_file_for_a_paper() {
     let done = workdir.run(&format!("{sweep} -o grid.csv"));
     assert!(done.out.contains("By heartbeat_interval_us, linger_us = 2 ms"), "{done:?}");
 
-    let text = fs::read_to_string(workdir.path().join("grid.csv")).unwrap().replace('"', "");
+    let text = workdir.read("grid.csv").replace('"', "");
     let rows = Vec::from_iter(text.lines().map(|line| Vec::from_iter(line.split(','))));
     let column = |name: &str| {
         let place = rows[0].iter().position(|head| *head == name).expect(name);
-        Vec::from_iter(
-            rows[1..]
-                .iter()
-                .map(|row| row[row.len() - rows[0].len() + place].parse::<f64>().unwrap()),
-        )
+        let figure =
+            |row: &Vec<&str>| row[row.len() - rows[0].len() + place].parse::<f64>().unwrap();
+        Vec::from_iter(rows[1..].iter().map(figure))
     };
     assert_eq!(column("heartbeat_interval_us"), [50e3, 150e3, 50e3, 150e3]);
     let messages = column("messages");
@@ -131,7 +122,7 @@ fn lists_of_values_are_a_sweep_with_a_table_a_picture_and_a_file_for_a_paper() {
 
     let fewer = "compare profiles textbook --scenario short.json --repeat 1 --set members=3,5";
     workdir.run(&format!("{fewer} -o grid.svg"));
-    assert!(fs::read_to_string(workdir.path().join("grid.svg")).unwrap().starts_with("<svg"));
+    assert!(workdir.read("grid.svg").starts_with("<svg"));
     workdir.run(&format!("{fewer},2")).assert_refused(2, &["from 3 to 21"]);
 }
 
@@ -149,7 +140,7 @@ const ENDLESS: &str = "tune short.json --runs 20000 --out long";
 
 /// The files of a front in a directory, as one text.
 fn front_of(workdir: &Workdir, directory: &str) -> String {
-    let read = |name: &str| fs::read_to_string(workdir.path().join(directory).join(name)).unwrap();
+    let read = |name: &str| workdir.read(&format!("{directory}/{name}"));
     ["front.csv", "front.json", "front.svg", "front.html"].map(read).concat()
 }
 
@@ -168,7 +159,7 @@ fn slow_a_search_gives_the_same_whatever_the_threads_and_wherever_it_was_torn() 
     assert_eq!(whole.out.replace("one/", "three/"), threads.out);
     let wanted = front_of(&workdir, "one");
     assert_eq!(wanted, front_of(&workdir, "three"));
-    let journal = workdir.path().join("one/journal.jsonl");
+    let journal = workdir.join("one/journal.jsonl");
     let text = fs::read_to_string(&journal).unwrap();
     let lines = text.lines().count();
     for share in [2, 3, 7] {
@@ -193,9 +184,8 @@ fn slow_a_search_gives_the_same_whatever_the_threads_and_wherever_it_was_torn() 
 #[test]
 fn a_search_in_a_directory_where_another_one_works_is_refused_at_once() {
     let workdir = desk_with_short();
-    let mut command = workdir.command(ENDLESS);
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let journal = workdir.path().join("long/journal.jsonl");
+    let mut child = workdir.spawn(ENDLESS);
+    let journal = workdir.join("long/journal.jsonl");
     // A search locks its journal before it writes the first line.
     wait_until("the journal", || fs::metadata(&journal).is_ok_and(|found| found.len() > 0));
     let second = workdir.run(ENDLESS);
@@ -206,21 +196,17 @@ fn a_search_in_a_directory_where_another_one_works_is_refused_at_once() {
 
 fn check_interrupts(signals: &[Signal]) {
     let workdir = desk_with_short();
-    let journal = workdir.path().join("long/journal.jsonl");
+    let journal = workdir.join("long/journal.jsonl");
     let lines = || fs::read_to_string(&journal).unwrap_or_default().lines().count();
     let mut before = 1;
     for &signal in signals {
-        let mut command = workdir.command(ENDLESS);
-        let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let child = workdir.spawn(ENDLESS);
         wait_until("some runs", || lines() > before + 20);
         kill_process(Pid::from_child(&child), signal).unwrap();
         let output = child.wait_with_output().unwrap();
         if signal != Signal::KILL {
-            let done = Done::of(output);
-            done.assert_refused(
-                130,
-                &["interrupted after ", " runs: repeat the command to resume"],
-            );
+            let words = ["interrupted after ", " runs: repeat the command to resume"];
+            Done::of(output).assert_refused(130, &words);
         }
         let now = lines();
         assert!(now > before + 20, "{before} and {now} lines");
@@ -270,7 +256,7 @@ fn slow_shards_are_merged_into_one_front_if_all_are_there() {
     let mixed = workdir.run(&format!("{merge} other/shard-2-of-2"));
     mixed.assert_refused(2, &["other/shard-2-of-2: a shard of another search: another seed"]);
     let path = "all/shard-1-of-2/finalists.json";
-    let left = fs::read_to_string(workdir.path().join(path)).unwrap();
+    let left = workdir.read(path);
     let spoilt = left.replacen("\"finalists\":[", "\"finalists\":[],\"rest\":[", 1);
     assert_ne!(left, spoilt);
     workdir.write(path, spoilt);
@@ -287,19 +273,17 @@ fn slow_a_search_from_the_papers_raft_finds_a_profile_that_keeps_its_word() {
     let workdir = Workdir::new();
     let words = "tune simple-1 --profile textbook --runs 500 --validate 5 -o mine.toml --objective \
                  messages_per_commit=1,p50_latency_us=0.2";
-    let done = workdir.run(words);
-    assert_eq!((done.status, done.err.as_str()), (0, ""));
+    let done = workdir.run_cleanly(words);
     assert!(done.out.lines().last().unwrap().ends_with("tuned/front.html, mine.toml"));
     let long = done.out.lines().find(|line| line.chars().count() > 80 && !line.contains("Written"));
     assert_eq!(long, None);
-    let front = fs::read_to_string(workdir.path().join("tuned/front.json")).unwrap();
-    let front: Value = serde_json::from_str(&front).unwrap();
+    let front = workdir.read_json("tuned/front.json");
     let per_commit =
         |mark: &str| front["frontier"][mark]["figures"]["messages_per_commit"].as_f64();
     let [picked, base] = ["recommended", "present"].map(|mark| per_commit(mark).unwrap());
     assert!(picked < 0.6 * base, "{picked} of {base}");
     assert!(front["validated_saving"].as_f64().unwrap() > 0.4);
-    let profile = fs::read_to_string(workdir.path().join("mine.toml")).unwrap();
+    let profile = workdir.read("mine.toml");
     assert!(profile.starts_with("# Tuned for simple-1: "), "{profile}");
     assert!(profile.contains("# Command: laconic tune simple-1 --profile textbook --runs 500"));
     for line in profile.lines() {
@@ -308,7 +292,7 @@ fn slow_a_search_from_the_papers_raft_finds_a_profile_that_keeps_its_word() {
         assert!(!is_value || line.contains("# "), "no reason beside {line}");
     }
     let compared = "compare profiles textbook mine.toml --scenario simple-1 --repeat 16 --json";
-    let compared: Value = serde_json::from_str(&workdir.run(compared).out).unwrap();
+    let compared = workdir.run(compared).json();
     let row = row(&compared, "messages_per_commit", "mine.toml");
     let median = row["median"].as_f64().unwrap();
     assert!((median / picked - 1.0).abs() < 0.1, "{median}, {picked}");
@@ -323,7 +307,7 @@ fn slow_a_search_from_a_saved_run_saves_at_least_what_its_report_advises() {
     let report = json_of(&workdir.run("budget run --format json"));
     assert_eq!(workdir.run("tune run --runs 50").status, 0);
 
-    let front = fs::read_to_string(workdir.path().join("tuned/front.json")).unwrap();
+    let front = workdir.read("tuned/front.json");
     let saving = |of: &Value| of["advice"]["recommended"]["saving"].as_f64().unwrap();
     assert!(saving(&serde_json::from_str(&front).unwrap()) >= saving(&report[0]), "{front}");
 }
@@ -343,7 +327,7 @@ fn an_impossible_search_is_refused_in_one_line() {
         ("tune short.json -o none/mine.toml", 4, "none/mine.toml: No such file"),
     ] {
         workdir.run(words).assert_refused(status, &[named]);
-        assert!(!Path::new(&workdir.path().join("tuned")).exists(), "{words}");
+        assert!(!Path::new(&workdir.join("tuned")).exists(), "{words}");
     }
 }
 
@@ -384,8 +368,8 @@ fn slow_a_longer_linger_from_a_moment_on_saves_messages_from_there() {
     let same = workdir.run("whatif run --at 12.5 --set linger_us=0 --format json");
     let (before, same) = messages(&json_of(&same));
     assert!((before - same).abs() <= 0.02 * before, "{before} and {same}");
-    let text = workdir.run("whatif run --at 12.5s --set linger_us=4000 --set fan_out=chain");
-    assert_eq!((text.status, text.err.as_str()), (0, ""));
+    let text =
+        workdir.run_cleanly("whatif run --at 12.5s --set linger_us=4000 --set fan_out=chain");
     assert!(text.out.lines().all(|line| line.chars().count() <= 80), "{}", text.out);
     let head = "run, and from 12.5 s on linger_us = 4000, fan_out = chain";
     assert!(text.out.contains(head), "{}", text.out);
@@ -418,7 +402,7 @@ fn a_page_has_both_runs_and_the_moment() {
     let words = "whatif run --at 12 --set heartbeat_interval_us=200000 --format html -o w.html";
     let done = workdir.run(words);
     assert_eq!((done.status, done.out.as_str()), (0, "Written: w.html\n"));
-    let page = fs::read_to_string(workdir.path().join("w.html")).unwrap();
+    let page = workdir.read("w.html");
     for part in ["\"forked_at_us\":12000000", "from 12 s on heartbeat_interval_us = 200000"] {
         assert!(page.contains(part), "{part}");
     }
@@ -459,7 +443,7 @@ fn an_impossible_fork_is_refused_in_one_line() {
     missing.assert_refused(2, &["none/run.json: No such file"]);
     let unwritable = workdir.run("whatif run --at 12 --set linger_us=0 -o none/x.html");
     unwritable.assert_refused(4, &["none/x.html: No such file"]);
-    let path = workdir.path().join("run/run.json");
+    let path = workdir.join("run/run.json");
     let kept = fs::read_to_string(&path).unwrap();
     workdir.write("run/run.json", kept.replace("\"engine\": \"virtual\"", "\"engine\": \"real\""));
     let real = workdir.run("whatif run --at 12 --set linger_us=0");
@@ -473,15 +457,14 @@ fn an_impossible_fork_is_refused_in_one_line() {
 #[test]
 fn profiles_are_explained_and_one_is_shown_in_full() {
     let workdir = Workdir::new();
-    let all = workdir.run("profiles");
-    assert_eq!((all.status, all.err.as_str()), (0, ""));
+    let all = workdir.run_cleanly("profiles");
     assert!(all.out.lines().all(|line| line.chars().count() <= 80), "{}", all.out);
     for part in
         ["course\n", "\nquiet\n", "  Differences from course:\n", "  - fan_out = \"thrifty\": one"]
     {
         assert!(all.out.contains(part), "{part}: {}", all.out);
     }
-    let listed: Value = serde_json::from_str(&workdir.run("profiles --json").out).unwrap();
+    let listed = workdir.run("profiles --json").json();
     assert_eq!(listed.as_array().unwrap().len(), 9);
     let shown = workdir.run("profiles show quiet");
     assert!(shown.out.starts_with("# The fewest messages: "), "{}", shown.out);
@@ -493,8 +476,7 @@ fn profiles_are_explained_and_one_is_shown_in_full() {
         |profile: &str| workdir.run(&format!("sim simple-1 --seed 3 --json --profile {profile}"));
     let messages = |done: Done| json_of(&done)["messages"].clone();
     assert_eq!(messages(run("quiet")), messages(run("mine.toml")));
-    let one: Value =
-        serde_json::from_str(&workdir.run("profiles show mine.toml --json").out).unwrap();
+    let one: Value = workdir.run("profiles show mine.toml --json").json();
     assert_eq!((&one["base"], &one["name"]), (&Value::Null, &"mine.toml".into()));
 }
 

@@ -38,6 +38,11 @@ fn run_judged(scenario: &Scenario, options: &VirtualOptions) -> RunOutcome {
     judged(scenario, run(scenario, options).unwrap())
 }
 
+fn run_with_profile(scenario: &Scenario, profile: &str, seed: u64) -> RunOutcome {
+    let tuning = tuning_file::load(profile).unwrap().tuning;
+    run_judged(scenario, &VirtualOptions { tuning, ..options(seed) })
+}
+
 /// Panics if a check failed, with all failed checks and the command that repeats the run.
 fn assert_passed(outcome: &RunOutcome, context: &str) {
     let failed: Vec<_> = outcome.conclusion.checks.iter().filter(|check| !check.passed).collect();
@@ -53,13 +58,10 @@ fn assert_passed(outcome: &RunOutcome, context: &str) {
 /// Every unanswered request was at a replica that was killed after the request was made: only that
 /// replica held it, or its entry was overwritten (rule R4).
 fn assert_unanswered_explained(outcome: &RunOutcome) {
-    for story in &outcome.conclusion.unanswered {
+    let run = &outcome.conclusion;
+    for story in &run.unanswered {
         let killed = story.killed_at.is_some_and(|at| at >= story.created_at);
-        assert!(
-            killed,
-            "{} seed {}: {story:?}",
-            outcome.conclusion.scenario, outcome.conclusion.seed
-        );
+        assert!(killed, "{} seed {}: {story:?}", run.scenario, run.seed);
     }
 }
 
@@ -341,8 +343,7 @@ fn a_put_takes_as_long_as_the_network_is_wide() {
         scenario.mix = 0.0;
         scenario.drops = 0.0;
         scenario.network.duplicates = 0.3;
-        let tuning = tuning_file::load(profile).unwrap().tuning;
-        let outcome = run_judged(&scenario, &VirtualOptions { tuning, ..options(1) });
+        let outcome = run_with_profile(&scenario, profile, 1);
         assert_passed(&outcome, profile);
         let seen = outcome.conclusion.benchmarks[3].value.unwrap();
         assert!((least..most).contains(&seen), "{profile}: {seen}");
@@ -353,10 +354,8 @@ fn a_put_takes_as_long_as_the_network_is_wide() {
 #[test]
 fn the_profiles_for_lossy_and_wide_networks_pass_their_scenarios() {
     for name in ["lossy", "wan"] {
-        let tuning = tuning_file::load(name).unwrap().tuning;
         for seed in 1..=test_seeds::count(20) {
-            let options = VirtualOptions { tuning: tuning.clone(), ..options(seed) };
-            let outcome = run_judged(&scenario(name), &options);
+            let outcome = run_with_profile(&scenario(name), name, seed);
             assert_passed(&outcome, name);
             assert_unanswered_explained(&outcome);
         }
@@ -369,8 +368,7 @@ fn check_cluster_sizes(sizes: impl IntoIterator<Item = usize>) {
             let mut scenario = scenario(name);
             scenario.replicas = replicas;
             scenario.tests.maximum_appends_batched_fraction = 1.0;
-            let tuning = tuning_file::load(profile).unwrap().tuning;
-            let outcome = run_judged(&scenario, &VirtualOptions { tuning, ..options(2) });
+            let outcome = run_with_profile(&scenario, profile, 2);
             assert_passed(&outcome, &format!("{replicas} replicas, {profile}"));
             assert_unanswered_explained(&outcome);
         }
@@ -395,8 +393,7 @@ fn check_profiles_are_safe(names: &[&str]) {
             // `quiet` sends less than the course allows. This test judges safety only.
             scenario.tests.maximum_appends_batched_fraction = 1.0;
             for seed in 1..=test_seeds::count(3) {
-                let tuning = tuning_file::load(profile).unwrap().tuning;
-                let outcome = run_judged(&scenario, &VirtualOptions { tuning, ..options(seed) });
+                let outcome = run_with_profile(&scenario, profile, seed);
                 assert_passed(&outcome, profile);
             }
         }
@@ -441,8 +438,7 @@ fn r28_a_leader_that_stood_still_sends_its_clients_on_at_once() {
     let wakes_at = scenario.start_wait + stands_still.at + stands_still.lasts;
     scenario.network.faults = vec![stands_still];
     for profile in ["course", "fast", "adaptive"] {
-        let tuning = tuning_file::load(profile).unwrap().tuning;
-        let outcome = run_judged(&scenario, &VirtualOptions { tuning, ..options(1) });
+        let outcome = run_with_profile(&scenario, profile, 1);
         assert_passed(&outcome, profile);
         let history = outcome.conclusion.history.iter();
         let slept_on = history.filter(|asked| asked.invoked_at < wakes_at);

@@ -1,10 +1,12 @@
 //! A directory to work in, the program run in that directory, and how it ended.
 
-use std::fs;
-use std::path::Path;
-use std::process::{Child, Command, Output};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
+use serde_json::Value;
 use tempfile::TempDir;
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
@@ -23,10 +25,29 @@ impl Workdir {
         self.0.path()
     }
 
+    pub fn join(&self, name: &str) -> PathBuf {
+        self.path().join(name)
+    }
+
     pub fn write(&self, name: &str, text: impl AsRef<[u8]>) {
-        let path = self.path().join(name);
+        let path = self.join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
+    }
+
+    /// Writes a file that can be executed, and returns its path.
+    pub fn write_program(&self, name: &str, text: impl AsRef<[u8]>) -> PathBuf {
+        self.write(name, text);
+        fs::set_permissions(self.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+        self.join(name)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.join(name)).expect(name)
+    }
+
+    pub fn read_json(&self, name: &str) -> Value {
+        serde_json::from_str(&self.read(name)).expect(name)
     }
 
     pub fn command(&self, words: &str) -> Command {
@@ -36,7 +57,19 @@ impl Workdir {
     }
 
     pub fn run(&self, words: &str) -> Done {
-        Done::of(self.command(words).output().unwrap())
+        Done::run(&mut self.command(words))
+    }
+
+    /// Runs a command that must succeed without a complaint.
+    pub fn run_cleanly(&self, words: &str) -> Done {
+        let done = self.run(words);
+        assert_eq!((done.status, done.err.as_str()), (0, ""), "{words}: {}", done.out);
+        done
+    }
+
+    /// Starts a command whose output the caller reads.
+    pub fn spawn(&self, words: &str) -> Child {
+        self.command(words).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     }
 }
 
@@ -49,6 +82,24 @@ pub struct Done {
 }
 
 impl Done {
+    pub fn run(command: &mut Command) -> Done {
+        Done::of(command.output().unwrap())
+    }
+
+    pub fn json(&self) -> Value {
+        serde_json::from_str(&self.out).unwrap_or_else(|_| panic!("{self:?}"))
+    }
+
+    /// The output, if each of its lines is JSON.
+    pub fn json_lines(&self) -> Vec<Value> {
+        self.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
+    }
+
+    /// The output as one line, so that a search does not depend on where lines wrap.
+    pub fn unwrapped(&self) -> String {
+        Vec::from_iter(self.out.split_whitespace()).join(" ")
+    }
+
     pub fn of(output: Output) -> Done {
         Done {
             status: output.status.code().expect("no signal"),
@@ -75,13 +126,20 @@ pub fn program(arguments: &[&str]) -> Command {
 
 /// Runs `command`, which must succeed, and returns its standard output.
 pub fn printed(command: &mut Command) -> String {
-    let done = Done::of(command.output().unwrap());
+    let done = Done::run(command);
     assert_eq!(done.status, 0, "{command:?}: {}", done.err);
     done.out
 }
 
 /// A child that does not outlive its test.
 pub struct Guarded(pub Child);
+
+impl Guarded {
+    /// All that the child has written to its stderr, which must be a pipe.
+    pub fn errors(&mut self) -> String {
+        io::read_to_string(self.0.stderr.take().unwrap()).unwrap()
+    }
+}
 
 impl Drop for Guarded {
     fn drop(&mut self) {
@@ -120,4 +178,18 @@ fn poll(pause: Duration, what: &str, condition: impl Fn() -> bool) {
         assert!(start.elapsed() < PATIENCE, "{what}");
         std::thread::sleep(pause);
     }
+}
+
+/// The path of a file of the project.
+pub fn project(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
+}
+
+/// The command that runs a script of `tests/browser`.
+#[allow(dead_code, reason = "only the tests of pages use it")]
+pub fn node(script: &str) -> Command {
+    let mut command = Command::new("node");
+    command.arg(project("tests/browser").join(script));
+    command.env("NODE_PATH", project("target/tools/browser/node_modules"));
+    command
 }

@@ -2,7 +2,6 @@
 //! can be upgraded one replica at a time.
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use laconic_model::tuning_file;
 use laconic_raft::{Index, Micros};
@@ -13,7 +12,7 @@ use laconic_replica::wire::{decode, encode};
 use laconic_wal::{Directory, Owner, SEGMENT_BYTES, Store};
 use serde_json::Value;
 
-use crate::{of, read, read_json, unpacked};
+use crate::{of, read, read_json};
 
 const COMMIT: &str = "c8273dd";
 
@@ -26,9 +25,7 @@ fn members(me: u16) -> Membership {
 #[test]
 fn a_durable_directory_of_then_opens_with_all_that_was_put() {
     let directory = tempfile::tempdir().unwrap();
-    for file in fs::read_dir(of(COMMIT, "data/0001")).unwrap().map(|entry| entry.unwrap().path()) {
-        fs::write(directory.path().join(file.file_stem().unwrap()), unpacked(&file)).unwrap();
-    }
+    crate::unpack(&of(COMMIT, "data/0001"), directory.path());
     let open = || {
         let files = Directory::take(directory.path()).unwrap();
         Store::open(files, &Owner::of(&members(1)), (9, None), SEGMENT_BYTES).unwrap()

@@ -74,7 +74,7 @@ fn unpacked(path: &Path) -> Vec<u8> {
 
 /// Creates the directory `to` with the unpacked files of `from`.
 fn unpack(from: &Path, to: &Path) {
-    fs::create_dir(to).unwrap();
+    fs::create_dir_all(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path()) {
         let target = to.join(file.file_stem().unwrap());
         if file.is_dir() {
@@ -201,10 +201,8 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
             assert_agrees(&then, &report, "");
         }
         for format in ["text", "markdown", "html"] {
-            assert!(
-                told(&["budget", run, "--format", format, "--seeds", "0"]).len() > 1_000,
-                "{format}"
-            );
+            let report = told(&["budget", run, "--format", format, "--seeds", "0"]);
+            assert!(report.len() > 1_000, "{format}");
         }
         assert!(told(&["budget", run, "--format", "svg", "--chart", "causes"]).starts_with("<svg"));
         let records = told(&["records", run]);
@@ -241,11 +239,7 @@ fn slow_a_verification_says_so_if_the_run_is_another() {
 fn black_boxes_tell_of_the_failure_what_they_told_then() {
     for commit in RELEASED {
         let directory = tempfile::tempdir().unwrap();
-        for packed in fs::read_dir(of(commit, "boxes")).unwrap().map(|entry| entry.unwrap().path())
-        {
-            let name = packed.file_stem().unwrap();
-            fs::write(directory.path().join(name), unpacked(&packed)).unwrap();
-        }
+        unpack(&of(commit, "boxes"), directory.path());
         let boxes = directory.path().display().to_string();
         let mut then = read_json(commit, "postmortem.json");
         let now = serde_json::from_str(&told(&["postmortem", &boxes, "--json"])).unwrap();

@@ -110,8 +110,6 @@ fn a_backup_restores() {
     let backup = directory.path().join("backup");
     fs::write(&backup, unpacked(&of(COMMIT, "served/backup/backup.gz"))).unwrap();
     let flags = ["--restore", backup.to_str().unwrap(), "--bump-revision=0"];
-    check_and_continue(
-        &mut [Member::start(directory.path(), "m1", &free_address(), &flags)],
-        "backup",
-    );
+    let member = Member::start(directory.path(), "m1", &free_address(), &flags);
+    check_and_continue(&mut [member], "backup");
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::TcpStream;
 
 use flate2::Crc;
@@ -34,8 +34,7 @@ fn post(address: &str, path: &str, token: Option<&str>, request: &Value) -> (u64
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(format!("{head}\r\n{body}").as_bytes()).unwrap();
 
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
+    let response = std::io::read_to_string(stream).unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
     (status, serde_json::from_str(body).unwrap())
@@ -110,11 +109,8 @@ fn check_and_continue(member: &mut Member, commit: &str, case: &str) {
 fn open(commit: &str, case: &str, name: &str) {
     let directory = tempfile::tempdir().unwrap();
     unpack(&of(commit, &format!("served/{case}/data")), &directory.path().join(name));
-    check_and_continue(
-        &mut Member::start(directory.path(), name, &free_address(), &[]),
-        commit,
-        case,
-    );
+    let mut member = Member::start(directory.path(), name, &free_address(), &[]);
+    check_and_continue(&mut member, commit, case);
 }
 
 #[test]

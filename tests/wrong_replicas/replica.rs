@@ -18,7 +18,8 @@ use laconic_replica::{Arrival, Replica};
 pub const VARIABLE: &str = "WRONG";
 
 /// The fault of a replica.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "snake_case")]
 enum Wrong {
     /// Every tenth get is answered as if nothing had ever been put.
     StaleRead,
@@ -36,20 +37,6 @@ enum Wrong {
     Dies,
     /// One replica never says hello.
     NeverSaysHello,
-}
-
-fn wrong(name: &str) -> Result<Wrong, Box<dyn Error>> {
-    Ok(match name {
-        "stale_read" => Wrong::StaleRead,
-        "lost_write" => Wrong::LostWrite,
-        "early_ok" => Wrong::EarlyOk,
-        "answers_twice" => Wrong::AnswersTwice,
-        "too_quiet" => Wrong::TooQuiet,
-        "garbage" => Wrong::Garbage,
-        "dies" => Wrong::Dies,
-        "never_says_hello" => Wrong::NeverSaysHello,
-        other => return Err(format!("{VARIABLE}={other}").into()),
-    })
 }
 
 struct Process {
@@ -89,7 +76,7 @@ pub fn run(name: &str) -> Result<(), Box<dyn Error>> {
     let replica = Replica::new(members.clone(), tuning, seed, Micros(0));
     let chosen = members.me().0 == 0;
     let mut process = Process {
-        wrong: wrong(name)?,
+        wrong: name.parse()?,
         socket,
         members,
         replica,

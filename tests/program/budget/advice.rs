@@ -8,13 +8,7 @@ use super::case::Case;
 use crate::workdir::Workdir;
 
 fn messages(workdir: &Workdir, run: &str) -> u64 {
-    let text = fs::read_to_string(workdir.path().join(run).join("run.json")).unwrap();
-    serde_json::from_str::<Value>(&text).unwrap()["outcome"]["messages"]["total"].as_u64().unwrap()
-}
-
-/// The text with single spaces in place of its line breaks.
-fn unwrapped(text: &str) -> String {
-    Vec::from_iter(text.split_whitespace()).join(" ")
+    workdir.read_json(&format!("{run}/run.json"))["outcome"]["messages"]["total"].as_u64().unwrap()
 }
 
 #[test]
@@ -22,8 +16,7 @@ fn unwrapped(text: &str) -> String {
 fn slow_the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
     let workdir = Workdir::new();
     workdir.run("sim simple-2 --seed 1 --profile textbook --out textbook");
-    let saved = workdir.run("budget textbook --save-profile mine.toml --seeds 2");
-    assert_eq!((saved.status, saved.err.as_str()), (0, ""));
+    let saved = workdir.run_cleanly("budget textbook --save-profile mine.toml --seeds 2");
     assert!(saved.out.contains("Written: mine.toml") && saved.out.contains("Recommended: "));
     assert!(saved.out.lines().count() <= 50, "{}", saved.out);
     assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out mine").status, 0);
@@ -33,13 +26,13 @@ fn slow_the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
     workdir.run("sim simple-2 --seed 1 --profile mine.toml --set network.one_way_ms=3 --out slow");
     assert!(messages(&workdir, "slow") * 3 < messages(&workdir, "textbook"));
 
-    let diff = unwrapped(&workdir.run("budget diff textbook mine").out);
+    let diff = workdir.run("budget diff textbook mine").unwrapped();
     assert!(diff.contains("Median latency 2.12 ms "), "{diff}");
 
     // The next round keeps the changes of the first, although it replaces their file.
-    let first = fs::read(workdir.path().join("mine.toml")).unwrap();
+    let first = fs::read(workdir.join("mine.toml")).unwrap();
     workdir.run("budget mine --save-profile mine.toml --seeds 2");
-    assert_eq!(fs::read(workdir.path().join("mine.toml.previous")).unwrap(), first);
+    assert_eq!(fs::read(workdir.join("mine.toml.previous")).unwrap(), first);
     assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out next").status, 0);
     assert!(messages(&workdir, "next") <= messages(&workdir, "mine"));
 }
@@ -62,10 +55,10 @@ fn slow_the_advice_widens_a_lease_margin_that_the_clocks_exceed() {
     assert!(report.contains("Reads can be stale"), "{report}");
     assert!(report.contains("which every Raft has: no change"), "{report}");
 
-    let path = case.workdir.path().join("mine.toml");
+    let path = case.workdir.join("mine.toml");
     let tuning = laconic_model::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
     let margin = tuning.lease_margin_us as f64 / tuning.promise_us as f64;
-    assert!(margin > 1.0 - 0.85 / 1.15, "{}", case.read("mine.toml"));
+    assert!(margin > 1.0 - 0.85 / 1.15, "{}", case.workdir.read("mine.toml"));
 }
 
 #[test]
@@ -78,7 +71,7 @@ fn slow_without_advice_the_saved_profile_has_the_runs_settings_and_limits() {
     let saved = workdir.run("budget run --format json --save-profile same.toml --seeds 2");
     assert!(saved.err.contains("same.toml, with unchanged settings"), "{saved:?}");
     serde_json::from_str::<Value>(&saved.out).expect("only the report is on stdout");
-    let load = |name| laconic_model::tuning_file::load(workdir.path().join(name).to_str().unwrap());
+    let load = |name| laconic_model::tuning_file::load(workdir.join(name).to_str().unwrap());
     assert_eq!(load("same.toml").unwrap(), load("own.toml").unwrap());
 }
 
@@ -86,12 +79,12 @@ fn slow_without_advice_the_saved_profile_has_the_runs_settings_and_limits() {
 fn a_profile_overwrites_nothing_of_the_run_and_is_not_mistaken_for_the_report() {
     let workdir = Workdir::new();
     workdir.run("sim simple-1 --seed 1 --out run");
-    let kept = fs::read(workdir.path().join("run/run.json")).unwrap();
+    let kept = fs::read(workdir.join("run/run.json")).unwrap();
     let refused = |words: &str, reason| workdir.run(words).assert_refused(2, &[reason]);
     refused("budget run --save-profile run/run.json", "would overwrite");
     refused("budget run --save-profile same -o same", "would overwrite");
     refused("budget run run --save-profile mine.toml", "needs a single run");
-    assert_eq!(fs::read(workdir.path().join("run/run.json")).unwrap(), kept);
+    assert_eq!(fs::read(workdir.join("run/run.json")).unwrap(), kept);
     assert!(workdir.run("budget run -o mine.toml --seeds 0").err.contains("use --save-profile"));
 }
 
@@ -101,18 +94,18 @@ fn check_reports(seeds: u64, runs: &[(&str, &str)]) {
     for &(scenario, profile) in runs {
         let simulated =
             workdir.run(&format!("sim {scenario} --seed 1 --profile {profile} --out run --force"));
-        let short = workdir.run(&format!("budget run --seeds {seeds}")).out;
-        let full = workdir.run(&format!("budget run --full --seeds {seeds}")).out;
-        assert!(short.lines().count() <= 50 && full.lines().count() > 100, "{short}");
+        let short = workdir.run(&format!("budget run --seeds {seeds}"));
+        let full = workdir.run(&format!("budget run --full --seeds {seeds}"));
+        assert!(short.out.lines().count() <= 50 && full.out.lines().count() > 100, "{short:?}");
         let total =
             format!("total {} 100.0 %", laconic_util::words::count(messages(&workdir, "run")));
         for part in ["Messages by type and cause", &total, "What to change"] {
-            assert!(unwrapped(&short).contains(part), "{part} in {short}");
+            assert!(short.unwrapped().contains(part), "{part} in {short:?}");
         }
         let is_exceeded = profile == "tight.toml";
-        assert_eq!(unwrapped(&full).contains("Budget exceeded"), is_exceeded, "{full}");
-        assert_eq!(short.contains("EXCEEDED"), is_exceeded, "{short}");
-        let all = [simulated.out, short, full].concat().to_lowercase();
+        assert_eq!(full.unwrapped().contains("Budget exceeded"), is_exceeded, "{full:?}");
+        assert_eq!(short.out.contains("EXCEEDED"), is_exceeded, "{short:?}");
+        let all = [simulated.out, short.out, full.out].concat().to_lowercase();
         let words = Vec::from_iter(all.split(|letter: char| !letter.is_alphanumeric()));
         for former in ["floor", "floors", "knob", "knobs", "kind", "why", "fate", "purpose"] {
             assert!(!words.contains(&former), "{former} in {all}");

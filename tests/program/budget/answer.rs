@@ -27,7 +27,7 @@ fn slow_every_form_of_the_report_gives_one_answer_in_two_parts() {
     let saved = advice(&case, "--seeds 1 --verify --save-profile mine.toml")["recommended"].take();
     assert_eq!(plain, saved);
 
-    let written: toml::Table = case.read("mine.toml").parse().unwrap();
+    let written: toml::Table = case.workdir.read("mine.toml").parse().unwrap();
     let all = settings(&plain["changes"]);
     for (name, value) in &all {
         assert_eq!(&serde_json::json!(written[name]), value, "{name}");
@@ -48,7 +48,9 @@ fn slow_every_form_of_the_report_gives_one_answer_in_two_parts() {
 
     case.workdir.run("budget run --seeds 1 -o page.html");
     let (changes, share) = (all.len(), (saving(&plain) * 100.0).round());
-    assert!(case.read("page.html").contains(&format!("{changes} changes can save {share} %")));
+    assert!(
+        case.workdir.read("page.html").contains(&format!("{changes} changes can save {share} %"))
+    );
 }
 
 #[test]
@@ -73,7 +75,7 @@ fn slow_advice_says_what_it_cannot_repair() {
     let case = Case::new("no-majority.json");
     assert_eq!(case.simulate("course"), 1);
     case.workdir.run("budget run -o page.html --seeds 2");
-    let page = case.read("page.html");
+    let page = case.workdir.read("page.html");
     assert!(page.contains("the run still fails: too few"));
     assert!(page.contains("no setting repairs that") && !page.contains("no setting helps"));
     assert!(page.contains("Election timeout: every value fails") && !page.contains("now, advised"));

@@ -25,16 +25,11 @@ impl Case {
 
     /// The output of a command, without its line breaks.
     pub fn text(&self, words: &str) -> String {
-        Vec::from_iter(self.workdir.run(words).out.split_whitespace()).join(" ")
+        self.workdir.run(words).unwrapped()
     }
 
     pub fn json(&self, words: &str) -> Value {
-        let done = self.workdir.run(words);
-        serde_json::from_str(&done.out).unwrap_or_else(|_| panic!("{done:?}"))
-    }
-
-    pub fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.workdir.path().join(name)).unwrap()
+        self.workdir.run(words).json()
     }
 
     /// Saves a run as `run`, and returns its exit status.
@@ -53,8 +48,7 @@ impl Case {
     pub fn measure(&self, profile: &str) -> (f64, usize) {
         let words =
             format!("sim {} --seed 501 --repeat 5 --json --profile {profile}", self.scenario);
-        let out = self.workdir.run(&words).out;
-        let runs = Vec::from_iter(out.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
+        let runs = self.workdir.run(&words).json_lines();
         assert_eq!(runs.len(), 5, "{words}");
 
         let messages: f64 = runs.iter().map(|run| run["messages"]["total"].as_f64().unwrap()).sum();

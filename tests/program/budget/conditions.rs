@@ -106,8 +106,12 @@ fn slow_a_steady_load_gets_no_advice_that_only_suits_the_courses_clumps() {
 fn slow_the_advice_lets_a_leader_pause_about_as_long_as_before() {
     let case = Case::new("simple-2");
     case.follow("textbook --set heartbeat-interval=100ms --set election-timeout=1s");
-    let path = case.workdir.path().join("mine.toml");
+    let path = case.workdir.join("mine.toml");
     let tuning = laconic_model::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
-    assert!(tuning.election_timeout_under_load().0 >= 750_000, "{}", case.read("mine.toml"));
+    assert!(
+        tuning.election_timeout_under_load().0 >= 750_000,
+        "{}",
+        case.workdir.read("mine.toml")
+    );
     assert!(case.saving("textbook", "mine.toml") > 0.7);
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::workdir::{Done, Workdir, copy};
+use crate::workdir::{Done, Workdir, copy, project};
 
 /// Replicas of 0.3.0 wrote this directory under the course's own simulator, in its scenario
 /// crash-2. That simulator counted 1,198 messages.
@@ -14,12 +14,12 @@ const COURSE_RUN: &str = "tests/released/55edc3c/course-run";
 /// A directory to work in, with the course's run as `course`.
 fn with_course_run() -> Workdir {
     let workdir = Workdir::new();
-    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(COURSE_RUN), &workdir.path().join("course"));
+    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(COURSE_RUN), &workdir.join("course"));
     workdir
 }
 
 fn report(done: &Done) -> Value {
-    serde_json::from_str::<Value>(&done.out).unwrap_or_else(|_| panic!("{done:?}"))[0].take()
+    done.json()[0].take()
 }
 
 fn fate<'a>(report: &'a Value, name: &str) -> &'a Value {
@@ -51,8 +51,7 @@ fn the_courses_run_has_the_messages_that_its_simulator_counted() {
 #[ignore = "slow"]
 fn slow_the_short_report_begins_with_waste_that_reruns_lack() {
     let workdir = Workdir::new();
-    let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/budget/slow-course-run");
-    copy(&run, &workdir.path().join("course"));
+    copy(&project("tests/program/budget/slow-course-run"), &workdir.join("course"));
     let text = workdir.run("budget course --seeds 1").out;
     assert!(text.contains("Findings\n  - Messages are resent too early. Change"), "{text}");
     assert!(!text.contains("dead replicas") && !text.contains("were refused"), "{text}");
@@ -104,10 +103,8 @@ fn the_other_commands_read_the_directory_too() {
     assert_eq!(log.status, 0, "{}", log.err);
     workdir.write("log.jsonl", log.out);
     assert_eq!(workdir.run("import log.jsonl -o imported").status, 0);
-    assert_eq!(
-        report(&workdir.run("budget imported --format json --seeds 0"))["run"]["messages"],
-        1198
-    );
+    let imported = report(&workdir.run("budget imported --format json --seeds 0"));
+    assert_eq!(imported["run"]["messages"], 1198);
     workdir.run("import course -o other").assert_refused(2, &["use laconic budget course"]);
     assert!(workdir.run("budget diff course course").out.contains("No difference."));
 }
@@ -138,7 +135,7 @@ fn a_directory_with_gaps_gets_a_partial_report_that_names_them() {
     let partial = |removed: &[&str], words: &str| {
         let workdir = with_course_run();
         for name in removed {
-            fs::remove_file(workdir.path().join("course").join(name)).unwrap();
+            fs::remove_file(workdir.join("course").join(name)).unwrap();
         }
         let done = workdir.run("budget course --format json");
         assert!(done.status == 2 && done.err.contains(words), "{}", done.err);
@@ -165,13 +162,13 @@ fn a_directory_with_gaps_gets_a_partial_report_that_names_them() {
     assert_eq!(json!([unknown["figures"][0]["floor"], unknown["findings"]]), json!([null, []]));
     let refused = workdir.run("budget course --save-profile mine.toml");
     assert!(refused.status == 2 && refused.err.contains("needs the records"), "{refused:?}");
-    assert!(!workdir.path().join("mine.toml").exists());
+    assert!(!workdir.join("mine.toml").exists());
 }
 
 #[test]
 fn records_that_disagree_with_the_counters_are_reported() {
     let workdir = with_course_run();
-    let path = workdir.path().join("course/records/0000.bin");
+    let path = workdir.join("course/records/0000.bin");
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() - 64 * 200]).unwrap();
     let done = workdir.run("budget course --seeds 0");
@@ -182,7 +179,7 @@ fn records_that_disagree_with_the_counters_are_reported() {
 fn the_files_of_an_earlier_run_are_not_mixed_in() {
     let workdir = with_course_run();
     // The header has the start of the replica's clock. This moves it ahead by over an hour.
-    let path = workdir.path().join("course/records/0002.bin");
+    let path = workdir.join("course/records/0002.bin");
     let mut bytes = fs::read(&path).unwrap();
     bytes[20] += 1;
     fs::write(&path, bytes).unwrap();
@@ -194,15 +191,14 @@ fn the_files_of_an_earlier_run_are_not_mixed_in() {
 #[ignore = "slow"]
 fn slow_the_replicas_files_alone_give_the_same_counts_settings_and_advice() {
     let workdir = Workdir::new();
-    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
-    fs::copy(scenario, workdir.path().join("short.json")).unwrap();
+    fs::copy(project("scenarios/short.json"), workdir.join("short.json")).unwrap();
     let mine =
         "base = \"textbook\"\nhold_time_us = 400_001\n[budget]\np99_latency_us = 9_000_000\n";
     workdir.write("mine.toml", mine);
     workdir.run("sim short.json --real --seed 1 --profile mine.toml --out run");
     let whole = report(&workdir.run("budget run --format json --seeds 1"));
     for name in ["run.json", "history.jsonl", "simulator.bin"] {
-        fs::remove_file(workdir.path().join("run").join(name)).unwrap();
+        fs::remove_file(workdir.join("run").join(name)).unwrap();
     }
     let alone =
         report(&workdir.run("budget run --format json --save-profile better.toml --seeds 2"));

@@ -20,7 +20,7 @@ fn a_small_run_gets_a_page_with_curves_verified_findings_and_a_better_profile() 
     case.simulate(profile);
     case.workdir.run("budget run --seeds 1 --verify --save-profile mine.toml -o page.html");
 
-    let page = case.read("page.html");
+    let page = case.workdir.read("page.html");
     let parts = [
         "<section id=\"overview\"",
         "Idle messages per second",
@@ -33,17 +33,17 @@ fn a_small_run_gets_a_page_with_curves_verified_findings_and_a_better_profile() 
     assert!(case.saving(profile, "mine.toml") > 0.0);
 
     // Other formats have the same frontier, and need no further run.
-    let reruns = case.read("run/reruns.jsonl");
+    let reruns = case.workdir.read("run/reruns.jsonl");
     let frontier = case.json("budget run --seeds 1 --format json")[0]["frontier"].take();
     case.workdir.run("budget run --seeds 1 -o points.csv");
     case.workdir.run("budget run --seeds 1 -o picture.svg");
-    assert_eq!(case.read("run/reruns.jsonl"), reruns);
+    assert_eq!(case.workdir.read("run/reruns.jsonl"), reruns);
 
     let cost = |mark: &str| frontier[mark]["figures"]["messages_per_second"].as_f64().unwrap();
     assert!(cost("recommended") < cost("present"), "{frontier}");
     let points = frontier["curves"][0]["points"].as_array().unwrap().len();
-    assert_eq!(case.read("points.csv").lines().count(), 3 + points);
-    assert!(case.read("picture.svg").contains("recommended: "));
+    assert_eq!(case.workdir.read("points.csv").lines().count(), 3 + points);
+    assert!(case.workdir.read("picture.svg").contains("recommended: "));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn slow_a_page_has_the_verdict_the_waterfall_the_price_and_then_the_curves_that_
     case.simulate("textbook --set heartbeat_interval_us=50ms");
     case.workdir.run("budget run --seeds 1 -o page.html");
 
-    let page = case.read("page.html");
+    let page = case.workdir.read("page.html");
     let parts = [
         "<section id=\"overview\" class=\"fair\">",
         "is wasteful",
@@ -79,7 +79,7 @@ fn slow_a_run_with_nothing_to_gain_is_compared_with_textbook_raft() {
     case.workdir.run("sim simple-2 --seed 1 --report page.html");
     let parts =
         ["The run is on the frontier, with 80 % fewer", "Textbook Raft", "Relay along", "This run"];
-    assert_in_order(&case.read("page.html"), &parts);
+    assert_in_order(&case.workdir.read("page.html"), &parts);
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn runs(others: &[(&str, &str)]) -> Case {
 /// Copies a directory that the latest release has written, and calls the copy `name`.
 fn add_released(case: &Case, directory: &str, name: &str) {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/528237d");
-    copy(&released.join(directory), &case.workdir.path().join(name));
+    copy(&released.join(directory), &case.workdir.join(name));
 }
 
 fn gate(case: &Case, sides: &str, allowed: &str) -> (i32, Value) {
@@ -50,7 +50,7 @@ fn the_ending_of_a_file_chooses_its_format() {
     let case = runs(&[]);
     for command in ["budget diff base base", "compare profiles course quiet --repeat 1"] {
         assert_eq!(case.workdir.run(&format!("{command} -o out.json")).status, 0);
-        let json: Value = serde_json::from_str(&case.read("out.json")).unwrap();
+        let json: Value = serde_json::from_str(&case.workdir.read("out.json")).unwrap();
         assert!(json["schema"].is_u64(), "{command}");
     }
     let refused = case.workdir.run("budget diff base base -o out.csv");
@@ -126,7 +126,7 @@ fn every_report_has_its_schema_and_the_manual_lists_its_keys() {
     add_released(&case, "imported", "capture");
     add_released(&case, "budget/run", "served");
     let pages = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/etcd/stalls");
-    copy(&pages, &case.workdir.path().join("pages"));
+    copy(&pages, &case.workdir.join("pages"));
     let pages = std::fs::read_dir(pages).unwrap().map(|file| file.unwrap().file_name());
     let pages = pages.map(|name| format!("pages/{} ", name.display()));
     let etcd = format!("budget {}", String::from_iter(pages.filter(|it| it.ends_with(".txt "))));

@@ -59,7 +59,7 @@ fn slow_advice_keeps_a_stated_limit_and_names_its_price() {
         let [before, after] = case.medians("loss.json", profile, "p99_latency_us");
         assert!(after < before + 1_000.0, "{before} and {after}");
     }
-    assert!(case.read("mine.toml").contains("[budget]"));
+    assert!(case.workdir.read("mine.toml").contains("[budget]"));
     assert_eq!(case.simulate("mine.toml"), 0);
 }
 
@@ -138,7 +138,7 @@ fn slow_a_search_takes_no_tiny_gain_at_a_large_price() {
 fn slow_a_curve_marks_the_value_that_the_page_recommends() {
     let case = Case::new("simple-2 --set drops=0.6");
     case.workdir.run(&format!("sim {} --seed 3 --report page.html", case.scenario));
-    let page = case.read("page.html");
+    let page = case.workdir.read("page.html");
     assert!(page.contains("<td class=\"text\">1.3 s → 450 ms</td>"));
     assert!(page.contains("Election timeout: 1.3 s → 450 ms"));
 }
@@ -167,7 +167,7 @@ fn the_report_the_trace_and_the_postmortem_show_pauses() {
         assert!(text.contains("without service for"), "{text}");
     }
     case.workdir.run("trace run");
-    assert_eq!(case.read("trace.json").matches("was paused for 1.6 s").count(), 7);
+    assert_eq!(case.workdir.read("trace.json").matches("was paused for 1.6 s").count(), 7);
 }
 
 #[test]

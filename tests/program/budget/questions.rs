@@ -99,7 +99,7 @@ fn a_run_with_closed_loop_clients_is_reported_and_forked() {
 fn slow_the_report_has_the_throughput_as_a_figure_as_a_price_and_in_its_curves() {
     let case = closed_loop_run();
     case.workdir.run("budget run --seeds 1 -o page.html");
-    let page = case.read("page.html");
+    let page = case.workdir.read("page.html");
     assert!(page.contains("<h3>Answers a second</h3>"));
     assert!(page.contains("<span>answers a second</span>"));
     let (_, curve) = page.split_once("data-chart=\"linger_us\"").unwrap();

@@ -3,7 +3,7 @@
 use laconic_raft::Micros;
 use laconic_sim::scenario::{Event, EventKind, Scenario};
 
-use crate::workdir::program;
+use crate::workdir::Workdir;
 
 /// A run of eight seconds on five replicas.
 fn short(drops: f64, events: &[(EventKind, u64)]) -> Scenario {
@@ -18,19 +18,12 @@ fn short(drops: f64, events: &[(EventKind, u64)]) -> Scenario {
 }
 
 fn assert_balanced(name: &str, scenario: &Scenario) {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join(format!("{name}.json"));
-    std::fs::write(&file, scenario.to_json().to_string()).unwrap();
-    let run = directory.path().join("run");
-    let laconic = |words: &[&str]| program(words).output().unwrap();
-    let (file, run) = (file.display().to_string(), run.display().to_string());
-    let done = laconic(&["sim", &file, "--real", "--seed", "3", "--out", &run]);
-    let told = laconic(&["budget", &run, "--format", "json", "--seeds", "0"]);
-    let context = String::from_utf8_lossy(&done.stdout).into_owned();
-    let errors = String::from_utf8_lossy(&told.stderr).into_owned();
-    assert_eq!(told.status.code(), Some(0), "{errors}{context}");
-    let reports: serde_json::Value = serde_json::from_slice(&told.stdout).unwrap();
-    let report = &reports[0];
+    let workdir = Workdir::new();
+    workdir.write(&format!("{name}.json"), scenario.to_json().to_string());
+    let done = workdir.run(&format!("sim {name}.json --real --seed 3 --out run"));
+    let told = workdir.run("budget run --format json --seeds 0");
+    assert_eq!(told.status, 0, "{}{}", told.err, done.out);
+    let report = &told.json()[0];
     let number = |value: &serde_json::Value| value.as_u64().unwrap();
     let books = &report["books"];
     let parts = ["counted", "unread", "lost"].map(|key| number(&books[key]));
@@ -38,8 +31,7 @@ fn assert_balanced(name: &str, scenario: &Scenario) {
     let table = report["table"].as_array().unwrap();
     let by_cause: u64 = table.iter().map(|row| number(&row["count"])).sum();
     assert_eq!(by_cause, number(&books["sent"]), "the causes add up to what was sent");
-    let outcome = std::fs::read_to_string(format!("{run}/run.json")).unwrap();
-    let outcome: serde_json::Value = serde_json::from_str(&outcome).unwrap();
+    let outcome = workdir.read_json("run/run.json");
     let counted = number(&outcome["outcome"]["counts"]["messages"]);
     let links = report["links"].as_array().unwrap();
     let by_link: u64 = links.iter().map(|link| number(&link["counted"])).sum();

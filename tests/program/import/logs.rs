@@ -4,26 +4,21 @@ mod raft_text;
 mod unknown;
 
 use std::io::Write;
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::budget;
-use crate::workdir::{printed, program};
+use super::{budget, good, write_all};
+use crate::workdir::{Done, PROGRAM, Workdir};
 
 /// Imports `text`, and returns what the command said with the directory that it made.
-fn import(text: &[u8], out: &Path) -> Output {
-    let mut child = program(&["import", "-", "--force", "-o"])
-        .arg(out)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+fn import(workdir: &Workdir, text: &str) -> Done {
+    let mut command = workdir.command("import - --force -o run");
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
     // A log that is refused is not read to its end.
-    let _ = child.stdin.take().unwrap().write_all(text);
-    child.wait_with_output().unwrap()
+    let _ = child.stdin.take().unwrap().write_all(text.as_bytes());
+    Done::of(child.wait_with_output().unwrap())
 }
 
 /// A leader, two followers, and puts a tenth of a second apart.
@@ -56,11 +51,9 @@ fn log_of(puts: u64) -> String {
 
 #[test]
 fn a_few_keys_are_enough_for_a_budget() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
-    let output = import(log_of(40).as_bytes(), &run);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let report = budget(&run);
+    let workdir = Workdir::new();
+    good(import(&workdir, &log_of(40)));
+    let report = budget(&workdir);
     assert_eq!((&report["run"]["messages"], &report["run"]["puts"]), (&160.into(), &40.into()));
     assert_eq!(report["figures"][0]["value"], 4.0);
     assert_eq!(report["program"]["names"], serde_json::json!(["a", "b", "c"]));
@@ -76,10 +69,9 @@ fn a_few_keys_are_enough_for_a_budget() {
 
 #[test]
 fn an_invalid_message_log_is_refused_in_one_line() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
-    let good = log_of(3);
-    let with = |line: &str| format!("{good}{line}\n");
+    let workdir = Workdir::new();
+    let valid = log_of(3);
+    let with = |line: &str| format!("{valid}{line}\n");
     let long = "x".repeat(2 << 20);
     for (text, words) in [
         (String::new(), "the log is empty"),
@@ -95,29 +87,22 @@ fn an_invalid_message_log_is_refused_in_one_line() {
             "did you mean heartbeat?",
         ),
         ("{\"message_log\":9}\n".to_owned(), "a log of version 9, this program reads 1"),
-        (good.replace("\"b\"", "\"a2\"").replace("\"c\"", "\"a2\""), "names 2 replicas"),
+        (valid.replace("\"b\"", "\"a2\"").replace("\"c\"", "\"a2\""), "names 2 replicas"),
     ] {
-        let output = import(text.as_bytes(), &run);
-        let told = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{words}: {told}");
-        assert!(told.contains(words) && told.lines().count() == 1, "{words}: {told}");
+        import(&workdir, &text).assert_refused(2, &[words]);
     }
-    let output = import(
-        with("{\"at_us\":9e5,\"from\":\"a\",\"to\":\"b\",\"kind\":\"gossip\",\"trem\":1}")
-            .as_bytes(),
-        &run,
-    );
-    let told = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.success() && told.contains("did you mean term?"), "{told}");
-    assert_eq!(budget(&run)["program"]["others"], serde_json::json!({"gossip": 1}));
+    let unknown =
+        with("{\"at_us\":9e5,\"from\":\"a\",\"to\":\"b\",\"kind\":\"gossip\",\"trem\":1}");
+    let told = good(import(&workdir, &unknown)).err;
+    assert!(told.contains("did you mean term?"), "{told}");
+    assert_eq!(budget(&workdir)["program"]["others"], serde_json::json!({"gossip": 1}));
 }
 
 /// Slightly late lines are reordered. Files and pipes give the same result, and a pipe with a
 /// header is streamed.
 #[test]
 fn a_log_is_the_same_run_in_whatever_way_it_comes() {
-    let directory = tempfile::tempdir().unwrap();
-    let (run, file) = (directory.path().join("run"), directory.path().join("log.jsonl"));
+    let workdir = Workdir::new();
     let log = log_of(40);
     let header = "{\"message_log\":1,\"replicas\":[\"a\",\"b\",\"c\"]}\n";
     let mut late: Vec<&str> = log.lines().collect();
@@ -129,34 +114,28 @@ fn a_log_is_the_same_run_in_whatever_way_it_comes() {
     };
     late.chunks_mut(7).for_each(|lines| lines.reverse());
     let late = late.join("\n") + "\n";
-    let told = || {
-        let records = program(&["records"]).arg(&run).output();
-        (records.unwrap().stdout, std::fs::read(run.join("history.jsonl")).unwrap())
-    };
-    assert!(import(in_order.as_bytes(), &run).status.success());
+    let told = || (workdir.run("records run").out, workdir.read("run/history.jsonl"));
+    good(import(&workdir, &in_order));
     let wanted = told();
     assert!(wanted.0.len() > 10_000 && in_order != late);
     // Lines of the same time keep their order, so only others may change places.
-    let is_same =
-        |found: (Vec<u8>, Vec<u8>)| found.0.len() == wanted.0.len() && found.1 == wanted.1;
+    let is_same = |found: (String, String)| found.0.len() == wanted.0.len() && found.1 == wanted.1;
     for text in [in_order.clone(), header.to_owned() + &in_order, header.to_owned() + &late] {
-        let output = import(text.as_bytes(), &run);
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        good(import(&workdir, &text));
         assert!(is_same(told()));
-        std::fs::write(&file, &text).unwrap();
-        printed(program(&["import"]).arg(&file).args(["--force", "-o"]).arg(&run));
+        workdir.write("log.jsonl", &text);
+        good(workdir.run("import log.jsonl --force -o run"));
         assert!(is_same(told()));
     }
     // An error in piped input leaves no partial run.
-    let output = import((header.to_owned() + &in_order + "{}\n").as_bytes(), &run);
-    assert_eq!((output.status.code(), run.join("run.json").exists()), (Some(2), false));
+    let refused = import(&workdir, &(header.to_owned() + &in_order + "{}\n"));
+    assert_eq!((refused.status, workdir.join("run/run.json").exists()), (2, false));
 }
 
 /// Another program's messages show its leader, its logs, and the time of the failure.
 #[test]
 fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let opening =
         "{\"at_us\":0,\"from\":\"a\",\"to\":\"b\",\"kind\":\"append\",\"term\":3,\"index\":0}\n";
     // The last put goes to one follower, who has no time to answer.
@@ -165,23 +144,17 @@ fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
                 {\"at_us\":4100010,\"from\":\"a\",\"to\":\"b\",\"kind\":\"append\",\"term\":3,\
                 \"index\":40,\"entries\":1}\n\
                 {\"at_us\":4100100,\"event\":\"killed\",\"replica\":\"a\"}\n";
-    let output = import((opening.to_owned() + &log_of(40) + lost).as_bytes(), &run);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let told = |words: &[&str]| printed(program(words).arg(&run));
-    let postmortem: Value = serde_json::from_str(&told(&["postmortem", "--json"])).unwrap();
+    good(import(&workdir, &(opening.to_owned() + &log_of(40) + lost)));
+    let postmortem = good(workdir.run("postmortem run --json")).json();
     let failure = &postmortem["failure"];
     assert_eq!((&failure["replica"], &failure["at_us"]), (&"0000".into(), &4_100_100.into()));
     assert_eq!(postmortem["leaders"][0]["term"], 3);
     let request = &postmortem["requests"][0];
-    assert_eq!(
-        (&request["state"], &request["entry"]["index"]),
-        (&"replicating".into(), &41.into())
-    );
-    assert_eq!(
-        (&request["holders"], &request["fate"]),
-        (&serde_json::json!(["0001"]), &Value::Null)
-    );
-    let metrics = told(&["records", "--as", "open-metrics"]);
+    assert_eq!(request["state"], "replicating");
+    assert_eq!(request["entry"]["index"], 41);
+    assert_eq!(request["holders"], serde_json::json!(["0001"]));
+    assert_eq!(request["fate"], Value::Null);
+    let metrics = good(workdir.run("records run --as open-metrics")).out;
     let sample = |series: &str| {
         let line = metrics.lines().rfind(|line| line.contains(series));
         line.and_then(|line| line.rsplit(' ').nth(1)).map(str::to_owned)
@@ -203,7 +176,7 @@ fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
 /// Each member logs what it sends and what it gets, and its clock may be a little off.
 #[test]
 fn the_logs_of_members_make_one_run() {
-    let directory = tempfile::tempdir().unwrap();
+    let workdir = Workdir::new();
     let mut logs = [String::new(), String::new(), String::new()];
     let mut tell = |member: usize, at_ms: u64, text: &str| {
         let (second, part) = (at_ms / 1_000, at_ms % 1_000);
@@ -224,16 +197,10 @@ fn the_logs_of_members_make_one_run() {
             tell(0, at + 4, &answer);
         }
     }
-    let paths: Vec<_> =
-        (0..3).map(|member| directory.path().join(format!("{member}.log"))).collect();
-    paths.iter().zip(&logs).for_each(|(path, log)| std::fs::write(path, log).unwrap());
-    let run = directory.path().join("run");
-    printed(program(&["import", "raft-text"]).args(&paths).args(["--force", "-o"]).arg(&run));
-    let report = budget(&run);
-    assert_eq!(
-        (&report["run"]["messages"], &report["run"]["elections"]),
-        (&1_200.into(), &1.into())
-    );
+    let files = write_all(&workdir, "log", &logs);
+    good(workdir.run(&format!("import raft-text {files} -o run")));
+    let report = budget(&workdir);
+    assert_eq!([&report["run"]["messages"], &report["run"]["elections"]], [1_200, 1]);
     assert_eq!(report["books"]["faults"], serde_json::json!([]));
     assert_eq!(report["program"]["names"], serde_json::json!(["1", "2", "3"]));
 }
@@ -241,23 +208,21 @@ fn the_logs_of_members_make_one_run() {
 /// Non-Raft messages are counted, and missing records are reported.
 #[test]
 fn books_hold_every_message_and_tell_what_is_missing() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let gossip = "{\"at_us\":9e5,\"from\":\"a\",\"to\":\"b\",\"kind\":\"gossip\"}\n";
     let unseen = gossip.replace("}", ",\"fate\":\"lost_in_socket\"}");
-    let output = import((log_of(40) + gossip + &unseen).as_bytes(), &run);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    good(import(&workdir, &(log_of(40) + gossip + &unseen)));
     let books = |sent: u64, faults: &[&str]| {
         serde_json::json!({
             "sent": sent, "counted": 161, "unread": 0, "lost": 0, "faults": faults,
         })
     };
-    assert_eq!(budget(&run)["books"], books(161, &[]));
-    let answers = run.join("records/0002.bin");
+    assert_eq!(budget(&workdir)["books"], books(161, &[]));
+    let answers = workdir.join("run/records/0002.bin");
     let whole = std::fs::read(&answers).unwrap();
     // The last record of a follower tells that it sent its last answer.
     std::fs::write(&answers, &whole[..whole.len() - 64]).unwrap();
-    let found = budget(&run)["books"].take();
+    let found = budget(&workdir)["books"].take();
     let told = found["faults"].as_array().unwrap();
     let wanted = "sent 160 does not equal counted 161 + unread 0 + lost 0";
     assert!(told.iter().any(|fault| fault == wanted), "{found}");
@@ -265,8 +230,7 @@ fn books_hold_every_message_and_tell_what_is_missing() {
 
 /// Times that count from 1970, and a clock that was set in the middle, cost no memory and no time.
 fn check_large_numbers_cost_nothing(cases: &[&str]) {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let since_1970 = 1_772_625_605_000_000_u64;
     let opening =
         "{\"at_us\":0,\"from\":\"a\",\"to\":\"b\",\"kind\":\"append\",\"term\":3,\"index\":0}\n";
@@ -292,35 +256,35 @@ fn check_large_numbers_cost_nothing(cases: &[&str]) {
     ];
     for &name in cases {
         let (_, text) = all.iter().find(|(case, _)| *case == name).unwrap();
-        let output = import(text.as_bytes(), &run);
-        assert!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
-        let report = budget(&run);
+        good(import(&workdir, text));
+        let report = budget(&workdir);
         let counts = (&report["run"]["messages"], &report["run"]["puts"]);
         assert_eq!(counts, (&161.into(), &40.into()), "{name}");
         if name == "all" {
             assert_eq!(report["run"]["duration_us"].as_u64().unwrap() / 100_000, 40, "{name}");
         }
-        let out = directory.path().join("out");
-        let out = out.to_str().unwrap();
         for words in [
-            &["budget", "--format", "html", "-o", out][..],
-            &["trace", "-o", out],
-            &["records", "--as", "open-metrics"],
-            &["records", "--as", "message-log"],
-            &["postmortem"],
+            "budget run --format html -o out",
+            "trace run -o out",
+            "records run --as open-metrics",
+            "records run --as message-log",
+            "postmortem run",
         ] {
             // A table of the time in between exceeds the memory, and a loop over it the CPU time.
-            let limits = "ulimit -v 2000000; ulimit -t 60";
-            let limited = format!("{limits}; exec \"$0\" {} {}", words[0], run.display());
+            let limited = format!("ulimit -v 2000000; ulimit -t 60; exec \"$0\" {words}");
             let mut command = Command::new("sh");
-            command.args(["-c", &(limited + " \"$@\""), env!("CARGO_BIN_EXE_laconic")]);
-            let output = command.args(&words[1..]).output().unwrap();
-            let errors = String::from_utf8_lossy(&output.stderr);
-            let finds_nothing = words[0] == "postmortem";
+            let done =
+                Done::run(command.args(["-c", &limited, PROGRAM]).current_dir(workdir.path()));
+            let finds_nothing = words == "postmortem run";
             let status = if finds_nothing { 2 } else { 0 };
-            assert_eq!(output.status.code(), Some(status), "{name}: {words:?}: {errors}");
-            assert_eq!(errors.contains("no failure found"), finds_nothing, "{name}: {errors}");
-            assert!(output.stdout.len() < 2_000_000, "{name}: {words:?}");
+            assert_eq!(done.status, status, "{name}: {words}: {}", done.err);
+            assert_eq!(
+                done.err.contains("no failure found"),
+                finds_nothing,
+                "{name}: {}",
+                done.err
+            );
+            assert!(done.out.len() < 2_000_000, "{name}: {words}");
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Imports the runs of the small programs in `tests/foreign`.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,7 +13,8 @@ use laconic_records::{Fact, SIMULATOR};
 use serde_json::{Value, json};
 
 use super::flaws::PROGRAMS;
-use crate::workdir::program;
+use super::{budget, good};
+use crate::workdir::Workdir;
 
 const REPLICAS: usize = 5;
 
@@ -27,8 +27,8 @@ fn unpacked(name: &str) -> String {
 }
 
 /// Writes the run of a program, as `sim --real --replica` keeps it, into the new directory `run`.
-fn keep_run(run: &Path, datagrams: &str, outcome: Value) {
-    std::fs::create_dir(run).unwrap();
+fn keep_run(datagrams: &str, outcome: Value) -> Workdir {
+    let workdir = Workdir::new();
     let mut described = json!({
         "scenario": {
             "replicas": REPLICAS, "requests": 200, "mix": 0.2, "drops": 0.0,
@@ -41,38 +41,34 @@ fn keep_run(run: &Path, datagrams: &str, outcome: Value) {
     });
     let known = described["outcome"].as_object_mut().unwrap();
     known.extend(outcome.as_object().unwrap().clone());
-    std::fs::write(run.join("run.json"), described.to_string()).unwrap();
-    std::fs::write(run.join("history.jsonl"), "").unwrap();
-    std::fs::write(run.join(datagram::FILE), datagrams).unwrap();
+    workdir.write("kept/run.json", described.to_string());
+    workdir.write("kept/history.jsonl", "");
+    workdir.write(&format!("kept/{}", datagram::FILE), datagrams);
     let header = FileHeader { source: SIMULATOR, clock_start_us: 0 };
-    RecordFile::create(&run.join("simulator.bin"), header).unwrap();
+    RecordFile::create(&workdir.join("kept/simulator.bin"), header).unwrap();
+    workdir
 }
 
-/// What the program says and prints on stderr, and its exit status.
-fn laconic(arguments: &[&dyn AsRef<OsStr>]) -> (String, String, Option<i32>) {
-    let output = program(&[]).args(arguments).output().unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (text(output.stdout), text(output.stderr), output.status.code())
+/// Keeps the datagrams of the file `name` as a run, and imports that as `run`.
+fn imported(name: &str, outcome: Value) -> Workdir {
+    let workdir = keep_run(&unpacked(name), outcome);
+    good(workdir.run("import kept -o run"));
+    workdir
 }
 
 /// Of a program that floods the network only the beginning is kept.
 #[test]
 fn datagrams_that_were_cut_are_told_and_the_history_stays() {
-    let directory = tempfile::tempdir().unwrap();
-    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
     let text = unpacked("kept/healthy.jsonl.gz");
-    std::fs::write(directory.path().join(datagram::FILE), &text).unwrap();
-    let datagrams = datagram::read(directory.path()).unwrap();
+    let datagrams = datagram::read(&keep_run(&text, json!({})).join("kept")).unwrap();
     let between =
         datagrams.iter().filter(|sent| sent.from.is_some() && sent.body["type"] != "hello");
     let counted: usize = between.map(|sent| sent.to.len()).sum();
-    keep_run(&run, &text, json!({ "messages": { "counted": counted } }));
     let import = |text: &str| {
-        std::fs::write(run.join(datagram::FILE), text).unwrap();
-        let (_, told, status) = laconic(&[&"import", &run, &"--force", &"-o", &out]);
-        assert_eq!(status, Some(0), "{told}");
-        assert_eq!(std::fs::read(out.join("history.jsonl")).unwrap(), b"");
-        told
+        let workdir = keep_run(text, json!({ "messages": { "counted": counted } }));
+        let done = good(workdir.run("import kept -o run"));
+        assert_eq!(workdir.read("run/history.jsonl"), "");
+        done.err
     };
     assert_eq!(import(&text), "");
     let half: String = text.split_inclusive('\n').take(datagrams.len() / 2).collect();
@@ -84,14 +80,9 @@ fn datagrams_that_were_cut_are_told_and_the_history_stays() {
 /// acknowledging puts.
 #[test]
 fn lost_puts_are_counted_as_answered_and_named_as_lost() {
-    let directory = tempfile::tempdir().unwrap();
-    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
-    let datagrams = unpacked("kept/early-partition-4.jsonl.gz");
-    keep_run(&run, &datagrams, json!({ "ends": [] }));
-    assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
+    let workdir = imported("kept/early-partition-4.jsonl.gz", json!({ "ends": [] }));
 
-    let (said, _, _) = laconic(&[&"budget", &out, &"--format", &"json"]);
-    let report = &serde_json::from_str::<Value>(&said).unwrap()[0];
+    let report = budget(&workdir);
     let counts = ["puts", "reads", "elections"].map(|key| &report["run"][key]);
     assert_eq!(counts, [251, 49, 4]);
     // The program's shortest election timeout is half a second.
@@ -100,62 +91,44 @@ fn lost_puts_are_counted_as_answered_and_named_as_lost() {
 
     // So many MIDs are missing from the log that a follower builds from these appends.
     let lost = "66 acknowledged puts are missing";
-    assert!(report["findings"][0]["summary"].as_str().unwrap().starts_with(lost), "{said}");
-    let (said, _, status) = laconic(&[&"postmortem", &out]);
-    assert!(status == Some(0) && said.contains(lost), "{said}");
+    assert!(report["findings"][0]["summary"].as_str().unwrap().starts_with(lost), "{report}");
+    let said = good(workdir.run("postmortem run")).out;
+    assert!(said.contains(lost), "{said}");
 }
 
 #[test]
 fn without_a_timeout_in_the_run_the_idle_minimum_is_unknown() {
-    let directory = tempfile::tempdir().unwrap();
-    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
-    keep_run(&run, &unpacked("kept/healthy-simple-2.jsonl.gz"), json!({}));
-    assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
+    let workdir = imported("kept/healthy-simple-2.jsonl.gz", json!({}));
 
-    let (said, _, _) = laconic(&[&"budget", &out, &"--format", &"json"]);
-    let idle = &serde_json::from_str::<Value>(&said).unwrap()[0]["figures"][2];
+    let idle = &budget(&workdir)["figures"][2];
     assert!(idle["value"].is_f64() && idle["floor"].is_null(), "{idle}");
 }
 
 #[test]
 fn verify_refuses_the_run_of_another_program() {
-    let directory = tempfile::tempdir().unwrap();
-    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
-    keep_run(&run, &unpacked("kept/healthy.jsonl.gz"), json!({}));
-    assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
-    let (said, told, status) = laconic(&[&"budget", &out, &"--verify"]);
-    assert_eq!((said.as_str(), status), ("", Some(2)));
-    assert!(told.contains("a run of another program") && told.lines().count() == 1, "{told}");
+    let workdir = imported("kept/healthy.jsonl.gz", json!({}));
+    workdir.run("budget run --verify").assert_refused(2, &["a run of another program"]);
 }
 
 #[test]
 fn a_lexicon_path_that_matches_nothing_is_refused_with_its_line() {
-    let directory = tempfile::tempdir().unwrap();
-    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
-    keep_run(&run, &unpacked("kept/beside.jsonl.gz"), json!({}));
-    let mine = directory.path().join("mine.toml");
+    let workdir = keep_run(&unpacked("kept/beside.jsonl.gz"), json!({}));
     let right = std::fs::read_to_string(place("kept/beside.toml")).unwrap();
     let import = |text: &str| {
-        std::fs::write(&mine, text).unwrap();
-        laconic(&[&"import", &run, &"--lexicon", &mine, &"--force", &"-o", &out])
+        workdir.write("mine.toml", text);
+        workdir.run("import kept --lexicon mine.toml --force -o run")
     };
-    assert_eq!(import(&right).2, Some(0));
+    good(import(&right));
     let wrong = right.replacen("\"prevLogIndex\"", "\"prevLogIdx\"", 1);
     let line = wrong.lines().position(|line| line.contains("prevLogIdx")).unwrap() + 1;
-    let (_, told, status) = import(&wrong);
-    assert_eq!((told.lines().count(), status), (1, Some(2)), "{told}");
-    assert!(told.contains(&format!("line {line}: no message of this run has \"prevLogIdx\"")));
+    let words = format!("line {line}: no message of this run has \"prevLogIdx\"");
+    import(&wrong).assert_refused(2, &[&words]);
 }
 
 fn check_floors(programs: &[&str]) {
-    let directory = tempfile::tempdir().unwrap();
     for program in programs {
-        let (run, out) = (directory.path().join(program), directory.path().join("out"));
-        keep_run(&run, &unpacked(&format!("labelled/{program}.jsonl.gz")), json!({}));
-        assert_eq!(laconic(&[&"import", &run, &"--force", &"-o", &out]).2, Some(0));
-        let (said, _, _) = laconic(&[&"budget", &out, &"--format", &"json"]);
-        let report: Value = serde_json::from_str(&said).unwrap();
-        for figure in report[0]["figures"].as_array().unwrap() {
+        let workdir = imported(&format!("labelled/{program}.jsonl.gz"), json!({}));
+        for figure in budget(&workdir)["figures"].as_array().unwrap() {
             let (floor, value) = (figure["floor"].as_f64(), figure["value"].as_f64());
             assert!(floor.is_none() || floor <= value, "{program}: {figure}");
         }

@@ -1,43 +1,18 @@
 //! A run as a message log and back: no figure changes.
 
-use std::path::Path;
-use std::process::{Output, Stdio};
-
-use serde_json::Value;
-
-use crate::workdir::program;
-
-fn laconic(arguments: &[&str], input: Option<&Path>) -> Output {
-    let input = input.map_or_else(Stdio::null, |path| std::fs::File::open(path).unwrap().into());
-    program(arguments).stdin(input).output().unwrap()
-}
-
-fn good(arguments: &[&str], input: Option<&Path>) -> String {
-    let output = laconic(arguments, input);
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{arguments:?}: {errors}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
-fn budget(run: &str) -> Value {
-    serde_json::from_str::<Vec<Value>>(&good(
-        &["budget", run, "--format", "json", "--seeds", "0"],
-        None,
-    ))
-    .unwrap()[0]
-        .take()
-}
+use super::good;
+use crate::workdir::{Done, Workdir};
 
 fn check_round_trips(runs: &[(&str, &str)]) {
-    let directory = tempfile::tempdir().unwrap();
-    let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
+    let workdir = Workdir::new();
+    let budget =
+        |run| good(workdir.run(&format!("budget {run} --format json --seeds 0"))).json()[0].take();
     for &(scenario, profile) in runs {
-        let (run, log, back) = (path("run"), path("log"), path("back"));
-        let arguments = ["--seed", "3", "--profile", profile, "--force", "--out", &run];
-        laconic(&[&["sim", scenario][..], &arguments].concat(), None);
-        std::fs::write(&log, good(&["records", &run, "--as", "message-log"], None)).unwrap();
-        good(&["import", "-", "--force", "-o", &back], Some(Path::new(&log)));
-        let (mut before, mut after) = (budget(&run), budget(&back));
+        workdir.run(&format!("sim {scenario} --seed 3 --profile {profile} --force --out run"));
+        workdir.write("log", good(workdir.run("records run --as message-log")).out);
+        let log = std::fs::File::open(workdir.join("log")).unwrap();
+        good(Done::run(workdir.command("import - --force -o back").stdin(log)));
+        let (mut before, mut after) = (budget("run"), budget("back"));
         for report in [&mut before, &mut after] {
             // Messages do not show a controller's decisions.
             report["decisions"].take();

@@ -288,14 +288,10 @@ fn a_cause_has_the_same_colour_as_in_the_report() {
 fn every_query_is_of_the_one_cluster_that_is_chosen() {
     for board in boards() {
         for Asked { title, expression, .. } in [board.queries(), board.annotations()].concat() {
-            let mut rest = expression.as_str();
             for name in names(&expression) {
                 assert!(expression.contains(&format!("{name}{{{OF_CLUSTER}")), "{title}: {name}");
             }
-            let mut series = 0;
-            while let Some(place) = rest.find(OF_CLUSTER) {
-                (series, rest) = (series + 1, &rest[place + OF_CLUSTER.len()..]);
-            }
+            let series = expression.matches(OF_CLUSTER).count();
             assert_eq!(series, expression.matches('{').count(), "{title}: {expression}");
         }
         let name = |variable: &Value| text(&variable["name"]);
@@ -304,10 +300,7 @@ fn every_query_is_of_the_one_cluster_that_is_chosen() {
         assert_eq!(names, [&["DS", "job", "cluster"], own].concat(), "{}", board.name);
         // With several values at once, the panels would show sums.
         for variable in &board.variables()[1..] {
-            assert_eq!(
-                (&variable["multi"], &variable["includeAll"]),
-                (&false.into(), &false.into())
-            );
+            assert_eq!([&variable["multi"], &variable["includeAll"]], [false, false]);
         }
         let titles: Vec<String> =
             board.annotations().into_iter().map(|asked| asked.title).collect();

@@ -6,59 +6,29 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
-use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use laconic_instruments::metrics::exposition::samples;
 use laconic_instruments::metrics::family::{FAMILIES, Occurs};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{ask, assert_as_registered, family_of, get, get_with};
-use crate::workdir::{Guarded, PATIENCE};
+use crate::process::Running;
+use crate::workdir::{Done, PATIENCE, program};
 
-/// Replica `0001`, which has said hello.
-struct Running {
-    child: Guarded,
-    /// The simulator's end, until the test closes it.
-    socket: Option<UdpSocket>,
+/// Starts a replica that serves its metrics at `address`, and keeps its files in `out`.
+fn start(address: &str, out: &Path) -> Running {
+    start_among(3, None, address, out)
 }
 
-impl Running {
-    /// Starts it as one of three.
-    fn start(address: &str, out: &Path) -> Running {
-        Running::start_of(3, None, address, out)
-    }
-
-    /// Starts it as one of `members`, with a disk if there is a directory for its `data`.
-    fn start_of(members: u16, data: Option<&Path>, address: &str, out: &Path) -> Running {
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        let port = socket.local_addr().unwrap().port().to_string();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-        let others = (0..members).rev().filter(|member| *member != 1);
-        command.args(["replica", &port, "0001"]).stderr(Stdio::piped());
-        command.args(others.map(|member| format!("{member:04X}")));
-        command.env_remove("LACONIC_PROFILE").env_remove("LACONIC_LOG").env_remove("LACONIC_DATA");
-        command.envs(data.map(|data| ("LACONIC_DATA", data)));
-        command.env("LACONIC_METRICS_ADDRESS", address).env("LACONIC_OUT", out);
-        let child = Guarded(command.spawn().unwrap());
-        let running = Running { child, socket: Some(socket) };
-        let socket = running.socket.as_ref().unwrap();
-        let (_, address) = socket.recv_from(&mut [0; 1_000]).expect("a hello");
-        socket.connect(address).unwrap();
-        running
-    }
-
-    /// Stops the replica. Returns how it ended and what it had printed.
-    fn stop(mut self) -> (ExitStatus, String) {
-        kill_process(Pid::from_child(&self.child.0), Signal::TERM).unwrap();
-        let status = self.child.0.wait().unwrap();
-        let mut printed = String::new();
-        self.child.0.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
-        (status, printed)
-    }
+/// Like `start`, in a cluster of `members`, and with a disk if `data` names a directory.
+fn start_among(members: u16, data: Option<&Path>, address: &str, out: &Path) -> Running {
+    let mut environment =
+        vec![("LACONIC_METRICS_ADDRESS", Path::new(address)), ("LACONIC_OUT", out)];
+    environment.extend(data.map(|data| ("LACONIC_DATA", data)));
+    Running::launch_among(members, program(&["replica"]), &environment)
 }
 
 fn announced(out: &Path) -> String {
@@ -70,7 +40,7 @@ fn the_page_says_how_many_series_a_replica_serves() {
     let served = |members, has_disk: bool| {
         let out = TempDir::new().unwrap();
         let data = has_disk.then(|| out.path());
-        let _replica = Running::start_of(members, data, "0", out.path());
+        let _replica = start_among(members, data, "0", out.path());
         samples(&get(&announced(out.path()), "/metrics").unwrap()).count()
     };
     let (five, most) = (served(5, false), served(21, false));
@@ -89,7 +59,7 @@ fn the_page_says_how_many_series_a_replica_serves() {
 fn only_a_replica_with_a_disk_has_series_of_one() {
     let of_disks = |data| {
         let out = TempDir::new().unwrap();
-        let _replica = Running::start_of(3, data, "0", out.path());
+        let _replica = start_among(3, data, "0", out.path());
         let text = get(&announced(out.path()), "/metrics").unwrap();
         let served: BTreeSet<&str> =
             samples(&text).map(|(series, _)| family_of(&series.name).name).collect();
@@ -103,7 +73,7 @@ fn only_a_replica_with_a_disk_has_series_of_one() {
 #[test]
 fn it_serves_metrics_status_and_health_and_nothing_else() {
     let out = TempDir::new().unwrap();
-    let replica = Running::start("0", out.path());
+    let replica = start("0", out.path());
     let address = announced(out.path());
     assert!(address.starts_with("127.0.0.1:"), "{address}");
     assert_as_registered(&get(&address, "/metrics").unwrap());
@@ -124,8 +94,7 @@ fn it_serves_metrics_status_and_health_and_nothing_else() {
     let many = format!("GET /metrics HTTP/1.1\r\n{}\r\n", "X: y\r\n".repeat(100));
     refused(many.as_bytes(), "431");
     assert_eq!(get(&address, "/healthz").unwrap(), "ok\n");
-    let (status, printed) = replica.stop();
-    assert!(status.success() && printed.is_empty(), "{status} {printed}");
+    replica.stop_cleanly();
     assert!(out.path().join("0001.prom").exists());
 }
 
@@ -133,7 +102,7 @@ fn it_serves_metrics_status_and_health_and_nothing_else() {
 #[test]
 fn it_serves_what_is_asked_for_by_format_and_encoding() {
     let out = TempDir::new().unwrap();
-    let replica = Running::start("0", out.path());
+    let replica = start("0", out.path());
     let address = announced(out.path());
     let accept = "Accept: application/openmetrics-text;version=1.0.0,text/plain;q=0.5\r\n";
     let (head, body) = get_with(&address, "/metrics", accept).unwrap();
@@ -156,13 +125,12 @@ fn it_serves_what_is_asked_for_by_format_and_encoding() {
     let (head, zipped) = get_with(&address, "/metrics", &headers).unwrap();
     assert!(head.contains("content-encoding: gzip"), "{head}");
     assert!(zipped.len() * 5 < open_metrics.len(), "{} {}", zipped.len(), open_metrics.len());
-    let mut unzipped = String::new();
-    flate2::read::GzDecoder::new(&*zipped).read_to_string(&mut unzipped).unwrap();
+    let unzipped = std::io::read_to_string(flate2::read::GzDecoder::new(&*zipped)).unwrap();
     assert_eq!(names(&unzipped), names(&open_metrics));
     // Compression must not make a short text longer.
     let (head, body) = get_with(&address, "/healthz", "Accept-Encoding: gzip\r\n").unwrap();
     assert!(body == b"ok\n" && !head.contains("content-encoding"), "{head}");
-    replica.stop();
+    replica.stop(Signal::TERM);
 }
 
 /// The figures of the process are those of the moment of the scrape.
@@ -170,7 +138,7 @@ fn it_serves_what_is_asked_for_by_format_and_encoding() {
 #[test]
 fn it_tells_of_its_process() {
     let out = TempDir::new().unwrap();
-    let replica = Running::start("0", out.path());
+    let replica = start("0", out.path());
     let text = get(&announced(out.path()), "/metrics").unwrap();
     let figure = |name: &str| samples(&text).find(|(series, _)| series.name == name).unwrap().1;
     assert!(figure("process_resident_memory_bytes") > 1e6);
@@ -178,7 +146,7 @@ fn it_tells_of_its_process() {
     // runtime.
     assert!((4.0..100.0).contains(&figure("process_open_fds")));
     assert!((0.0..60.0).contains(&figure("process_cpu_seconds_total")));
-    replica.stop();
+    replica.stop(Signal::TERM);
 }
 
 /// Clients that connect and send nothing, or only a part, keep no other client out: neither when
@@ -188,7 +156,7 @@ fn it_tells_of_its_process() {
 #[test]
 fn a_scrape_beside_a_thousand_idle_connections_is_answered() {
     let out = TempDir::new().unwrap();
-    let replica = Running::start("0", out.path());
+    let replica = start("0", out.path());
     let address = announced(out.path());
     let connect = |place: usize| {
         let mut stream = TcpStream::connect(&address).unwrap();
@@ -208,15 +176,14 @@ fn a_scrape_beside_a_thousand_idle_connections_is_answered() {
         std::thread::sleep(Duration::from_millis(200));
     }
     drop(idle);
-    let (status, printed) = replica.stop();
-    assert!(status.success() && printed.is_empty(), "{status} {printed}");
+    replica.stop_cleanly();
 }
 
 /// A request must come within a second. The answer may take longer.
 #[test]
 fn a_request_that_trickles_in_is_not_waited_for() {
     let out = TempDir::new().unwrap();
-    let replica = Running::start("0", out.path());
+    let replica = start("0", out.path());
     let mut stream = TcpStream::connect(announced(out.path())).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     for piece in "GET /healthz HTTP/1.1|\r\n|Host: |x\r\n|A: |b\r\n|C: |d\r\n|\r\n".split('|') {
@@ -227,7 +194,7 @@ fn a_request_that_trickles_in_is_not_waited_for() {
     let mut answer = String::new();
     let _ = stream.read_to_string(&mut answer);
     assert!(!answer.contains("200 OK"), "{answer}");
-    replica.stop();
+    replica.stop(Signal::TERM);
 }
 
 /// Gauges are those of the moment of the scrape, even if nothing happens in the replica.
@@ -235,7 +202,7 @@ fn a_request_that_trickles_in_is_not_waited_for() {
 fn a_scrape_sees_the_replica_as_it_is_now() {
     let out = TempDir::new().unwrap();
     let launched = SystemTime::now();
-    let replica = Running::start("0", out.path());
+    let replica = start("0", out.path());
     let figure = |name: &str| {
         let text = get(&announced(out.path()), "/metrics").unwrap();
         let line = text.lines().find(|line| line.starts_with(&format!("{name}{{"))).unwrap();
@@ -250,17 +217,17 @@ fn a_scrape_sees_the_replica_as_it_is_now() {
     // The kernel gives its boot time in whole seconds.
     let slack = Duration::from_secs(2);
     assert!((launched - slack..SystemTime::now() + slack).contains(&started), "{started:?}");
-    replica.stop();
+    replica.stop(Signal::TERM);
 }
 
 /// These counters are the one thing on the dashboards that no run of replicas moves.
 #[test]
 fn datagrams_that_cannot_be_used_are_counted_by_reason() {
     let out = TempDir::new().unwrap();
-    let replica = Running::start("0", out.path());
+    let replica = start("0", out.path());
     let stranger = &br#"{"src":"0009","dst":"0001","leader":"FFFF","type":"append"}"#[..];
     for bytes in [b"{", b"{", b"{", stranger] {
-        replica.socket.as_ref().unwrap().send(bytes).unwrap();
+        replica.send(bytes);
     }
     let start = Instant::now();
     let counted = loop {
@@ -280,15 +247,15 @@ fn datagrams_that_cannot_be_used_are_counted_by_reason() {
         counted.contains(&("replica=\"0001\",reason=\"malformed\"".into(), 3.0)),
         "{counted:?}"
     );
-    replica.stop();
+    replica.stop(Signal::TERM);
 }
 
 /// No answer could reach anybody, so the replica takes no more steps and its last figures stay.
 #[test]
 fn a_replica_whose_socket_the_simulator_has_closed_steps_no_more() {
     let out = TempDir::new().unwrap();
-    let mut replica = Running::start("0", out.path());
-    replica.socket = None;
+    let mut replica = start("0", out.path());
+    replica.socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let sent = || {
         let text = get(&announced(out.path()), "/metrics").unwrap();
         let samples = samples(&text).filter(|(series, _)| series.name.ends_with("_sent_total"));
@@ -313,7 +280,7 @@ fn a_replica_whose_socket_the_simulator_has_closed_steps_no_more() {
             silent_since = Instant::now();
         }
     }
-    let (status, _) = replica.stop();
+    let (status, _) = replica.stop(Signal::TERM);
     assert!(status.success());
 }
 
@@ -324,7 +291,7 @@ fn a_port_in_use_and_a_file_that_cannot_be_written_cost_one_line_each() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     fs::create_dir(out.path().join("0001.prom")).unwrap();
-    let (status, printed) = Running::start(&address, out.path()).stop();
+    let (status, printed) = start(&address, out.path()).stop(Signal::TERM);
     assert!(status.success(), "{status}");
     let lines: Vec<&str> = printed.lines().collect();
     let [port, file] = lines.as_slice() else { panic!("{printed}") };
@@ -337,22 +304,19 @@ fn a_port_in_use_and_a_file_that_cannot_be_written_cost_one_line_each() {
 #[test]
 fn a_host_may_be_named_and_one_that_is_not_known_costs_one_line() {
     let out = TempDir::new().unwrap();
-    let replica = Running::start("localhost:0", out.path());
+    let replica = start("localhost:0", out.path());
     assert_eq!(get(&announced(out.path()), "/healthz").unwrap(), "ok\n");
-    replica.stop();
-    let (status, printed) = Running::start("no-such-host.invalid:0", out.path()).stop();
+    replica.stop(Signal::TERM);
+    let (status, printed) = start("no-such-host.invalid:0", out.path()).stop(Signal::TERM);
     assert!(status.success() && printed.lines().count() == 1, "{printed}");
     assert!(printed.contains("LACONIC_METRICS_ADDRESS: no-such-host.invalid:0: "), "{printed}");
 }
 
 #[test]
 fn an_address_that_is_none_is_refused() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["replica", "4000", "0000", "0001"]).env("LACONIC_METRICS_ADDRESS", "here");
-    let output = command.output().unwrap();
-    let printed = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(2));
+    let mut command = program(&["replica", "4000", "0000", "0001"]);
+    let done = Done::run(command.env("LACONIC_METRICS_ADDRESS", "here"));
     let line = "laconic replica: LACONIC_METRICS_ADDRESS: must be PORT, IP:PORT or HOST:PORT, \
                 not \"here\"\n";
-    assert_eq!(printed, line);
+    assert_eq!((done.status, done.err.as_str()), (2, line));
 }

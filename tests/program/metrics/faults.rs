@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use laconic_raft::Micros;
 use laconic_sim::real::{RealOptions, run};
-use laconic_sim::scenario::{Event, EventKind};
+use laconic_sim::scenario::EventKind;
 use tempfile::TempDir;
 
 use super::dashboards::{Board, boards};
 use super::prometheus::Prometheus;
 use super::real::options;
 use super::short_scenario;
+use crate::real::event;
 
 /// A panel, and the fault in the run below that moves it.
 const MOVED: [(&str, &str); 14] = [
@@ -43,7 +44,6 @@ fn panels_that_tell_of_faults_move_in_a_run_with_these_faults() {
     scenario.lifetime = Micros::from_seconds(18);
     // With this many requests, some puts are on their way whenever the leader is cut off.
     scenario.requests = 5_400;
-    let event = |kind, seconds| Event { kind, at: Micros::from_seconds(seconds) };
     scenario.events = vec![
         event(EventKind::CutLeader, 3),
         event(EventKind::PartEnd, 8),

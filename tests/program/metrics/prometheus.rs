@@ -103,11 +103,8 @@ impl Prometheus {
     }
 
     fn data(&self, how: &str, query: &str, range: &str) -> Value {
-        let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._~".contains(byte);
-        let escaped = query.bytes().map(|byte| {
-            if plain(&byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }
-        });
-        let path = format!("/api/v1/{how}?query={}{range}", escaped.collect::<String>());
+        let escaped = String::from_iter(form_urlencoded::byte_serialize(query.as_bytes()));
+        let path = format!("/api/v1/{how}?query={escaped}{range}");
         let answer = get(&self.address, &path).unwrap_or_else(|| panic!("refused: {query}"));
         let answer: Value = serde_json::from_str(&answer).unwrap();
         answer["data"].clone()

@@ -6,19 +6,17 @@ use std::time::Duration;
 
 use laconic_instruments::metrics::exposition::by_series;
 use laconic_instruments::metrics::family::SAVED_UPTIME;
-use laconic_raft::{Member, Micros};
+use laconic_raft::Member;
 use laconic_sim::real::{RealOptions, RealRun, run};
-use laconic_sim::scenario::{Event, EventKind};
+use laconic_sim::scenario::EventKind;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{assert_as_registered, exposed, get, ledger, short_scenario};
+use crate::real::event;
 
 pub(super) fn options(directory: &Path) -> RealOptions {
-    let program = directory.join("4730kvstore");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();
-    let out = Some(directory.join("out"));
-    RealOptions { seed: 1, program: Some(program), out, ..RealOptions::default() }
+    crate::real::options(directory, 1)
 }
 
 /// The address of each replica's endpoint, by ID. All are of one cluster.
@@ -111,8 +109,7 @@ fn slow_the_last_scrape_before_the_end_is_the_ledger_and_so_is_what_is_left_behi
 fn killed_replicas_leave_their_ledger_behind_too() {
     let directory = TempDir::new().unwrap();
     let mut scenario = short_scenario();
-    let kill = |kind, seconds| Event { kind, at: Micros::from_seconds(seconds) };
-    scenario.events = vec![kill(EventKind::KillLeader, 2), kill(EventKind::KillNonLeader, 4)];
+    scenario.events = vec![event(EventKind::KillLeader, 2), event(EventKind::KillNonLeader, 4)];
     scenario.drops = 0.1;
     let run = run(&scenario, &options(directory.path())).unwrap();
     assert_eq!((run.conclusion.counts.killed, run.exits.len()), (2, 2));

@@ -186,6 +186,10 @@ impl Cluster {
         self.ask(&json!({"leader": "FFFF", "type": "put", "key": key, "value": value}));
     }
 
+    pub fn get(&mut self, key: &str) -> Value {
+        self.ask(&json!({"leader": "FFFF", "type": "get", "key": key}))
+    }
+
     /// The value that one replica has for `key`, if it says so within two seconds.
     pub fn value_at(&mut self, rank: usize, key: &str) -> Option<Value> {
         for _ in 0..10 {
@@ -207,12 +211,10 @@ impl Cluster {
     pub fn serves(&mut self) {
         for _ in 0..5 {
             self.put += 1;
-            let (key, value) = (self.put.to_string(), format!("v{}", self.put));
-            self.ask(&json!({"leader": "FFFF", "type": "put", "key": key, "value": value}));
+            self.put(&self.put.to_string(), &format!("v{}", self.put));
         }
         for put in 1..=self.put {
-            let get = json!({"leader": "FFFF", "type": "get", "key": put.to_string()});
-            assert_eq!(self.ask(&get), format!("v{put}"));
+            assert_eq!(self.get(&put.to_string()), format!("v{put}"));
         }
     }
 

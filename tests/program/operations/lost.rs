@@ -4,7 +4,6 @@ use std::fs::{self, OpenOptions};
 use std::path::Path;
 
 use rustix::process::Signal;
-use serde_json::json;
 
 use super::cluster::Cluster;
 use super::copy;
@@ -36,7 +35,7 @@ fn nothing_is_lost(cluster: &mut Cluster) {
     cluster.restart(2, 3, "");
     assert_eq!(cluster.value_at(2, "x"), None, "it has an old value, and is no majority");
     cluster.restart(0, 3, "");
-    assert_eq!(cluster.ask(&json!({"leader": "FFFF", "type": "get", "key": "x"})), "new");
+    assert_eq!(cluster.get("x"), "new");
 }
 
 #[test]
@@ -103,7 +102,7 @@ fn with_join_an_old_copy_is_put_aside_and_the_replica_is_readmitted() {
     cluster.joined(1);
     assert!(newest(&cluster.directory(1).join("aside-1")).exists(), "what it had is not deleted");
     cluster.end(0, Signal::KILL);
-    assert_eq!(cluster.ask(&json!({"leader": "FFFF", "type": "get", "key": "x"})), "new");
+    assert_eq!(cluster.get("x"), "new");
 }
 
 #[test]

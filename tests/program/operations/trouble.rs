@@ -9,7 +9,7 @@ use std::process::Command;
 use rustix::process::{Signal, geteuid};
 use serde_json::{Value, json};
 
-use super::cluster::{CLIENT, Cluster, PROGRAM};
+use super::cluster::{Answer, CLIENT, Cluster, PROGRAM};
 
 /// A put of `x` that can be sent again as it is.
 fn put(mid: &str, value: &str) -> Value {
@@ -26,19 +26,12 @@ fn send_until_ok(cluster: &mut Cluster, request: &Value) {
             replica.deliver(request.to_string().as_bytes()).unwrap();
         }
         cluster.carry_for(100);
-        let is_ok = |answer| -> bool {
-            let answer: super::cluster::Answer = answer;
-            answer.is_ok && request["MID"] == answer.mid
-        };
+        let is_ok = |answer: Answer| answer.is_ok && request["MID"] == answer.mid;
         if cluster.answers.drain(..).any(is_ok) {
             return;
         }
     }
     panic!("never served: {request}");
-}
-
-fn value_of_x(cluster: &mut Cluster) -> Value {
-    cluster.ask(&json!({"leader": "FFFF", "type": "get", "key": "x"}))
 }
 
 #[test]
@@ -49,18 +42,18 @@ fn a_put_that_comes_again_is_applied_once_also_after_a_change_of_leader_and_rest
     send_until_ok(&mut cluster, &first);
     send_until_ok(&mut cluster, &put("second", "2"));
     send_until_ok(&mut cluster, &first);
-    assert_eq!(value_of_x(&mut cluster), "2");
+    assert_eq!(cluster.get("x"), "2");
     let leader = cluster.leader();
     cluster.end(leader, Signal::KILL);
     send_until_ok(&mut cluster, &first);
-    assert_eq!(value_of_x(&mut cluster), "2", "another one leads");
+    assert_eq!(cluster.get("x"), "2", "another one leads");
     cluster.restart(leader, 3, "");
     for rank in 0..3 {
         cluster.end(rank, Signal::KILL);
     }
     (0..3).for_each(|rank| cluster.restart(rank, 3, ""));
     send_until_ok(&mut cluster, &first);
-    assert_eq!(value_of_x(&mut cluster), "2", "all have restarted");
+    assert_eq!(cluster.get("x"), "2", "all have restarted");
 }
 
 #[test]

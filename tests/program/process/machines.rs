@@ -77,8 +77,7 @@ fn on_a_disk_that_is_written_through_the_cache_alone_a_replica_stores() {
     let replica = Running::launch(command, &[("LACONIC_DATA", directory.path())]);
     // It answers what it has stored.
     (1..=10).for_each(|term| replica.assert_serves(term));
-    let (status, printed) = replica.stop(Signal::TERM);
-    assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
+    replica.stop_cleanly();
 }
 
 /// There a store into a mapped file needs new room, though the file has its own: SIGBUS.

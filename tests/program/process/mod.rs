@@ -3,7 +3,7 @@
 #[cfg(target_os = "linux")]
 mod machines;
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
@@ -17,33 +17,42 @@ use laconic_util::udp::allow_long_datagrams;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::workdir::{Guarded, PATIENCE, PROGRAM, wait_idly_until};
+use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, program, wait_idly_until};
 
 /// A replica, and the simulator's socket for it.
-struct Running {
-    child: Guarded,
-    socket: UdpSocket,
+pub struct Running {
+    pub child: Guarded,
+    pub socket: UdpSocket,
     address: SocketAddr,
 }
 
 impl Running {
     /// Launches replica `0001` of three and reads its hello.
-    fn start(environment: &[(&str, &Path)]) -> Running {
-        let mut command = Command::new(PROGRAM);
-        command.arg("replica");
-        Running::launch(command, environment)
+    pub fn start(environment: &[(&str, &Path)]) -> Running {
+        Running::launch(program(&["replica"]), environment)
     }
 
-    fn launch(mut command: Command, environment: &[(&str, &Path)]) -> Running {
+    fn launch(command: Command, environment: &[(&str, &Path)]) -> Running {
+        Running::launch_among(3, command, environment)
+    }
+
+    /// Like `launch`, in a cluster of `members`.
+    pub fn launch_among(
+        members: u16,
+        mut command: Command,
+        environment: &[(&str, &Path)],
+    ) -> Running {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
         allow_long_datagrams(&socket).unwrap();
         let port = socket.local_addr().unwrap().port();
-        command.args([&port.to_string(), "0001", "0002", "0000"]).stderr(Stdio::piped());
+        let others = (0..members).rev().filter(|member| *member != 1);
+        command.args([&port.to_string(), "0001"]).stderr(Stdio::piped());
+        command.args(others.map(|member| format!("{member:04X}")));
         for variable in ["LACONIC_PROFILE", "LACONIC_LOG", "LACONIC_OUT", "LACONIC_BLACK_BOX"] {
             command.env_remove(variable);
         }
-        command.envs(environment.iter().copied());
+        command.env_remove("LACONIC_DATA").envs(environment.iter().copied());
         let child = Guarded(command.spawn().unwrap());
         let mut bytes = [0; 1_000];
         // A wait that the system interrupts is started again.
@@ -60,7 +69,7 @@ impl Running {
         Running { child, socket, address }
     }
 
-    fn send(&self, bytes: &[u8]) {
+    pub fn send(&self, bytes: &[u8]) {
         self.socket.send_to(bytes, self.address).unwrap();
     }
 
@@ -92,7 +101,7 @@ impl Running {
         assert_eq!((&reply["term"], &reply["dst"]), (&json!(term), &json!("0000")), "{reply}");
     }
 
-    fn read_until(&self, wanted: impl Fn(&Value) -> bool) -> Value {
+    pub fn read_until(&self, wanted: impl Fn(&Value) -> bool) -> Value {
         let mut bytes = [0; 65_536];
         loop {
             let (length, from) = self.socket.recv_from(&mut bytes).expect("an answer");
@@ -105,7 +114,7 @@ impl Running {
     }
 
     /// Stops the replica as the simulator does. Returns how it ended and what it had printed.
-    fn stop(mut self, signal: Signal) -> (ExitStatus, String) {
+    pub fn stop(mut self, signal: Signal) -> (ExitStatus, String) {
         drop(self.socket);
         let start = Instant::now();
         kill_process(Pid::from_child(&self.child.0), signal).unwrap();
@@ -114,9 +123,13 @@ impl Running {
             std::thread::sleep(Duration::from_millis(1));
         }
         let status = self.child.0.wait().unwrap();
-        let mut printed = String::new();
-        self.child.0.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
-        (status, printed)
+        (status, self.child.errors())
+    }
+
+    /// Stops the replica with SIGTERM, which must end it successfully and without a word.
+    pub fn stop_cleanly(self) {
+        let (status, printed) = self.stop(Signal::TERM);
+        assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
     }
 }
 
@@ -275,8 +288,7 @@ fn a_stranger_is_never_seen() {
     stranger.send_to(b"garbage", replica.address).unwrap();
     // If it had accepted term 9, it would refuse term 3.
     replica.assert_serves(3);
-    let (status, printed) = replica.stop(Signal::TERM);
-    assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
+    replica.stop_cleanly();
     let received = facts(directory.path())
         .into_iter()
         .filter(|fact| matches!(fact, Fact::Received { .. } | Fact::Garbage { .. }))
@@ -291,8 +303,7 @@ fn sigterm_leaves_a_whole_record_file_and_status_0() {
     for term in 1..=300 {
         replica.assert_serves(term);
     }
-    let (status, printed) = replica.stop(Signal::TERM);
-    assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
+    replica.stop_cleanly();
     let sent = facts(directory.path()).into_iter().filter_map(|fact| match fact {
         Fact::Sent { number, .. } => Some(number),
         _ => None,
@@ -373,15 +384,14 @@ fn it_outlives_the_simulators_socket() {
         read_box(&directory.path().join("0001.box")).unwrap().records.iter().any(sent)
     });
     assert!(replica.child.0.try_wait().unwrap().is_none(), "still alive");
-    let (status, printed) = replica.stop(Signal::TERM);
-    assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
+    replica.stop_cleanly();
 }
 
 #[test]
 fn a_port_where_nobody_listens_is_named_once() {
     let port = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let mut command = Command::new(PROGRAM);
-    command.args(["replica", &port.to_string(), "0001", "0000", "0002"]).stderr(Stdio::piped());
+    let mut command = program(&["replica", &port.to_string(), "0001", "0000", "0002"]);
+    command.stderr(Stdio::piped());
     let mut child = Guarded(command.env_remove("LACONIC_LOG").spawn().unwrap());
     let mut errors = BufReader::new(child.0.stderr.take().unwrap());
     let mut line = String::new();
@@ -390,8 +400,7 @@ fn a_port_where_nobody_listens_is_named_once() {
     // Long enough for campaigns, if it began any.
     std::thread::sleep(Duration::from_secs(2));
     kill_process(Pid::from_child(&child.0), Signal::TERM).unwrap();
-    let mut rest = String::new();
-    errors.read_to_string(&mut rest).unwrap();
+    let rest = std::io::read_to_string(errors).unwrap();
     assert_eq!((child.0.wait().unwrap().code(), rest.as_str()), (Some(0), ""));
 }
 
@@ -401,9 +410,12 @@ fn the_courses_names_need_no_subcommand() {
         let directory = tempfile::tempdir().unwrap();
         let program: PathBuf = directory.path().join(name);
         std::os::unix::fs::symlink(PROGRAM, &program).unwrap();
-        let replica = Running::launch(Command::new(program), &[]);
+        let replica = Running::launch(Command::new(&program), &[]);
         replica.assert_serves(1);
         assert_eq!(replica.stop(Signal::TERM).0.code(), Some(0));
+
+        let bad = Done::run(Command::new(&program).arg("--help"));
+        assert!(bad.status == 2 && bad.err.contains("usage: PORT ID"), "{bad:?}");
     }
 }
 
@@ -439,8 +451,7 @@ fn log_lines_have_no_colours() {
     let mut replica = Running::start(&[("LACONIC_LOG", Path::new("info,laconic=debug"))]);
     replica.assert_serves(1);
     kill_process(Pid::from_child(&replica.child.0), Signal::TERM).unwrap();
-    let mut printed = String::new();
-    replica.child.0.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
+    let printed = replica.child.errors();
     assert!(printed.contains("INFO") && printed.contains("DEBUG"), "{printed}");
     assert!(!printed.contains('\u{1b}'), "{printed}");
 }
@@ -462,12 +473,10 @@ fn bad_arguments_and_environments_are_one_line_and_a_status() {
         ),
         ("4000 0000 0001", ("LACONIC_LOG", "info,verbose"), 2, "\"verbose\" is not a level"),
     ] {
-        let mut command = Command::new(PROGRAM);
-        command.arg("replica").args(arguments.split(' ')).env(variable.0, variable.1);
-        let output = command.output().unwrap();
-        let printed = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(status), "{arguments}: {printed}");
-        assert!(printed.contains(words), "{printed}");
-        assert_eq!((printed.lines().count(), output.stdout.len()), (1, 0), "{printed}");
+        let done =
+            Done::run(program(&["replica"]).args(arguments.split(' ')).env(variable.0, variable.1));
+        assert_eq!(done.status, status, "{arguments}: {done:?}");
+        assert!(done.err.contains(words), "{done:?}");
+        assert_eq!((done.err.lines().count(), done.out.len()), (1, 0), "{done:?}");
     }
 }

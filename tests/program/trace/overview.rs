@@ -5,13 +5,13 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{Kept, Slice, Trace, laconic, nanoseconds, read_trace};
+use super::{Kept, Slice, Trace, nanoseconds, read_trace};
 
 /// A run in which two leaders are killed.
 const CRASHES: &str = "crash-4 --seed 1 --set requests=100";
 
 impl Trace {
-    fn row(&self, name: &str) -> &[Slice] {
+    pub fn row(&self, name: &str) -> &[Slice] {
         let found = self.names.iter().find(|(_, of)| *of == name);
         let (track, _) = found.unwrap_or_else(|| panic!("no row {name}: {:?}", self.names));
         &self.tracks[track]
@@ -24,9 +24,8 @@ impl Trace {
 
 impl Kept {
     /// The records that have this `fact`.
-    fn records(&self, fact: &str) -> Vec<Value> {
-        let lines =
-            String::from_utf8(laconic(self.directory.path(), "records run").stdout).unwrap();
+    pub fn records(&self, fact: &str) -> Vec<Value> {
+        let lines = self.directory.run("records run").out;
         let lines = lines.lines().filter(|line| line.contains(&format!(r#""fact":"{fact}""#)));
         lines.map(|line| serde_json::from_str(line).unwrap()).collect()
     }
@@ -75,10 +74,10 @@ fn the_top_rows_say_who_leads_and_who_is_dead() {
 #[test]
 fn without_a_simulator_a_replica_has_a_role_only_until_its_last_record() {
     let kept = Kept::of(CRASHES);
-    let directory = kept.directory.path();
+    let directory = &kept.directory;
     fs::create_dir(directory.join("course")).unwrap();
     fs::rename(directory.join("run/records"), directory.join("course/records")).unwrap();
-    assert!(laconic(directory, "trace course -o course.json").status.success());
+    assert_eq!(directory.run("trace course -o course.json").status, 0);
     let trace = Trace::parse(&read_trace(&directory.join("course.json")));
 
     let [_, led, silence, ..] = trace.row("leader") else { panic!("{:?}", trace.row("leader")) };

@@ -9,23 +9,14 @@ use laconic_import::etcd::tap::Sighting;
 use serde_json::Value;
 
 use super::forms::{ETHERNET, Packet, encrypted, heard, kept, packets, pcap, read, unpacked};
-use super::import;
+use super::{good, import};
 use crate::import::budget;
-use crate::workdir::program;
 
 /// What an import says, and its report.
 fn imported(captures: &[&[u8]]) -> (String, Value) {
-    let directory = tempfile::tempdir().unwrap();
-    let out = directory.path().join("run");
-    let paths = (0..captures.len()).map(|place| directory.path().join(format!("etcd.pcap{place}")));
-    let paths: Vec<_> = paths.collect();
-    paths.iter().zip(captures).for_each(|(path, bytes)| std::fs::write(path, bytes).unwrap());
-    let others: Vec<&str> = paths[1..].iter().map(|path| path.to_str().unwrap()).collect();
-    let done = import(&paths[0], &out, &others);
-    let errors = String::from_utf8_lossy(&done.stderr).into_owned();
-    assert!(done.status.success(), "{errors}");
-    let report = budget(&out);
-    (errors + &String::from_utf8_lossy(&done.stdout), report)
+    let (workdir, done) = import(captures, "");
+    let done = good(done);
+    (done.err + &done.out, budget(&workdir))
 }
 
 fn events(report: &Value) -> Vec<(String, u64)> {
@@ -52,12 +43,8 @@ fn a_leader_that_was_killed_fell_silent_and_nobody_led_until_the_next() {
     assert_eq!(events(&report), silent.map(|(kind, at)| (kind.to_owned(), at)));
     assert_eq!(report["run"]["leaderless_us"].as_u64().unwrap() / 10_000, 120);
 
-    let directory = tempfile::tempdir().unwrap();
-    let (path, out) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
-    std::fs::write(&path, &capture).unwrap();
-    assert!(import(&path, &out, &[]).status.success());
-    let output = program(&["postmortem"]).arg(&out).arg("--json").output().unwrap();
-    let postmortem: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let (workdir, _) = import(&[&capture], "");
+    let postmortem = workdir.run("postmortem run --json").json();
     assert_eq!(postmortem["failure"]["kind"], "silent", "{postmortem}");
     assert_eq!(postmortem["failure"]["at_us"].as_u64().unwrap() / 1_000, 4_699);
     assert_eq!(postmortem["leaders"][0]["term"], 2);
@@ -233,11 +220,7 @@ fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
 
 #[test]
 fn the_model_does_not_replay_puts_that_tls_hides() {
-    let directory = tempfile::tempdir().unwrap();
-    let (capture, run) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
-    std::fs::write(&capture, pcap(&encrypted(&packets()), ETHERNET, false, false)).unwrap();
-    assert!(import(&capture, &run, &[]).status.success());
-    let refused = program(&["budget"]).arg(&run).arg("--model").output().unwrap();
-    assert_eq!(refused.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("needs the puts"));
+    let (workdir, done) = import(&[&pcap(&encrypted(&packets()), ETHERNET, false, false)], "");
+    good(done);
+    workdir.run("budget run --model").assert_refused(2, &["needs the puts"]);
 }

@@ -6,33 +6,32 @@ mod forms;
 mod gaps;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use forms::{ETHERNET, kept, packets, pcap, read};
 use laconic_instruments::metrics::exposition::samples;
 use serde_json::Value;
 
-use crate::workdir::{printed, program};
+use super::{good, write_all};
+use crate::workdir::{Done, Workdir, program};
 
-fn import(capture: &Path, out: &Path, more: &[&str]) -> Output {
-    program(&["import", "etcd"]).arg(capture).arg("-o").arg(out).args(more).output().unwrap()
+/// Imports `captures` as the directory `run` of a new working directory.
+fn import(captures: &[&[u8]], flags: &str) -> (Workdir, Done) {
+    let workdir = Workdir::new();
+    let files = write_all(&workdir, "etcd.pcap", captures);
+    let done = workdir.run(&format!("import etcd {files} -o run {flags}"));
+    (workdir, done)
 }
 
 /// The counts of `tests/etcd/totals.py`, an independent decoder, for the same capture.
 #[test]
 fn a_capture_of_three_members_becomes_a_run() {
-    let directory = tempfile::tempdir().unwrap();
-    let (capture, out) = (directory.path().join("three.pcap"), directory.path().join("run"));
-    std::fs::write(&capture, kept()).unwrap();
     let names = "a=127.0.0.1:23101,b=a6328f4c8ea6650f,c=127.0.0.1:23103";
-    let done = import(&capture, &out, &["--members", names]);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    let text =
-        String::from_utf8_lossy(&done.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
+    let (workdir, done) = import(&[&kept()], &format!("--members {names}"));
+    let text = good(done).unwrapped();
     assert!(text.contains("--watch-writes") && !text.contains("etcdctl"), "{text}");
     let per_read = text.split("Messages per read ").nth(1).unwrap().split(' ').next().unwrap();
     // Two heartbeats and two replies. A timer heartbeat during the round also names the reads.
@@ -41,8 +40,7 @@ fn a_capture_of_three_members_becomes_a_run() {
     assert!(!text.contains("--election-timeout="), "{text}");
     assert!(text.contains("b sent c an append only to announce a commit"), "{text}");
 
-    let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
-    let imported = &run["program"];
+    let imported = &workdir.read_json("run/run.json")["program"];
     // In the order of their IDs.
     assert_eq!(imported["names"], serde_json::json!(["c", "a", "b"]));
     let others = [("MsgProp", 62), ("MsgReadIndex", 60), ("MsgReadIndexResp", 60)];
@@ -51,10 +49,8 @@ fn a_capture_of_three_members_becomes_a_run() {
     assert!(imported["others_bytes"]["MsgProp"].as_u64().unwrap() > 62 * 50, "{imported}");
     assert_eq!(imported["doubts"], serde_json::json!([]));
 
-    let log = printed(&mut program(&["records", out.to_str().unwrap(), "--as", "message-log"]));
     let mut totals: BTreeMap<String, u64> = BTreeMap::new();
-    for line in log.lines() {
-        let line: Value = serde_json::from_str(line).unwrap();
+    for line in good(workdir.run("records run --as message-log")).json_lines() {
         if let Some(kind) = line["kind"].as_str() {
             *totals.entry(kind.to_owned()).or_default() += 1;
             *totals.entry("entries".to_owned()).or_default() +=
@@ -77,12 +73,9 @@ fn a_capture_of_three_members_becomes_a_run() {
 /// Our own core, set to do what etcd does, needs as many messages for the same requests.
 #[test]
 fn a_model_of_the_cluster_sends_what_etcd_sent() {
-    let directory = tempfile::tempdir().unwrap();
-    let (capture, out) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
-    std::fs::write(&capture, kept()).unwrap();
-    assert!(import(&capture, &out, &[]).status.success());
-    let reports = printed(program(&["budget", "--model", "--format", "json"]).arg(&out));
-    let reports: Vec<Value> = serde_json::from_str(&reports).unwrap();
+    let (workdir, done) = import(&[&kept()], "");
+    good(done);
+    let reports = good(workdir.run("budget run --model --format json")).json();
     let rows = reports[0]["model"]["rows"].as_array().unwrap();
     for cause in ["replicate", "heartbeat", "confirm", "commit"] {
         let row = rows.iter().find(|row| row["cause"] == cause).unwrap();
@@ -104,8 +97,7 @@ fn a_cluster_is_watched_while_packets_come() {
     let scrape = || {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-        let mut text = String::new();
-        stream.read_to_string(&mut text).unwrap();
+        let text = std::io::read_to_string(stream).unwrap();
         let samples = samples(&text).map(|(series, count)| {
             (series.name.clone(), series.label("operation").map(str::to_owned), count)
         });
@@ -139,17 +131,12 @@ fn a_cluster_is_watched_while_packets_come() {
 /// A real capture begins in the middle of every stream.
 #[test]
 fn a_capture_can_begin_at_any_time() {
-    let directory = tempfile::tempdir().unwrap();
-    let (capture, out) = (directory.path().join("late.pcap"), directory.path().join("run"));
     let (all, _) = read(&kept()).unwrap();
     let packets = packets();
     let late = &packets[packets.len() / 2..];
-    std::fs::write(&capture, pcap(late, ETHERNET, false, false)).unwrap();
-    let done = import(&capture, &out, &[]);
-    let errors = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success() && errors.contains("was guessed"), "{errors}");
-    let run: Value = serde_json::from_slice(&std::fs::read(out.join("run.json")).unwrap()).unwrap();
-    let imported = &run["program"];
+    let (workdir, done) = import(&[&pcap(late, ETHERNET, false, false)], "");
+    assert!(done.status == 0 && done.err.contains("was guessed"), "{}", done.err);
+    let imported = &workdir.read_json("run/run.json")["program"];
     let sum = |key: &str| {
         imported[key].as_object().unwrap().values().filter_map(Value::as_u64).sum::<u64>()
     };
@@ -162,8 +149,6 @@ fn a_capture_can_begin_at_any_time() {
 /// One line that says what is wrong, and exit status 2.
 #[test]
 fn invalid_captures_are_refused() {
-    let directory = tempfile::tempdir().unwrap();
-    let (file, out) = (directory.path().join("file"), directory.path().join("run"));
     let whole = kept();
     let packets = packets();
     let mut lying = whole.clone();
@@ -203,15 +188,10 @@ fn invalid_captures_are_refused() {
         (pcap(&cut, ETHERNET, false, false), ""),
         (pcap(&two, ETHERNET, false, false), "2 members"),
     ] {
-        std::fs::write(&file, bytes).unwrap();
-        let done = import(&file, &out, &[]);
-        let errors = String::from_utf8(done.stderr).unwrap();
-        assert_eq!(done.status.code(), Some(2), "{reason}: {errors}");
-        assert!(errors.contains(reason) && errors.lines().count() == 1, "{reason}: {errors}");
-        assert!(!out.exists(), "{reason}");
+        let (workdir, done) = import(&[&bytes], "");
+        done.assert_refused(2, &[reason]);
+        assert!(!workdir.join("run").exists(), "{reason}");
     }
-    std::fs::write(&file, whole).unwrap();
-    let done = import(&file, &out, &["--members", "a=10.0.0.1:2380"]);
-    let errors = String::from_utf8(done.stderr).unwrap();
-    assert!(done.status.code() == Some(2) && errors.contains("127.0.0.1:23101"), "{errors}");
+    let (_, done) = import(&[&whole], "--members a=10.0.0.1:2380");
+    done.assert_refused(2, &["127.0.0.1:23101"]);
 }

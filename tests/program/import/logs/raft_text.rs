@@ -1,13 +1,11 @@
 //! The same messages in logs of every kind: as a program writes them, and as others collect them.
 
 use std::io::Write;
-use std::path::Path;
-use std::process::Output;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::budget;
-use crate::workdir::{printed, program};
+use super::{budget, good, write_all};
+use crate::workdir::{Done, Workdir};
 
 /// What three members log, each its own: 200 messages with 146 entries, over midnight.
 fn logs() -> [String; 3] {
@@ -16,24 +14,18 @@ fn logs() -> [String; 3] {
     packed.map(|packed| std::io::read_to_string(flate2::read::GzDecoder::new(packed)).unwrap())
 }
 
-fn import(logs: &[Vec<u8>], run: &Path, more: &[&str]) -> Output {
-    let directory = tempfile::tempdir().unwrap();
-    let paths = (0..logs.len()).map(|place| directory.path().join(format!("n{place}.log")));
-    let paths: Vec<_> = paths.collect();
-    paths.iter().zip(logs).for_each(|(path, bytes)| std::fs::write(path, bytes).unwrap());
-    let mut command = program(&["import", "raft-text", "--force", "-o"]);
-    command.arg(run).args(paths).args(more);
-    command.output().unwrap()
+fn import(workdir: &Workdir, logs: &[impl AsRef<[u8]>], flags: &str) -> Done {
+    let files = write_all(workdir, "log", logs);
+    workdir.run(&format!("import raft-text --force -o run {files} {flags}"))
 }
 
 /// What a run has: messages, entries, batches and elections, and its length in hundredths of a
 /// second.
-fn told(run: &Path) -> [u64; 5] {
-    let report = budget(run);
+fn told(workdir: &Workdir) -> [u64; 5] {
+    let report = budget(workdir);
     let of = |key: &str| report["run"][key].as_u64().unwrap();
-    let log = printed(&mut program(&["records", run.to_str().unwrap(), "--as", "message-log"]));
-    let lines = log.lines().filter_map(|line| serde_json::from_str(line).ok());
-    let entries = lines.map(|line: Value| line["entries"].as_u64().unwrap_or(0)).sum();
+    let lines = good(workdir.run("records run --as message-log")).json_lines();
+    let entries = lines.iter().map(|line| line["entries"].as_u64().unwrap_or(0)).sum();
     [of("messages"), entries, of("batches"), of("elections"), of("duration_us") / 10_000]
 }
 
@@ -134,16 +126,10 @@ const FORMS: [Form; 18] = [
 #[test]
 #[ignore = "slow"]
 fn slow_the_same_messages_are_the_same_run_in_every_kind_of_log() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let plain = logs();
-    let bytes = |logs: &[String]| -> Vec<Vec<u8>> {
-        logs.iter().map(|log| log.clone().into_bytes()).collect()
-    };
-    let expected = {
-        assert!(import(&bytes(&plain), &run, &[]).status.success());
-        told(&run)
-    };
+    good(import(&workdir, &plain, ""));
+    let expected = told(&workdir);
     assert_eq!(expected[..2], [200, 146]);
     for (name, form) in FORMS {
         let convert = |log: &String| log.lines().map(|line| form(line) + "\n").collect::<String>();
@@ -162,10 +148,10 @@ fn slow_the_same_messages_are_the_same_run_in_every_kind_of_log() {
             utf_16(&converted[1]),
             packed(&converted[2]),
         ];
-        for logs in [bytes(&converted), mixed] {
-            let output = import(&logs, &run, &[]);
-            assert!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
-            assert_eq!(told(&run), expected, "{name}: {}", &converted[0][..500]);
+        for logs in [converted.iter().cloned().map(String::into_bytes).collect(), mixed] {
+            let done = import(&workdir, &logs, "");
+            assert_eq!(done.status, 0, "{name}: {}", done.err);
+            assert_eq!(told(&workdir), expected, "{name}: {}", &converted[0][..500]);
         }
     }
 }
@@ -174,8 +160,7 @@ fn slow_the_same_messages_are_the_same_run_in_every_kind_of_log() {
 #[test]
 #[ignore = "slow"]
 fn slow_a_log_that_is_cut_anywhere_in_its_first_line_gives_the_same_run() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let epoch = |line: &str| format!("{} {}", micros(parts(line).0), parts(line).1);
     let long_ids = |line: &str| {
         let (time, text) = parts(line);
@@ -184,48 +169,38 @@ fn slow_a_log_that_is_cut_anywhere_in_its_first_line_gives_the_same_run() {
     for form in [str::to_owned, epoch, long_ids] as [fn(&str) -> String; 3] {
         let logs = logs().map(|log| log.lines().map(|line| form(line) + "\n").collect::<String>());
         let mut bytes = logs.clone().map(String::into_bytes);
-        assert!(import(&bytes, &run, &[]).status.success());
-        let expected = told(&run);
+        good(import(&workdir, &bytes, ""));
+        let expected = told(&workdir);
         for cut in (1..logs[1].find("Msg").unwrap()).filter(|cut| *cut < 12 || cut % 2 == 1) {
             bytes[1] = logs[1][cut..].into();
-            assert!(import(&bytes, &run, &[]).status.success());
-            assert_eq!(told(&run), expected, "{}", &logs[1][cut..][..60]);
+            good(import(&workdir, &bytes, ""));
+            assert_eq!(told(&workdir), expected, "{}", &logs[1][cut..][..60]);
         }
     }
 }
 
 #[test]
 fn a_log_without_dates_takes_them_from_the_others() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let mut bytes = logs().map(String::into_bytes);
-    assert!(import(&bytes, &run, &[]).status.success());
-    let expected = told(&run);
+    good(import(&workdir, &bytes, ""));
+    let expected = told(&workdir);
     bytes[0] = logs()[0].lines().flat_map(|line| [&line[11..], "\n"]).collect::<String>().into();
-    assert!(import(&bytes, &run, &[]).status.success());
-    assert_eq!(told(&run), expected);
+    good(import(&workdir, &bytes, ""));
+    assert_eq!(told(&workdir), expected);
 }
 
 /// CockroachDB logs all ranges of a node into one file.
 #[test]
 fn of_several_groups_one_is_chosen() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let of_range = |range: u8, log: &String| {
         let tag = format!("[n1,s1,r{range}/1:/Table/{range}] 138709  ");
         log.lines().map(|line| line.replace("DEBUG ", &tag) + "\n").collect::<String>()
     };
     let both = logs().map(|log| (of_range(70, &log) + &of_range(71, &log)).into_bytes());
-    let output = import(&both, &run, &[]);
-    let errors = String::from_utf8(output.stderr).unwrap();
-    assert_eq!((output.status.code(), errors.lines().count()), (Some(2), 1), "{errors}");
-    assert!(errors.contains("r70 (") && errors.contains("add --group r7"), "{errors}");
-    assert!(import(&both, &run, &["--group", "r70"]).status.success());
-    assert_eq!(told(&run)[..2], [200, 146]);
-    let output = import(&both, &run, &["--group", "70"]);
-    let errors = String::from_utf8(output.stderr).unwrap();
-    assert!(
-        output.status.code() == Some(2) && errors.contains("has no group 70, but r7"),
-        "{errors}"
-    );
+    import(&workdir, &both, "").assert_refused(2, &["r70 (", "add --group r7"]);
+    good(import(&workdir, &both, "--group r70"));
+    assert_eq!(told(&workdir)[..2], [200, 146]);
+    import(&workdir, &both, "--group 70").assert_refused(2, &["has no group 70, but r7"]);
 }

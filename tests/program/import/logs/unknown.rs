@@ -1,11 +1,9 @@
 //! A number that a log lacks, or mistypes, never becomes 0.
 
-use std::path::Path;
-
 use serde_json::{Value, json};
 
-use super::{budget, import, log_of};
-use crate::workdir::{self, program};
+use super::{budget, good, import, log_of};
+use crate::workdir::Workdir;
 
 /// `log` without `key` in any line.
 fn without(key: &str, log: &str) -> String {
@@ -17,17 +15,9 @@ fn without(key: &str, log: &str) -> String {
     log.lines().map(strip).collect()
 }
 
-fn printed(command: &str, run: &Path, flags: &[&str]) -> String {
-    workdir::printed(program(&[command]).arg(run).args(flags))
-}
-
-fn lines_of(text: &str) -> Vec<Value> {
-    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
-}
-
 #[test]
 fn a_line_with_a_wrong_number_and_an_event_without_its_number_are_refused() {
-    let directory = tempfile::tempdir().unwrap();
+    let workdir = Workdir::new();
     let event = r#""replica":"a","client":"0100","request":"1f","event""#;
     let append = r#""from":"a","to":"b","kind":"append""#;
     for (keys, words) in [
@@ -46,47 +36,44 @@ fn a_line_with_a_wrong_number_and_an_event_without_its_number_are_refused() {
         (format!(r#"{append},"index":1e30"#), "index: 18446744073709551615 is too large"),
     ] {
         let log = format!("{}{{\"at_us\":1,{keys}}}\n", log_of(3));
-        let output = import(log.as_bytes(), &directory.path().join("run"));
-        let told = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(told, format!("laconic: standard input: line 16: {words}\n"));
-        assert_eq!(output.status.code(), Some(2));
+        let done = import(&workdir, &log);
+        assert_eq!(done.err, format!("laconic: standard input: line 16: {words}\n"));
+        assert_eq!(done.status, 2);
     }
 }
 
 #[test]
 fn an_event_needs_only_the_keys_that_the_manual_names() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let events = r#"{"message_log":1,"replicas":["a","b","c"],"states":true}
         {"at_us":1,"event":"committed","replica":"b","index":"40"}
         {"at_us":"2","event":"leader","replica":"a","term":3.0}
     "#;
-    assert!(import((events.to_owned() + &log_of(3)).as_bytes(), &run).status.success());
-    let records = lines_of(&printed("records", &run, &[]));
+    good(import(&workdir, &(events.to_owned() + &log_of(3))));
+    let records = good(workdir.run("records run")).json_lines();
     assert_eq!(records[0]["through"], 40);
     assert_eq!([&records[1]["term"], &records[1]["opened"]], [3, 40]);
 }
 
 #[test]
 fn figures_that_need_a_missing_key_are_unknown() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     for (key, in_records) in [("index", "first"), ("entries", "entries")] {
-        assert!(import(without(key, &log_of(40)).as_bytes(), &run).status.success());
-        let report = budget(&run);
+        good(import(&workdir, &without(key, &log_of(40))));
+        let report = budget(&workdir);
         let per_commit = &report["figures"][0];
         assert_eq!(per_commit["value"], 4.0);
         assert!(per_commit["floor"].is_null() && report["run"]["batches"].is_null(), "{key}");
         assert_eq!(report["program"]["symptoms"], json!([]), "{key}");
         let first_row = &report["table"][0];
         assert_eq!((&first_row["cause"], &first_row["count"]), (&json!("replicate"), &json!(78)));
-        assert!(printed("budget", &run, &["--full"]).contains("too little data"));
-        assert!(printed("budget", &run, &["--format", "html"]).contains("too little data"));
+        assert!(good(workdir.run("budget run --full")).out.contains("too little data"));
+        assert!(good(workdir.run("budget run --format html")).out.contains("too little data"));
 
-        let records = lines_of(&printed("records", &run, &[]));
+        let records = good(workdir.run("records run")).json_lines();
         let mut sent = records.iter().filter(|record| record["fact"] == "sent");
         assert!(sent.all(|record| record[in_records].is_null() && record["bytes"].is_null()));
-        let exported = lines_of(&printed("records", &run, &["--as", "message-log"]));
+        let exported = good(workdir.run("records run --as message-log")).json_lines();
         let messages = Vec::from_iter(exported.iter().filter(|line| line["kind"].is_string()));
         assert_eq!(messages.len(), 160);
         assert!(messages.iter().all(|line| line[key].is_null() && line["term"] == 3));
@@ -95,25 +82,23 @@ fn figures_that_need_a_missing_key_are_unknown() {
 
 #[test]
 fn terms_and_lengths_that_no_message_has_are_not_invented() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
-    assert!(import(without("term", &log_of(40)).as_bytes(), &run).status.success());
-    let report = budget(&run);
+    let workdir = Workdir::new();
+    good(import(&workdir, &without("term", &log_of(40))));
+    let report = budget(&workdir);
     assert_eq!(report["run"]["batches"], 40);
     assert!(report["run"]["bytes"].is_null() && report["table"][0]["bytes"].is_null());
-    let exported = lines_of(&printed("records", &run, &["--as", "message-log"]));
+    let exported = good(workdir.run("records run --as message-log")).json_lines();
     assert!(exported.iter().all(|line| line["kind"].is_null() || line["term"].is_null()));
 }
 
 #[test]
 fn an_append_without_a_count_is_empty_only_if_the_others_have_all_entries() {
-    let directory = tempfile::tempdir().unwrap();
-    let run = directory.path().join("run");
+    let workdir = Workdir::new();
     let heartbeat = r#"{"at_us":5000000,"from":"a","to":"b","kind":"append","term":3,"index":40}"#;
-    assert!(import((log_of(40) + heartbeat).as_bytes(), &run).status.success());
-    assert_eq!(budget(&run)["run"]["batches"], 40);
+    good(import(&workdir, &(log_of(40) + heartbeat)));
+    assert_eq!(budget(&workdir)["run"]["batches"], 40);
 
     let with_gap = log_of(40).replace("\"index\":7,\"entries\":1", "\"index\":7");
-    assert!(import(with_gap.as_bytes(), &run).status.success());
-    assert!(budget(&run)["run"]["batches"].is_null());
+    good(import(&workdir, &with_gap));
+    assert!(budget(&workdir)["run"]["batches"].is_null());
 }
