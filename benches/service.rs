@@ -208,22 +208,11 @@ fn append(round: u64) -> Datagram {
     let command = Put::put(Address(0x15), &mid, text, text).encode();
     let before = round - 1;
     let append = Append {
-        term: 1,
-        leader: Member(0),
         round,
-        cause: Cause::Replicate,
         previous: Position { term: u64::from(before > 0), index: before },
         commit: before,
-        entries: vec![Entry { term: 1, command }].into(),
         promise: Micros(800_000),
-        election_timeout: Micros(0),
-        inquiries: 0,
-        loss_ppm: 0,
-        round_trip: Micros(0),
-        question: 0,
-        wants_answer: true,
-        route: Route::direct(Member(1)),
-        accepted: MemberSet::EMPTY,
+        ..laconic_records::samples::append([Entry { term: 1, command }].into())
     };
     let payload = Payload::Peer { number: round, message: Message::Append(append) };
     Datagram { source: Address(0), destination: Address(1), leader: Address(0), payload }

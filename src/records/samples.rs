@@ -1,6 +1,11 @@
 //! Facts for tests.
 
-use laconic_raft::{Cause, Deposed, Disposition, Event, Kind, Member, MemberSet, Micros, To, Why};
+use std::sync::Arc;
+
+use laconic_raft::message::{Append, Position, Route};
+use laconic_raft::{
+    Cause, Deposed, Disposition, Entry, Event, Kind, Member, MemberSet, Micros, To, Why,
+};
 
 use super::address::Address;
 use super::garbage::Garbage;
@@ -81,6 +86,28 @@ pub fn one_of_each() -> Vec<Fact> {
     ];
     facts.extend(events.map(Fact::State));
     facts
+}
+
+/// The first append of term 1, from member 0 to member 1. It asks for an answer, and nothing else.
+pub fn append(entries: Arc<[Entry]>) -> Append {
+    Append {
+        term: 1,
+        leader: Member(0),
+        round: 1,
+        cause: Cause::Replicate,
+        previous: Position::default(),
+        commit: 0,
+        entries,
+        promise: Micros(0),
+        election_timeout: Micros(0),
+        inquiries: 0,
+        loss_ppm: 0,
+        round_trip: Micros(0),
+        question: 0,
+        wants_answer: true,
+        route: Route::direct(Member(1)),
+        accepted: MemberSet::EMPTY,
+    }
 }
 
 #[cfg(test)]

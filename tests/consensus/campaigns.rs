@@ -21,9 +21,7 @@ fn asking(tuning: Tuning, loss_ppm: u64) -> Solo {
     };
     let mut solo = Solo::new(5, patient);
     solo.hear(1, Message::Append(Append { loss_ppm, ..append(1, 1, (0, 0), &[1]) }));
-    while solo.role() == RoleName::Follower {
-        solo.wait(ms(1));
-    }
+    solo.wait_until_it_stands();
     solo
 }
 
@@ -63,9 +61,7 @@ fn r29_a_candidate_asks_as_often_as_the_loss_that_was_told_explains() {
     // The leader of the next term has not reported any loss yet.
     let mut solo = asking(fast(), MUCH);
     solo.hear(2, Message::Append(append(2, 2, (1, 1), &[])));
-    while solo.role() == RoleName::Follower {
-        solo.wait(ms(1));
-    }
+    solo.wait_until_it_stands();
     assert_eq!(asked_again(&mut solo, 4), 1, "the newest leader's word counts");
 }
 
@@ -120,10 +116,7 @@ fn r29_on_long_ways_a_dead_leader_is_replaced_at_the_first_try() {
         let mut cluster = Cluster::new(5, seed, patient);
         cluster.obeys(|_| Fate::After(ms(45)));
         let leader = cluster.elect();
-        for put in 0..30 {
-            cluster.put(leader, "k", &format!("{put}"));
-            cluster.run_for(ms(100));
-        }
+        cluster.put_many(leader, 30, ms(100));
         cluster.kill(leader);
         let (died, mark) = (cluster.now, cluster.records.len());
         cluster.elect();

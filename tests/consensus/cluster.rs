@@ -179,6 +179,13 @@ impl Cluster {
         Cluster::drifting(count, seed, tuning, |_| 0)
     }
 
+    /// A new cluster that has elected its first leader, and that leader.
+    pub fn elected(count: u8, seed: u64, tuning: Tuning) -> (Cluster, Member) {
+        let mut cluster = Cluster::new(count, seed, tuning);
+        let leader = cluster.elect();
+        (cluster, leader)
+    }
+
     /// Like [`Cluster::new`]; `drift_ppm` tells by how many millionths each member's clock is too
     /// fast.
     pub fn drifting(
@@ -459,6 +466,14 @@ impl Cluster {
     pub fn put(&mut self, at: Member, key: &str, value: &str) -> Name {
         let operation = Operation::Put { key: Arc::from(key), value: Arc::from(value) };
         self.ask(CLIENT, at, operation)
+    }
+
+    /// Makes `count` puts, and runs for `pause` after each.
+    pub fn put_many(&mut self, at: Member, count: usize, pause: Micros) {
+        for number in 0..count {
+            self.put(at, "k", &number.to_string());
+            self.run_for(pause);
+        }
     }
 
     /// Sends a get to a replica.

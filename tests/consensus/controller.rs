@@ -131,8 +131,7 @@ fn tuned(count: u8, course_of: Course) -> Outcome {
 /// follower that has crashed does not affect the others.
 #[test]
 fn the_resend_timeout_follows_the_round_trip_of_those_that_answer() {
-    let mut cluster = Cluster::new(5, 1, adaptive(course()));
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 1, adaptive(course()));
     let slow = cluster.others(leader)[0];
     cluster.obeys(move |flight| {
         let is_slow = [flight.from, flight.to].contains(&slow);
@@ -218,8 +217,7 @@ fn limits_on_idle_messages_are_kept() {
             most_idle_messages_per_minute: most,
             ..adaptive(course())
         };
-        let mut cluster = Cluster::new(5, 1, tuning);
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
         cluster.run_for(ms(120_000));
         let mark = cluster.records.len();
         cluster.run_for(ms(60_000));
@@ -247,10 +245,7 @@ fn no_decision_causes_an_election() {
         let leader = cluster.elect();
         let mark = cluster.records.len();
         cluster.run_for(ms(1_000 + seed * 13 % 5_000));
-        for put in 0..100 {
-            cluster.put(leader, "k", &format!("{put}"));
-            cluster.run_for(Micros(500 + seed * 91 % 40_000));
-        }
+        cluster.put_many(leader, 100, Micros(500 + seed * 91 % 40_000));
         cluster.run_for(ms(5_000));
         let decided = cluster.records.iter().any(|record| matches!(record.fact, Fact::Decided(_)));
         assert!(decided, "{profile}, seed {seed}");

@@ -21,17 +21,10 @@ fn cost_of_puts(cluster: &mut Cluster, leader: Member, puts: usize, every_ms: u6
     cluster.messages(mark)
 }
 
-/// A cluster with a leader that all members have answered.
-pub fn warm(count: u8, tuning: Tuning) -> (Cluster, Member) {
-    let mut cluster = Cluster::new(count, 1, tuning);
-    let leader = cluster.elect();
-    (cluster, leader)
-}
-
 #[test]
 fn a_faultless_chain_costs_f_plus_1_messages_per_batch_and_nothing_besides() {
     for (count, f) in [(3, 1), (4, 2), (5, 2), (7, 3), (21, 10)] {
-        let (mut cluster, leader) = warm(count, tuned(FanOut::Chain));
+        let (mut cluster, leader) = Cluster::elected(count, 1, tuned(FanOut::Chain));
         let mark = cluster.records.len();
         assert_eq!(cost_of_puts(&mut cluster, leader, 200, 30), 200 * (f + 1), "n = {count}");
         for cause in [Cause::Resend, Cause::CatchUp, Cause::Heartbeat, Cause::Probe] {
@@ -44,17 +37,17 @@ fn a_faultless_chain_costs_f_plus_1_messages_per_batch_and_nothing_besides() {
 #[test]
 fn chains_side_by_side_cost_what_lies_between() {
     let tuning = Tuning { chain_length: 2, ..tuned(FanOut::Chain) };
-    let (mut cluster, leader) = warm(7, tuning);
+    let (mut cluster, leader) = Cluster::elected(7, 1, tuning);
     assert_eq!(cost_of_puts(&mut cluster, leader, 100, 30), 100 * (3 + 2));
     let tuning = Tuning { chain_length: 1, ..tuned(FanOut::Chain) };
-    let (mut cluster, leader) = warm(7, tuning);
+    let (mut cluster, leader) = Cluster::elected(7, 1, tuning);
     assert_eq!(cost_of_puts(&mut cluster, leader, 100, 30), 100 * (3 + 3));
 }
 
 /// The mean number of messages for a batch of one put, if five replicas lose this share of them.
 fn cost_under_loss(fan_out: FanOut, loss: f64) -> f64 {
     const PUTS: usize = 3_000;
-    let (mut cluster, leader) = warm(5, Tuning { fan_out, ..course() });
+    let (mut cluster, leader) = Cluster::elected(5, 1, Tuning { fan_out, ..course() });
     let mut dice = RandomStream::new(1, "loss", 0);
     let is_lost = Probability::of(loss);
     cluster.obeys(move |_| if dice.chance(is_lost) { Fate::Lose } else { Fate::Pass });
@@ -90,7 +83,7 @@ fn a_batch_that_several_wait_for_is_answered_sooner_for_more_messages() {
             shared_acknowledgements: false,
             ..tuned(FanOut::Chain)
         };
-        let (mut cluster, leader) = warm(5, tuning);
+        let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
         let mut loses = is_lossy;
         cluster.obeys(move |_| if std::mem::take(&mut loses) { Fate::Lose } else { Fate::Pass });
         cost_of_puts(&mut cluster, leader, 5, 100);
@@ -113,7 +106,7 @@ fn a_batch_that_several_wait_for_is_answered_sooner_for_more_messages() {
 #[test]
 fn a_faultless_thrifty_quorum_costs_2f_a_batch() {
     for (count, f) in [(3, 1), (4, 2), (5, 2), (7, 3), (21, 10)] {
-        let (mut cluster, leader) = warm(count, tuned(FanOut::Thrifty));
+        let (mut cluster, leader) = Cluster::elected(count, 1, tuned(FanOut::Thrifty));
         assert_eq!(cost_of_puts(&mut cluster, leader, 200, 30), 200 * 2 * f, "n = {count}");
     }
 }
@@ -122,7 +115,7 @@ fn a_faultless_thrifty_quorum_costs_2f_a_batch() {
 fn star_and_broadcast_cost_two_messages_a_follower() {
     for fan_out in [FanOut::Star, FanOut::Broadcast] {
         for count in [3, 5, 7] {
-            let (mut cluster, leader) = warm(count, tuned(fan_out));
+            let (mut cluster, leader) = Cluster::elected(count, 1, tuned(fan_out));
             let others = usize::from(count) - 1;
             assert_eq!(cost_of_puts(&mut cluster, leader, 100, 30), 100 * 2 * others);
         }
@@ -137,7 +130,7 @@ fn puts_that_arrive_together_share_a_batch_unless_a_batch_is_one_entry() {
             shared_acknowledgements: false,
             ..tuned(FanOut::Star)
         };
-        let (mut cluster, leader) = warm(5, tuning);
+        let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
         let mark = cluster.records.len();
         let puts: Vec<_> =
             (0..10).map(|put| cluster.put(leader, &format!("k{put}"), "v")).collect();
@@ -157,7 +150,7 @@ fn the_papers_raft_pays_for_every_command_and_every_heartbeat() {
         batch_most_entries: 1,
         ..tuned(FanOut::Star)
     };
-    let (mut cluster, leader) = warm(5, tuning);
+    let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
     let mark = cluster.records.len();
     let all = cost_of_puts(&mut cluster, leader, 100, 30);
     let heartbeats = cluster.count(mark, |_, why| {
@@ -170,7 +163,7 @@ fn the_papers_raft_pays_for_every_command_and_every_heartbeat() {
 #[test]
 fn eager_commit_doubles_an_isolated_command() {
     let tuning = Tuning { eager_commit: true, ..tuned(FanOut::Star) };
-    let (mut cluster, leader) = warm(5, tuning);
+    let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
     cluster.run_for(ms(50));
     assert_eq!(cost_of_puts(&mut cluster, leader, 50, 30), 50 * 4 * 4);
 }
@@ -178,13 +171,13 @@ fn eager_commit_doubles_an_isolated_command() {
 /// The floor is f + 1 messages. Here the members of a quorum take turns to answer.
 #[test]
 fn an_idle_cluster_says_little() {
-    let (mut cluster, leader) = warm(5, fast());
+    let (mut cluster, leader) = Cluster::elected(5, 1, fast());
     let mark = cluster.records.len();
     cluster.run_for(ms(40_000));
     let messages = cluster.messages(mark);
     assert!((550..=620).contains(&messages), "{messages} in 100 intervals");
     assert_eq!(cluster.leader(), Some(leader));
-    let (mut cluster, leader) = warm(5, fast());
+    let (mut cluster, leader) = Cluster::elected(5, 1, fast());
     cost_of_puts(&mut cluster, leader, 7, 70);
     let mark = cluster.records.len();
     cluster.run_for(ms(40_000));
@@ -195,7 +188,7 @@ fn an_idle_cluster_says_little() {
 #[test]
 fn a_dead_follower_costs_an_idle_cluster_little() {
     for dead in 1..=2 {
-        let (mut cluster, leader) = warm(5, fast());
+        let (mut cluster, leader) = Cluster::elected(5, 1, fast());
         cluster.others(leader).into_iter().take(dead).for_each(|member| cluster.kill(member));
         cluster.run_for(ms(2_000));
         let mark = cluster.records.len();
@@ -208,7 +201,7 @@ fn a_dead_follower_costs_an_idle_cluster_little() {
 /// The silence of a dead member is not taken for loss between the living ones.
 #[test]
 fn a_dead_follower_does_not_break_the_chains_of_the_others() {
-    let (mut cluster, leader) = warm(5, tuned(FanOut::Chain));
+    let (mut cluster, leader) = Cluster::elected(5, 1, tuned(FanOut::Chain));
     cluster.kill(cluster.others(leader)[0]);
     cluster.run_for(ms(60_000));
     let mark = cluster.records.len();
@@ -220,7 +213,8 @@ fn a_dead_follower_does_not_break_the_chains_of_the_others() {
 /// Gets that waited for a leader cost only its opening appends: their answers bring the lease.
 #[test]
 fn reads_that_wait_for_a_new_leader_need_no_round() {
-    let (mut cluster, leader) = warm(5, Tuning { hold_time_us: 5_000_000, ..fast() });
+    let (mut cluster, leader) =
+        Cluster::elected(5, 1, Tuning { hold_time_us: 5_000_000, ..fast() });
     cluster.kill(leader);
     cluster.run_for(ms(1_301));
     let gets: Vec<_> = cluster
@@ -243,7 +237,7 @@ fn reads_that_wait_for_a_new_leader_need_no_round() {
 fn a_dead_middle_costs_a_chain_one_resend_timeout_in_a_hundred_batches() {
     for count in [5, 7, 21] {
         for place in 0..2 {
-            let (mut cluster, leader) = warm(count, tuned(FanOut::Chain));
+            let (mut cluster, leader) = Cluster::elected(count, 1, tuned(FanOut::Chain));
             let dead = cluster.others(leader)[place];
             cluster.kill(dead);
             let mark = cluster.records.len();
@@ -283,13 +277,10 @@ fn a_batch_goes_by_its_age_its_size_what_its_entries_have_waited_or_a_pause() {
         // Each comes before the pause is long enough, so the age decides.
         (Tuning { linger_pause_us: 1_100, ..lingers }, 10),
     ] {
-        let (mut cluster, leader) = warm(5, tuning);
+        let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
         cluster.run_for(ms(50));
         let mark = cluster.records.len();
-        for put in 0..44 {
-            cluster.put(leader, &format!("k{put}"), "v");
-            cluster.run_for(ms(1));
-        }
+        cluster.put_many(leader, 44, ms(1));
         cluster.run_for(ms(20));
         assert_eq!(
             cluster.caused(mark, Cause::Replicate),
@@ -303,7 +294,7 @@ fn a_batch_goes_by_its_age_its_size_what_its_entries_have_waited_or_a_pause() {
 #[test]
 fn spares_get_the_batch_too_and_nobody_waits_for_them() {
     let tuning = Tuning { quorum_spares: 1, ..tuned(FanOut::Thrifty) };
-    let (mut cluster, leader) = warm(5, tuning);
+    let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
     let slow = cluster.others(leader)[3];
     cluster.run_for(ms(50));
     assert_eq!(cost_of_puts(&mut cluster, leader, 100, 30), 100 * 6);
@@ -322,23 +313,17 @@ fn spares_get_the_batch_too_and_nobody_waits_for_them() {
 fn a_suspect_that_is_not_needed_is_asked_seldom() {
     let tuning = Tuning { probe_interval_us: 4_000_000, ..tuned(FanOut::Thrifty) };
     for (dead, most) in [(1, 10), (2, 20)] {
-        let (mut cluster, leader) = warm(5, tuning.clone());
+        let (mut cluster, leader) = Cluster::elected(5, 1, tuning.clone());
         let victims = cluster.others(leader)[..dead].to_vec();
         victims.iter().for_each(|victim| cluster.kill(*victim));
-        for put in 0..20 {
-            cluster.put(leader, "k", &format!("{put}"));
-            cluster.run_for(ms(100));
-        }
+        cluster.put_many(leader, 20, ms(100));
         let mark = cluster.records.len();
-        for put in 0..300 {
-            cluster.put(leader, "k", &format!("{put}"));
-            cluster.run_for(ms(100));
-        }
+        cluster.put_many(leader, 300, ms(100));
         let probes = cluster.caused(mark, Cause::Probe);
         assert!(probes <= most, "{dead} dead, 30 s: {probes} probes");
         assert!(probes >= dead * 7, "{dead} dead: {probes} probes");
     }
-    let (mut cluster, leader) = warm(5, tuning);
+    let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
     let victims = cluster.others(leader)[..3].to_vec();
     victims.iter().for_each(|victim| cluster.kill(*victim));
     let mark = cluster.records.len();

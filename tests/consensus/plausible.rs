@@ -143,8 +143,7 @@ fn refusal(reply: &mut AppendReply, refused: u64, first: u64, last: u64) {
 #[test]
 fn a_refusal_names_a_hint_below_the_refused_index_and_repeats_nothing() {
     let judge = |change: fn(&mut AppendReply)| {
-        let mut solo = Solo::new(3, Tuning { linger_us: 0, ..fast() });
-        solo.lead_all();
+        let mut solo = Solo::leading(3, Tuning { linger_us: 0, ..fast() });
         solo.put("k", "v");
         let sent = appends(&solo.wait(ms(1)));
         assert_eq!((sent[0].previous, sent[0].through()), (Position { term: 1, index: 1 }, 2));

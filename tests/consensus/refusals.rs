@@ -10,9 +10,7 @@ use crate::cluster::{CLIENT, fast, ms};
 use crate::solo::{Solo, answered, answers};
 
 fn leading() -> Solo {
-    let mut solo = Solo::new(3, Tuning { linger_us: 0, ..fast() });
-    solo.lead_all();
-    solo
+    Solo::leading(3, Tuning { linger_us: 0, ..fast() })
 }
 
 fn told(solo: &Solo) -> Vec<(Garbage, u32)> {
@@ -30,8 +28,7 @@ fn a_put_that_no_append_can_carry_fails() {
     let mut solo = leading();
     let put = |value: &str| Operation::Put { key: "k".into(), value: value.into() };
     assert_eq!(answers(&solo.ask(CLIENT, "m", put(&longest))), []);
-    let out = solo.wait(ms(1));
-    assert_eq!(answered(&solo.acknowledge(&out), &Outcome::Ok(None)), ["m"]);
+    assert_eq!(answered(&solo.replicate(), &Outcome::Ok(None)), ["m"]);
     let out = solo.ask(CLIENT, "n", put(&format!("{longest}x")));
     assert_eq!(answered(&out, &Outcome::Fail), ["n"]);
     assert_eq!(told(&solo), [(Garbage::LongCommand, 64_001)]);
@@ -73,8 +70,7 @@ fn a_get_whose_answer_is_too_long_only_as_json_fails() {
     let mut solo = leading();
     let value = "\u{1}".repeat(10_600);
     solo.ask(CLIENT, "m", Operation::Put { key: "k".into(), value: value.as_str().into() });
-    let out = solo.wait(ms(1));
-    assert_eq!(answered(&solo.acknowledge(&out), &Outcome::Ok(None)), ["m"]);
+    assert_eq!(answered(&solo.replicate(), &Outcome::Ok(None)), ["m"]);
     let mid = "\u{2}".repeat(400);
     assert!((value.len() + mid.len()) * 6 > MAX_DATAGRAM_BYTES);
     solo.wait(ms(5));

@@ -16,10 +16,14 @@ use crate::solo::{ME, Solo, answered, answers, append, appends};
 
 const OK: Outcome = Outcome::Ok(None);
 
+/// The answer that sends the request `mid` to member 1.
+fn redirect(mid: &str) -> (String, Outcome, Address) {
+    (mid.to_owned(), Outcome::Redirect, Address(1))
+}
+
 /// A leader of three that has sent the put P, with the term and the index of that put.
 fn leader_with_put() -> (Solo, Term, Index) {
-    let mut solo = Solo::new(3, fast());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, fast());
     let (term, place) = (solo.raft().term(), solo.raft().log().last_index() + 1);
     solo.put("k", "P");
     solo.wait(ms(1));
@@ -37,7 +41,7 @@ fn r01_a_put_in_any_log_is_redirected_only_when_another_entry_is_committed_in_it
     assert_eq!(said, [], "P may still take effect");
     // Now that entry is committed, so P can never take effect.
     let out = solo.hear(1, Message::Append(Append { round: 2, commit: place, ..opening }));
-    assert_eq!(answers(&out), [("P".into(), Outcome::Redirect, Address(1))]);
+    assert_eq!(answers(&out), [redirect("P")]);
     assert_eq!(answers(&solo.wait(ms(3_000))), []);
 }
 
@@ -48,7 +52,7 @@ fn r05_a_put_that_died_and_comes_back_is_held() {
     let (mut solo, term, place) = leader_with_put();
     let next = append(1, term + 1, (term, place - 1), &[term + 1]);
     let out = solo.hear(1, Message::Append(Append { commit: place, ..next }));
-    assert_eq!(answers(&out), [("P".into(), Outcome::Redirect, Address(1))]);
+    assert_eq!(answers(&out), [redirect("P")]);
     solo.wait(ms(2));
     let again = Operation::Put { key: "k".into(), value: "P".into() };
     assert_eq!(answers(&solo.ask(CLIENT, "again", again)), []);
@@ -82,8 +86,7 @@ fn r02_a_follower_never_says_ok() {
 /// The harness checks this in every step of every cluster. Here is a step where it matters.
 #[test]
 fn r02_ok_goes_out_before_the_commit_index_and_before_reads() {
-    let mut solo = Solo::new(5, Tuning { lag_most_entries: 1, ..fast() });
-    solo.lead_all();
+    let mut solo = Solo::leading(5, Tuning { lag_most_entries: 1, ..fast() });
     solo.put("k", "P");
     let first = solo.wait(ms(1));
     solo.get("k", "read");
@@ -105,22 +108,19 @@ fn r02_ok_goes_out_before_the_commit_index_and_before_reads() {
 
 #[test]
 fn r02_pending_reads_are_released_at_a_step_down() {
-    let mut solo = Solo::new(3, Tuning { reads: Reads::Confirm, ..fast() });
-    solo.lead_all();
+    let mut solo = Solo::leading(3, Tuning { reads: Reads::Confirm, ..fast() });
     let (term, last) = (solo.raft().term(), solo.raft().log().last_index());
     assert_eq!(answers(&solo.get("k", "read")), []);
     solo.put("k", "P");
     solo.get("k", "behind P");
     let next = Message::Append(append(1, term + 1, (term, last), &[term + 1]));
     let out = answers(&solo.hear(1, next));
-    let redirect = |mid: &str| (mid.to_owned(), Outcome::Redirect, Address(1));
     assert_eq!(out, [redirect("behind P"), redirect("read")]);
 }
 
 #[test]
 fn r03_a_new_leader_answers_what_lies_above_the_commit_index_it_had_heard_of() {
-    let mut cluster = Cluster::new(5, 5, Tuning { fan_out: FanOut::Star, ..fast() });
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 5, Tuning { fan_out: FanOut::Star, ..fast() });
     let early = cluster.put(leader, "k", "early");
     cluster.run_for(ms(1_000));
     let late = cluster.put(leader, "k", "late");
@@ -136,8 +136,7 @@ fn r03_a_new_leader_answers_what_lies_above_the_commit_index_it_had_heard_of() {
 #[test]
 fn r03_a_put_that_voters_know_as_committed_is_not_answered_again() {
     for seed in 0..test_seeds::count(20) {
-        let mut cluster = Cluster::new(5, seed, fast());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, seed, fast());
         cluster.run_for(ms(350));
         let put = cluster.put(leader, "k", "P");
         assert!(cluster.run_until(ms(5), |cluster| cluster.is_ok(put)));
@@ -188,8 +187,7 @@ fn r03_a_leader_again_does_not_answer_its_own_put_that_voters_have_heard_of() {
 
 #[test]
 fn r04_a_put_that_died_with_its_leader_is_redirected_by_nobody() {
-    let mut cluster = Cluster::new(5, 6, Tuning { fan_out: FanOut::Star, ..fast() });
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 6, Tuning { fan_out: FanOut::Star, ..fast() });
     let holder = cluster.others(leader)[0];
     // One other member holds the put, and is away while the rest overwrite it.
     cluster.obeys(move |flight| {
@@ -213,9 +211,7 @@ fn r04_a_put_that_died_with_its_leader_is_redirected_by_nobody() {
 
 #[test]
 fn r05_a_client_that_returns_from_a_silent_leader_is_held() {
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
-    let redirect = |mid: &str| (mid.to_owned(), Outcome::Redirect, Address(1));
+    let mut solo = Solo::following(3, fast());
     assert_eq!(answers(&solo.get("k", "first")), [redirect("first")]);
     solo.wait(ms(1));
     assert_eq!(answers(&solo.get("k", "back again")), [], "kept until the leader is heard");
@@ -230,9 +226,7 @@ fn r05_a_client_that_returns_from_a_silent_leader_is_held() {
 /// Requests that were on their way together are no storm: each is redirected at once.
 #[test]
 fn r05_requests_that_a_client_had_under_way_are_all_redirected_at_once() {
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
-    let redirect = |mid: &str| (mid.to_owned(), Outcome::Redirect, Address(1));
+    let mut solo = Solo::following(3, fast());
     for mid in ["a", "b", "c", "d", "e"] {
         assert_eq!(answers(&solo.get("k", mid)), [redirect(mid)]);
     }
@@ -245,9 +239,7 @@ fn r05_requests_that_a_client_had_under_way_are_all_redirected_at_once() {
 
 #[test]
 fn r05_a_request_that_names_the_leader_we_would_name_has_come_back() {
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
-    let redirect = |mid: &str| (mid.to_owned(), Outcome::Redirect, Address(1));
+    let mut solo = Solo::following(3, fast());
     let get = || Operation::Get { key: "k".into() };
     let out = solo.ask_believing(Address(2), CLIENT, "of another", get());
     assert_eq!(answers(&out), [redirect("of another")]);
@@ -262,8 +254,7 @@ fn r05_a_request_that_names_the_leader_we_would_name_has_come_back() {
 #[test]
 fn r05_clients_of_a_dead_leader_make_no_storm() {
     const ASKED: usize = 40;
-    let mut cluster = Cluster::new(5, 3, fast());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 3, fast());
     cluster.run_for(ms(300));
     cluster.kill(leader);
     let living = cluster.others(leader);
@@ -310,8 +301,7 @@ fn r05_a_request_held_too_long_is_redirected_to_any_replica() {
 
 #[test]
 fn r06_a_leader_out_of_touch_takes_in_no_put() {
-    let mut solo = Solo::new(5, fast());
-    solo.lead_all();
+    let mut solo = Solo::leading(5, fast());
     let last = solo.raft().log().last_index();
     solo.put("k", "taken");
     solo.wait(ms(21));
@@ -332,8 +322,7 @@ fn r06_a_leader_out_of_touch_takes_in_no_put() {
 /// The put that it holds is in no log: a read of the same key does not wait for it.
 #[test]
 fn r06_a_put_that_is_not_taken_in_holds_up_no_read() {
-    let mut solo = Solo::new(5, fast());
-    solo.lead_all();
+    let mut solo = Solo::leading(5, fast());
     solo.put("other key", "taken");
     solo.wait(ms(21));
     assert_eq!(answers(&solo.put("k", "held")), []);
@@ -348,8 +337,7 @@ fn r22_all_that_a_deposed_leader_lost_is_redirected() {
 }
 
 fn lost_puts_are_redirected(tuning: Tuning) {
-    let mut cluster = Cluster::new(3, 2, tuning);
-    let old = cluster.elect();
+    let (mut cluster, old) = Cluster::elected(3, 2, tuning);
     cluster.run_for(ms(500));
     cluster.cut(&[&cluster.others(old), &[old]]);
     let puts = [cluster.put(old, "a", "x"), cluster.put(old, "b", "y")];
@@ -366,8 +354,7 @@ fn lost_puts_are_redirected(tuning: Tuning) {
 /// campaign found this.
 #[test]
 fn r22_in_the_quiet_a_deposed_leader_asks_what_became_of_its_puts() {
-    let mut cluster = Cluster::new(3, 2, quiet());
-    let old = cluster.elect();
+    let (mut cluster, old) = Cluster::elected(3, 2, quiet());
     cluster.run_for(ms(500));
     let others = cluster.others(old);
     cluster.cut(&[&others, &[old]]);
@@ -388,15 +375,13 @@ fn r22_in_the_quiet_a_deposed_leader_asks_what_became_of_its_puts() {
 /// and beyond, and no others.
 #[test]
 fn r22_only_lower_terms_at_or_beyond_the_commit_are_dead() {
-    let mut solo = Solo::new(3, fast());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, fast());
     let (term, place) = (solo.raft().term(), solo.raft().log().last_index() + 1);
     for put in ["P0", "P1", "P2"] {
         solo.put("k", put);
     }
     solo.wait(ms(1));
     let kept = solo.raft().log().entry(place).expect("P0").clone();
-    let redirect = |mid: &str| (mid.to_owned(), Outcome::Redirect, Address(1));
     // A commit of the puts' own term, at a lower index: both may still take effect.
     let mut next = append(1, term + 1, (term, place - 1), &[]);
     next.entries = [kept].into();
@@ -414,14 +399,12 @@ fn r22_only_lower_terms_at_or_beyond_the_commit_are_dead() {
 /// A commit that raises the term ends no put of that same term.
 #[test]
 fn r22_a_put_of_the_same_term_beyond_the_commit_is_not_redirected() {
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut solo = Solo::following(3, fast());
     let opening = solo.lead();
     let sent = solo.put("k", "P");
     assert_eq!(answers(&sent), []);
     let out = solo.acknowledge(&opening);
     assert_eq!(solo.raft().commit(), 2, "the opening of the term is committed, P is not");
     assert_eq!(answered(&out, &Outcome::Redirect), [""; 0]);
-    let batch = solo.wait(ms(1));
-    assert_eq!(answered(&solo.acknowledge(&batch), &OK), ["P"]);
+    assert_eq!(answered(&solo.replicate(), &OK), ["P"]);
 }

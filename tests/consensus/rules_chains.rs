@@ -60,8 +60,7 @@ fn r32_entries_that_the_others_may_lack_are_relayed() {
 
 /// A leader whose chain was lost, and the chain's second sending.
 fn broken_chain() -> (Solo, Append, Append) {
-    let mut solo = Solo::new(5, Tuning { reads: Reads::Confirm, ..chain() });
-    solo.lead_all();
+    let mut solo = Solo::leading(5, Tuning { reads: Reads::Confirm, ..chain() });
     solo.put("k", "P");
     let batch = appends(&solo.wait(ms(1))).remove(0);
     solo.get("other", "read");
@@ -189,8 +188,7 @@ fn r32_the_leader_checks_what_is_repeated() {
 /// Only the last message of the chain is lost.
 #[test]
 fn r32_a_lost_answer_costs_two_messages() {
-    let mut cluster = Cluster::new(5, 8, chain());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 8, chain());
     cluster.put(leader, "k", "first");
     cluster.run_for(ms(30));
     let mark = cluster.records.len();

@@ -6,7 +6,7 @@ use laconic_replica::wire::{Datagram, Payload};
 
 use crate::cluster::{each_answered, fast, ms};
 use crate::durable::Durable;
-use crate::solo::{Solo, append, vote, vote_request};
+use crate::solo::{Solo, append, messages, questions, vote, vote_request};
 
 /// The announcement of a member that restarts as `number` with a log ending in `last`. `mark`
 /// identifies its process.
@@ -22,11 +22,7 @@ fn objection(sent: &[Datagram]) -> Option<Message> {
         Message::PreVoteReply(reply) => reply.campaign_term >= 1 << 61,
         _ => false,
     };
-    let messages = sent.iter().filter_map(|datagram| match &datagram.payload {
-        Payload::Peer { message, .. } => Some(message),
-        _ => None,
-    });
-    let found: Vec<&Message> = messages.filter(objects).collect();
+    let found: Vec<&Message> = messages(sent).filter(objects).collect();
     assert!(found.len() <= 1, "{found:?}");
     found.first().map(|message| (*message).clone())
 }
@@ -44,13 +40,8 @@ fn beginning(life: u32) -> Durable {
 fn r43_a_starting_replica_votes_if_the_others_do_not_object() {
     let mut durable = beginning(3);
     let asked = durable.solo.wait(ms(0));
-    let asks = |one: &Datagram| match &one.payload {
-        Payload::Peer { message: Message::PreVote(asked), .. } => {
-            asked.question >> 30 == (1 << 32) + 3
-        }
-        _ => false,
-    };
-    assert!(asked.iter().any(asks), "{asked:?}");
+    let asks = |asked: &PreVote| asked.question >> 30 == (1 << 32) + 3;
+    assert!(questions(&asked).any(asks), "{asked:?}");
     assert!(!vote(&durable.solo.hear(1, vote_request(2, (1, 2)))).0, "two may know more");
     // An ordinary reply counts as no objection.
     for from in [1, 2] {
@@ -105,11 +96,9 @@ fn r43_knowledge_of_others_lives_survives_a_restart() {
 
 #[test]
 fn r43_a_replica_that_lost_acknowledged_entries_is_notified() {
-    let mut leader = Solo::new(3, each_answered());
-    leader.lead_all();
+    let mut leader = Solo::leading(3, each_answered());
     leader.put("k", "v");
-    let sent = leader.wait(ms(1));
-    leader.acknowledge(&sent);
+    leader.replicate();
     let last = leader.raft().log().last();
     let whole = begins(2, 5, (last.term, last.index));
     assert_eq!(objection(&leader.hear(1, whole)), None);

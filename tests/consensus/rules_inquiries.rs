@@ -30,8 +30,7 @@ fn terms(cluster: &Cluster, mark: usize) -> usize {
 /// A follower loses all that its leader sends of itself, but the leader's answers reach it.
 #[test]
 fn r28_a_follower_that_hears_nothing_asks_its_leader_and_starts_no_election() {
-    let mut cluster = Cluster::new(5, 4, asking());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 4, asking());
     let deaf = cluster.others(leader)[0];
     let mark = cluster.records.len();
     cluster.obeys(move |flight| match &flight.message {
@@ -51,8 +50,7 @@ fn r28_a_follower_that_hears_nothing_asks_its_leader_and_starts_no_election() {
 #[test]
 fn r28_no_leader_is_deposed_on_one_members_word() {
     for tuning in [asking(), watched()] {
-        let mut cluster = Cluster::new(5, 4, tuning);
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, 4, tuning);
         cluster.run_for(ms(3_000));
         let apart = cluster.others(leader)[0];
         let mark = cluster.records.len();
@@ -73,8 +71,7 @@ fn r28_no_leader_is_deposed_on_one_members_word() {
 fn r28_a_leader_that_is_dead_is_given_up_and_replaced() {
     for (count, tuning) in [(3, asking()), (5, asking()), (5, watched()), (9, watched())] {
         for seed in 0..test_seeds::count(20) {
-            let mut cluster = Cluster::new(count, seed, tuning.clone());
-            let leader = cluster.elect();
+            let (mut cluster, leader) = Cluster::elected(count, seed, tuning.clone());
             cluster.run_for(ms(5_000 + 137 * seed));
             let (mark, died) = (cluster.records.len(), cluster.now);
             cluster.kill(leader);
@@ -94,8 +91,7 @@ fn r28_a_leader_that_is_dead_is_given_up_and_replaced() {
 /// a fault campaign, seed 176834.)
 #[test]
 fn r28_a_follower_that_gave_up_its_leader_drops_the_long_timeout() {
-    let mut cluster = Cluster::new(5, 4, quiet());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 4, quiet());
     cluster.run_for(ms(3_000));
     cluster.kill(leader);
     let others = cluster.others(leader);
@@ -108,9 +104,7 @@ fn r28_a_follower_that_gave_up_its_leader_drops_the_long_timeout() {
     cluster.put(candidate, "k", "first");
     let gave_up = move |cluster: &Cluster, member: Member| {
         let gives_up = |event: &Event| matches!(event, Event::LeaderGivenUp { .. });
-        cluster.since(mark).iter().any(|record| {
-            record.source == member && matches!(&record.fact, Fact::State(event) if gives_up(event))
-        })
+        cluster.events(mark, gives_up).any(|(_, source, _)| source == member)
     };
     let (one, two, three) = (others[1], others[2], others[3]);
     let all = move |cluster: &Cluster| [one, two, three].iter().all(|at| gave_up(cluster, *at));
@@ -156,8 +150,7 @@ fn r28_a_former_leader_replies_that_it_stepped_down() {
 /// A leader never helps another to its place, also while it is bound by no promise.
 #[test]
 fn r28_a_leader_answers_a_pre_vote_with_an_append() {
-    let mut solo = Solo::new(3, quiet());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, quiet());
     solo.wait(ms(5_000));
     let last = solo.raft().log().last();
     let (term, index) = (solo.raft().term(), last.index);
@@ -176,8 +169,7 @@ fn r28_a_leader_answers_a_pre_vote_with_an_append() {
 #[test]
 fn r28_a_leader_asks_again_before_it_steps_down() {
     for (count, seed) in [(3, 1), (5, 2), (9, 3)] {
-        let mut cluster = Cluster::new(count, seed, watched());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(count, seed, watched());
         cluster.run_for(ms(3_000));
         let mark = cluster.records.len();
         cluster.obeys(|flight| match &flight.message {
@@ -240,8 +232,7 @@ fn r28_after_one_answer_the_next_may_take_twice_as_long() {
 /// A leader's answer repeats the number of the question, so that its way can be measured.
 #[test]
 fn r28_an_answer_names_its_question() {
-    let mut solo = Solo::new(3, asking());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, asking());
     let (term, last) = (solo.raft().term() + 1, solo.raft().log().last());
     for question in [1, 7, 0] {
         let asks = PreVote { term, last, cause: Cause::Inquiry, question };
@@ -340,15 +331,8 @@ fn r29_under_load_a_dead_leader_is_missed_sooner() {
         ..asking()
     };
     for seed in 0..test_seeds::count(20) {
-        let mut cluster = Cluster::new(5, seed, tuning.clone());
-        let leader = cluster.elect();
-        let loaded = |cluster: &mut Cluster, puts| {
-            for put in 0..puts {
-                cluster.put(leader, "k", &format!("{put}"));
-                cluster.run_for(ms(40));
-            }
-        };
-        loaded(&mut cluster, 50);
+        let (mut cluster, leader) = Cluster::elected(5, seed, tuning.clone());
+        cluster.put_many(leader, 50, ms(40));
         let mark = cluster.records.len();
         cluster.run_for(ms(5_000));
         let opened = cluster.messages(mark);
@@ -356,7 +340,7 @@ fn r29_under_load_a_dead_leader_is_missed_sooner() {
         let idle = cluster.messages(mark) - opened;
         assert!(opened <= idle + 8, "the end of the load costs {opened} against {idle}");
         assert_eq!(cluster.caused(mark, Cause::Inquiry), 0);
-        loaded(&mut cluster, 50);
+        cluster.put_many(leader, 50, ms(40));
         cluster.kill(leader);
         let died = cluster.now;
         cluster.elect();
@@ -370,8 +354,7 @@ fn r29_under_load_a_dead_leader_is_missed_sooner() {
 #[test]
 fn r30_watchers_cost_f_plus_1_messages_an_interval() {
     for (count, f) in [(3, 1), (5, 2), (7, 3), (21, 10)] {
-        let mut cluster = Cluster::new(count, 1, watched());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(count, 1, watched());
         cluster.run_for(ms(3_000));
         let mark = cluster.records.len();
         cluster.run_for(ms(500_000));
@@ -389,8 +372,7 @@ fn r30_watchers_cost_f_plus_1_messages_an_interval() {
 #[test]
 fn r30_the_death_of_a_leader_and_f_minus_1_others_is_noticed() {
     for seed in 0..test_seeds::count(20) {
-        let mut cluster = Cluster::new(5, seed, watched());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, seed, watched());
         cluster.run_for(ms(20_000 + 977 * seed));
         let also = cluster.others(leader)[seed as usize % 4];
         let died = cluster.now;
@@ -406,8 +388,7 @@ fn r30_the_death_of_a_leader_and_f_minus_1_others_is_noticed() {
 /// become a watcher.
 #[test]
 fn r30_a_watcher_that_falls_silent_is_replaced_at_once() {
-    let mut cluster = Cluster::new(3, 1, watched());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(3, 1, watched());
     cluster.run_for(ms(20_000));
     let mark = cluster.records.len();
     cluster.run_for(ms(1_300));
@@ -433,8 +414,7 @@ fn r30_a_watcher_that_falls_silent_is_replaced_at_once() {
 /// unnoticed for a minute.)
 #[test]
 fn r30_a_watch_is_not_handed_to_one_that_may_not_know() {
-    let mut solo = Solo::new(3, watched());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, watched());
     let sent = appends(&solo.wait(ms(1_300)));
     let watcher = sent.iter().find(|append| append.cause == Cause::Heartbeat).expect("a heartbeat");
     let watcher = watcher.route.first().expect("a receiver");
@@ -457,8 +437,7 @@ fn r30_a_watch_is_not_handed_to_one_that_may_not_know() {
 /// the replacement may have been lost.
 #[test]
 fn r30_a_replaced_watcher_continues_until_its_successor_confirms() {
-    let mut solo = Solo::new(3, watched());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, watched());
     let told = |append: &Append| append.election_timeout >= ms(10_000);
     let mut watcher = None;
     let mut relief = None;
@@ -535,8 +514,7 @@ fn r30_a_non_watcher_waits_no_longer_in_a_new_term() {
 fn r30_in_the_quiet_nothing_is_sent_and_the_first_request_is_served_soon() {
     let mut longest = Micros(0);
     for seed in 0..test_seeds::count(20) {
-        let mut cluster = Cluster::new(5, seed, quiet());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, seed, quiet());
         cluster.run_for(ms(1_000));
         let mark = cluster.records.len();
         cluster.run_for(ms(40_000));
@@ -570,8 +548,7 @@ fn r30_in_the_quiet_nothing_is_sent_and_the_first_request_is_served_soon() {
 /// A follower that is asked in the quiet asks its leader, which lives, and sends the client there.
 #[test]
 fn r30_a_request_in_the_quiet_costs_two_messages_and_no_election() {
-    let mut cluster = Cluster::new(5, 1, quiet());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 1, quiet());
     cluster.run_for(ms(20_000));
     let at = cluster.others(leader)[2];
     let mark = cluster.records.len();
@@ -586,8 +563,7 @@ fn r30_a_request_in_the_quiet_costs_two_messages_and_no_election() {
 #[test]
 fn r30_a_quiet_leader_steps_down_only_over_what_waits() {
     for tuning in [quiet(), watched()] {
-        let mut cluster = Cluster::new(5, 3, tuning.clone());
-        let old = cluster.elect();
+        let (mut cluster, old) = Cluster::elected(5, 3, tuning.clone());
         cluster.run_for(ms(5_000));
         let others = cluster.others(old);
         cluster.cut(&[&[old], &others]);
@@ -610,8 +586,7 @@ fn r30_a_quiet_leader_steps_down_only_over_what_waits() {
 #[test]
 fn r31_each_round_brings_the_lease_that_it_asked_for() {
     let tuning = Tuning { promise_under_load_us: 200_000, ..asking() };
-    let mut cluster = Cluster::new(3, 1, tuning);
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(3, 1, tuning);
     cluster.run_for(ms(5_000));
     // The heartbeat's promise of 800 ms still holds: the put's of 200 ms does not shorten it.
     let before = cluster.raft(leader).status().lease_until;

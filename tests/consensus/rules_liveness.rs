@@ -18,8 +18,7 @@ fn r21_copies_of_old_heartbeats_calm_nobody() {
 }
 
 fn copies_calm_nobody(tuning: Tuning) {
-    let mut cluster = Cluster::new(3, 2, tuning);
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(3, 2, tuning);
     let tape: Rc<RefCell<Vec<Flight>>> = Rc::default();
     let said = Rc::clone(&tape);
     cluster.obeys(move |flight| {
@@ -124,8 +123,7 @@ fn r21_an_old_copy_of_an_answer_clears_no_suspicion() {
 fn r23_a_leader_that_never_heard_from_f_others_serves_at_once() {
     for count in [3, 5, 7, 21] {
         for fan_out in [FanOut::Thrifty, FanOut::Chain] {
-            let mut cluster = Cluster::new(count, 6, Tuning { fan_out, ..fast() });
-            let first = cluster.elect();
+            let (mut cluster, first) = Cluster::elected(count, 6, Tuning { fan_out, ..fast() });
             let others = cluster.others(first);
             others.iter().take(usize::from(count) / 2 - 1).for_each(|member| cluster.kill(*member));
             cluster.kill(first);
@@ -169,8 +167,7 @@ fn r24_promises_need_check_quorum() {
     assert_eq!(refused.to_string(), "promise_us: must be 0 without check_quorum");
     let none = Tuning { check_quorum: false, pre_vote: false, promise_us: 0, ..fast() };
     assert_eq!(Tuning { reads: Reads::Confirm, ..none }.check(), Ok(()));
-    let mut cluster = Cluster::new(5, 1, fast());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 1, fast());
     let [a, b, bridge, _] = cluster.others(leader)[..] else { panic!("five members") };
     let links = [(a, b), (a, bridge), (b, bridge), (bridge, leader)];
     cluster.obeys(move |flight: &Flight| {
@@ -195,10 +192,7 @@ fn outage(count: u8, seed: u64, tuning: Tuning) -> Outage {
     let mut cluster = Cluster::new(count, seed, tuning);
     cluster.obeys(move |_| Fate::After(Micros(150 + random.below(201))));
     let leader = cluster.elect();
-    for put in 0..20 {
-        cluster.put(leader, "k", &format!("{put}"));
-        cluster.run_for(Micros(50_000 - 7 * seed % 500));
-    }
+    cluster.put_many(leader, 20, Micros(50_000 - 7 * seed % 500));
     cluster.put(leader, "k", "last");
     cluster.run_for(Micros(seed * 37 % 900));
     let (term, died, mark) = (cluster.raft(leader).term(), cluster.now, cluster.records.len());
@@ -255,11 +249,8 @@ fn slow_r25_holders_of_the_longer_log_do_not_split_the_vote() {
 #[test]
 fn r25_of_two_that_ask_at_once_one_yields() {
     let asking = || {
-        let mut solo = Solo::new(3, fast());
-        solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
-        while solo.role() == RoleName::Follower {
-            solo.wait(ms(1));
-        }
+        let mut solo = Solo::following(3, fast());
+        solo.wait_until_it_stands();
         solo
     };
     let mut solo = asking();
@@ -290,8 +281,7 @@ fn load(
     every: Micros,
     delay: impl Fn(Member, Member, Member) -> Micros + 'static,
 ) -> Load {
-    let mut cluster = Cluster::new(count, 3, tuning);
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(count, 3, tuning);
     cluster.obeys(move |flight| Fate::After(delay(leader, flight.from, flight.to)));
     let mut puts = Vec::new();
     let (mut max_lag, mut mark) = (0, 0);
@@ -358,15 +348,11 @@ fn slow_r26_one_slow_follower_slows_nobody_and_is_not_starved() {
 /// A member that was slow for a while takes its turn again once it answers in time.
 #[test]
 fn r26_a_slow_follower_comes_back_when_it_is_prompt() {
-    let mut cluster = Cluster::new(5, 3, fast());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 3, fast());
     let slow = cluster.others(leader)[0];
     let turns = |cluster: &mut Cluster| {
         let mark = cluster.records.len();
-        for put in 0..100 {
-            cluster.put(leader, &format!("k{put}"), "v");
-            cluster.run_for(ms(20));
-        }
+        cluster.put_many(leader, 100, ms(20));
         let batch = Why::Own(Cause::Replicate);
         cluster.sent_to(mark, slow, |why| why == batch)
     };
@@ -386,8 +372,7 @@ fn r26_a_slow_follower_comes_back_when_it_is_prompt() {
 #[test]
 fn r26_a_late_answer_ends_no_row_of_timeouts() {
     let fixed = Tuning { fan_out: FanOut::Star, resend_from: ResendFrom::Fixed, ..fast() };
-    let mut solo = Solo::new(3, fixed);
-    solo.lead_all();
+    let mut solo = Solo::leading(3, fixed);
     solo.put("k", "P");
     let batch = appends(&solo.wait(ms(1)));
     let late = batch.iter().find(|append| append.route.first() == Some(Member(2)));
@@ -428,8 +413,7 @@ fn at_heavy_loss_what_waits_is_asked_for_steadily() {
             let mut random = RandomStream::new(seed, "loss", 0);
             let mut cluster = Cluster::new(count, seed, fast());
             cluster.elect();
-            let lost = move |_: &Flight| random.below(100) < loss;
-            let mut lost = lost;
+            let mut lost = move |_: &Flight| random.below(100) < loss;
             cluster.obeys(move |flight| if lost(flight) { Fate::Lose } else { Fate::Pass });
             let mark = cluster.records.len();
             let mut puts = Vec::new();

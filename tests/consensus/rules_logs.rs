@@ -55,8 +55,7 @@ fn r13_an_acknowledgement_speaks_of_that_append_alone() {
 
 /// A leader of five members with three unacknowledged entries, and the appends that it sent.
 fn leader() -> (Solo, Vec<Append>) {
-    let mut solo = Solo::new(5, fast());
-    solo.lead_all();
+    let mut solo = Solo::leading(5, fast());
     for put in ["a", "b", "c"] {
         solo.put(put, put);
     }
@@ -270,8 +269,7 @@ fn r13_appends_of_one_drain_share_one_acknowledgement() {
 fn r13_shared_acknowledgements_cost_no_time() {
     let cost = |shared_acknowledgements| {
         let tuning = Tuning { shared_acknowledgements, batch_most_entries: 1, ..fast() };
-        let mut cluster = Cluster::new(5, 4, tuning);
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, 4, tuning);
         let mark = cluster.records.len();
         let mut took = Micros(0);
         for burst in 0..50 {

@@ -11,7 +11,8 @@ use laconic_replica::wire::{Datagram, Payload};
 use crate::cluster::{each_answered, ms, quiet};
 use crate::durable::Durable;
 use crate::solo::{
-    Solo, accepted, answers, append, appends, pre_vote_request, reply, vote, vote_request,
+    Solo, accepted, answers, append, appends, pre_vote_request, questions, reply, vote,
+    vote_request,
 };
 
 /// The join request of a member that got a new disk in its second life.
@@ -42,18 +43,16 @@ fn held(append: &Append) -> Message {
     Message::AppendReply(AppendReply { members: MemberSet::EMPTY, ..reply })
 }
 
-/// The pre-votes among `sent`.
-fn questions(sent: &[Datagram]) -> impl Iterator<Item = &PreVote> {
-    sent.iter().filter_map(|datagram| match &datagram.payload {
-        Payload::Peer { message: Message::PreVote(asked), .. } => Some(asked),
-        _ => None,
-    })
-}
-
 /// The appends among `sent` to the member of this rank.
 fn to(sent: &[Datagram], rank: u8) -> Vec<Append> {
     let first = |append: &Append| append.route.first().is_some_and(|member| member.0 == rank);
     appends(sent).into_iter().filter(first).collect()
+}
+
+/// An append of member 1 whose only entry changes the membership to `members`.
+fn change_to(members: &Configuration) -> Append {
+    let entries = [Entry { term: 1, command: members.encode() }].into();
+    Append { entries, ..append(1, 1, (0, 0), &[1]) }
 }
 
 #[test]
@@ -88,8 +87,7 @@ fn r39_a_request_to_join_makes_a_quiet_cluster_replace_its_leader() {
 
 #[test]
 fn r39_entries_on_a_lost_disk_no_longer_count() {
-    let mut solo = Solo::new(3, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, each_answered());
     solo.hear_from_incarnation(1, 2, take_me_in());
     assert_eq!(decided_by(&solo, 0b101), 1);
     solo.put("k", "v");
@@ -104,8 +102,7 @@ fn r39_entries_on_a_lost_disk_no_longer_count() {
 
 #[test]
 fn r40_a_learner_counts_when_it_holds_the_log() {
-    let mut solo = Solo::new(3, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, each_answered());
     let mut sent = solo.hear_from_incarnation(1, 2, take_me_in());
     sent.extend(solo.wait(ms(1)));
     for round in 0..10 {
@@ -133,9 +130,7 @@ fn r40_a_learner_counts_when_it_holds_the_log() {
 fn r40_a_learner_stores_that_it_is_readmitted_before_it_answers() {
     let mut durable =
         Durable::finding(each_answered(), Stored { joined_in: 1, ..Stored::default() });
-    let entry =
-        Entry { term: 1, command: Configuration::first(3).taking_in(Member(0), 1).encode() };
-    let first = Append { entries: [entry].into(), ..append(1, 1, (0, 0), &[1]) };
+    let first = change_to(&Configuration::first(3).taking_in(Member(0), 1));
     durable.solo.hear(1, Message::Append(first.clone()));
     durable.store();
     let told = Append { round: first.round + 1, commit: 1, ..first };
@@ -146,8 +141,7 @@ fn r40_a_learner_stores_that_it_is_readmitted_before_it_answers() {
 
 #[test]
 fn r40_a_learner_counts_only_after_it_has_confirmed_its_readmission() {
-    let mut solo = Solo::new(3, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, each_answered());
     let mut sent = solo.hear_from_incarnation(1, 2, take_me_in());
     sent.extend(solo.wait(ms(1)));
     let entry = solo.raft().log().last_index();
@@ -173,9 +167,7 @@ fn r40_a_learner_counts_only_after_it_has_confirmed_its_readmission() {
 #[test]
 fn r40_a_change_that_another_leader_undoes_is_told() {
     let mut solo = Solo::new(3, each_answered());
-    let entry =
-        Entry { term: 1, command: Configuration::first(3).without(Member(2)).unwrap().encode() };
-    let change = Append { entries: [entry].into(), ..append(1, 1, (0, 0), &[1]) };
+    let change = change_to(&Configuration::first(3).without(Member(2)).unwrap());
     solo.hear(1, Message::Append(change));
     assert_eq!((decided_by(&solo, 0b011), decided_by(&solo, 0b111)), (1, 0));
     solo.hear(2, Message::Append(append(2, 2, (0, 0), &[2])));
@@ -197,8 +189,7 @@ fn r40_members_change_one_at_a_time_and_not_before_the_terms_first_commit() {
 
 #[test]
 fn r41_a_removed_member_stops_counting_and_is_notified() {
-    let mut solo = Solo::new(4, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(4, each_answered());
     let mut sent = solo.hear(1, take_out(3, solo.raft().log().last()));
     assert_eq!(decided_by(&solo, 0b0111), 1);
     sent.extend(solo.wait(ms(1)));
@@ -241,8 +232,7 @@ fn r41_a_member_accepts_its_removal_once_it_is_committed() {
 fn r41_a_member_asks_whether_its_removal_is_committed() {
     let left = Configuration::first(3).without(Member(0)).unwrap();
     let mut solo = Solo::new(3, each_answered());
-    let entries = [Entry { term: 1, command: left.encode() }].into();
-    solo.hear(1, Message::Append(Append { entries, ..append(1, 1, (0, 0), &[1]) }));
+    solo.hear(1, Message::Append(change_to(&left)));
 
     let sent = solo.wait(ms(5_000));
     assert!(questions(&sent).any(|asked| asked.takes_out() == Some(Member(0))), "{sent:?}");
@@ -251,8 +241,7 @@ fn r41_a_member_asks_whether_its_removal_is_committed() {
 #[test]
 fn r41_a_member_that_is_not_known_here_is_in_no_log() {
     let mut solo = Solo::new(3, each_answered());
-    let entry = Entry { term: 1, command: Configuration::first(4).encode() };
-    let sent = Append { entries: [entry].into(), ..append(1, 1, (0, 0), &[1]) };
+    let sent = change_to(&Configuration::first(4));
     solo.hear(1, Message::Append(sent));
     assert_eq!(solo.disposition(), Disposition::Implausible);
     assert_eq!(solo.raft().log().last_index(), 0);
@@ -260,8 +249,7 @@ fn r41_a_member_that_is_not_known_here_is_in_no_log() {
 
 #[test]
 fn r41_a_leader_that_is_to_leave_hands_over_first() {
-    let mut solo = Solo::new(3, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, each_answered());
     solo.hear(1, take_out(0, Position::default()));
     assert!(!solo.raft().is_leader());
     assert_eq!(decided_by(&solo, 0b110), 0, "the next leader lets it go");
@@ -270,8 +258,7 @@ fn r41_a_leader_that_is_to_leave_hands_over_first() {
 /// A copy of an old question may come when the member is back with a new disk.
 #[test]
 fn r41_a_removal_needs_the_current_membership() {
-    let mut solo = Solo::new(4, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(4, each_answered());
     let before = solo.raft().log().last();
     solo.hear_from_incarnation(3, 2, take_me_in());
     let sent = solo.wait(ms(1));
@@ -289,9 +276,7 @@ fn r41_a_removal_needs_the_current_membership() {
 /// The replica has heard from a leader of term 1, whose only entry says who belongs to the cluster.
 fn told(count: u8, now_in: &Configuration) -> Solo {
     let mut solo = Solo::new(count, each_answered());
-    let entry = Entry { term: 1, command: now_in.encode() };
-    let sent = Append { entries: [entry].into(), commit: 1, ..append(1, 1, (0, 0), &[1]) };
-    solo.hear(1, Message::Append(sent));
+    solo.hear(1, Message::Append(Append { commit: 1, ..change_to(now_in) }));
     solo
 }
 
@@ -330,8 +315,7 @@ fn r41_a_follower_sends_the_leader_to_a_removed_member() {
     });
     let (datagram, asked) = asked.expect("the leader must hear of it");
     assert_eq!((datagram.destination, asked.takes_out()), (Address(1), Some(Member(3))));
-    let mut solo = Solo::new(4, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(4, each_answered());
     solo.hear(1, take_out(3, solo.raft().log().last()));
     let mut sent = solo.wait(ms(1));
     for _ in 0..3 {
@@ -368,8 +352,7 @@ fn r41_a_replaced_learner_is_notified_and_asks_again() {
 /// The last member of a chain answers for those before it.
 #[test]
 fn r39_an_answer_for_a_chain_speaks_of_no_former_life() {
-    let mut solo = Solo::new(5, Tuning { fan_out: FanOut::Chain, ..each_answered() });
-    solo.lead_all();
+    let mut solo = Solo::leading(5, Tuning { fan_out: FanOut::Chain, ..each_answered() });
     solo.put("k", "v");
     let late = appends(&solo.wait(ms(1))).pop().expect("the chain");
     let (first, last) = (late.route.first().unwrap(), late.route.iter().last().unwrap());
@@ -390,8 +373,7 @@ fn r39_an_answer_for_a_chain_speaks_of_no_former_life() {
 /// Promises stop its higher term from spreading, so no later leader would notify it.
 #[test]
 fn r41_a_leader_tells_who_stands_under_a_promise() {
-    let mut solo = Solo::new(4, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(4, each_answered());
     let mut sent = solo.hear(1, take_out(3, solo.raft().log().last()));
     for _ in 0..3 {
         sent.extend(solo.wait(ms(1)));

@@ -15,8 +15,7 @@ fn narrow() -> Tuning {
 
 #[test]
 fn r33_a_leader_that_holds_enough_refuses_the_next_request_at_once() {
-    let mut solo = Solo::new(3, narrow());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, narrow());
     for put in 0..9 {
         assert_eq!(answered(&solo.put("k", &format!("p{put}")), &Outcome::Fail), [""; 0]);
     }
@@ -30,8 +29,7 @@ fn r33_a_leader_that_holds_enough_refuses_the_next_request_at_once() {
     };
     assert_eq!(solo.records.iter().filter(overload).count(), 2);
     // Once the waiting requests are answered, new ones are accepted again.
-    let sent = solo.wait(ms(1));
-    let answers = solo.acknowledge(&sent);
+    let answers = solo.replicate();
     assert_eq!(answered(&answers, &Outcome::Ok(None)).len(), 9);
     assert_eq!(answered(&solo.put("k", "later"), &Outcome::Fail), [""; 0]);
     assert_eq!(solo.raft().log().last_index(), last + 1);
@@ -43,8 +41,7 @@ fn r33_a_leader_that_holds_enough_refuses_the_next_request_at_once() {
 fn r33_refusals_wait_for_room_and_the_oldest_give_way() {
     let tuning = Tuning { answer_interval_us: 1_000_000, ..narrow() };
     let window = tuning.answer_window;
-    let mut solo = Solo::new(3, tuning);
-    solo.lead_all();
+    let mut solo = Solo::leading(3, tuning);
     (0..10).for_each(|put| drop(solo.put("k", &format!("p{put}"))));
     let sent = solo.wait(ms(1));
     solo.look(Some(0));
@@ -87,8 +84,7 @@ fn r33_a_request_that_waits_for_a_leader_counts() {
 /// Reads that wait for a round and puts that wait for a quorum count alike.
 #[test]
 fn r33_waiting_reads_and_puts_count_together() {
-    let mut solo = Solo::new(3, Tuning { reads: Reads::Confirm, ..narrow() });
-    solo.lead_all();
+    let mut solo = Solo::leading(3, Tuning { reads: Reads::Confirm, ..narrow() });
     for number in 0..5 {
         let put = solo.put("k", &format!("p{number}"));
         let get = solo.get("other", &format!("g{number}"));
@@ -101,15 +97,13 @@ fn r33_waiting_reads_and_puts_count_together() {
 /// again, time after time.
 #[test]
 fn r33_reads_that_have_waited_for_a_write_leave_their_places() {
-    let mut solo = Solo::new(3, narrow());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, narrow());
     for round in 0..5 {
         let put = format!("p{round}");
         let mut sent = solo.put("k", &put);
         (0..9).for_each(|read| sent.extend(solo.get("k", &format!("r{round}.{read}"))));
         assert_eq!(answered(&sent, &Outcome::Fail), [""; 0], "round {round}");
-        let sent = solo.wait(ms(1));
-        let told = solo.acknowledge(&sent);
+        let told = solo.replicate();
         assert_eq!(answered(&told, &Outcome::Ok(None)), [put.as_str()]);
         assert_eq!(answered(&told, &Outcome::Ok(Some(put.into()))).len(), 9);
     }
@@ -120,8 +114,7 @@ fn r33_reads_that_have_waited_for_a_write_leave_their_places() {
 #[test]
 fn r33_an_answer_that_waits_for_room_counts() {
     let tuning = Tuning { answer_window: 8, answer_interval_us: 1_000_000, ..narrow() };
-    let mut solo = Solo::new(3, tuning.clone());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, tuning.clone());
     solo.look(Some(8 * SMALL_CHARGE));
     for read in 0..10 {
         assert_eq!(solo.get("k", &format!("r{read}")), []);
@@ -131,8 +124,7 @@ fn r33_an_answer_that_waits_for_room_counts() {
     assert_eq!(answered(&out, &Outcome::Ok(Some("".into()))).len(), 10);
     assert_eq!(answered(&out, &Outcome::Fail), ["much"]);
 
-    let mut solo = Solo::new(3, tuning);
-    solo.lead_all();
+    let mut solo = Solo::leading(3, tuning);
     let (term, last) = (solo.raft().term(), solo.raft().log().last_index());
     (0..10).for_each(|put| drop(solo.put("k", &format!("p{put}"))));
     solo.wait(ms(1));

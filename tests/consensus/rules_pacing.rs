@@ -34,8 +34,7 @@ fn told(cluster: &Cluster, puts: &[Name]) -> usize {
 fn r27_a_backlog_at_a_failover_goes_out_in_windows() {
     let tuning = fast();
     let window = tuning.answer_window as usize;
-    let mut cluster = Cluster::new(3, 9, tuning);
-    let first = cluster.elect();
+    let (mut cluster, first) = Cluster::elected(3, 9, tuning);
     let mute = Rc::new(Cell::new(false));
     let is_mute = Rc::clone(&mute);
     cluster.obeys(move |flight| match &flight.message {
@@ -76,8 +75,7 @@ fn r27_a_backlog_at_a_failover_goes_out_in_windows() {
 #[test]
 fn r27_the_open_puts_of_a_deposed_leader_are_answered() {
     let tuning = Tuning { answer_interval_us: 100_000, ..fast() };
-    let mut cluster = Cluster::new(3, 4, tuning);
-    let old = cluster.elect();
+    let (mut cluster, old) = Cluster::elected(3, 4, tuning);
     let puts = put_all(&mut cluster, old);
     let committed = |cluster: &Cluster| cluster.raft(old).commit() > PUTS as u64;
     assert!(cluster.run_until(ms(50), committed));
@@ -107,13 +105,11 @@ fn r27_the_open_puts_of_a_deposed_leader_are_answered() {
 /// The same leader is elected again: it goes on to answer what it had committed, once each.
 #[test]
 fn r27_a_leader_that_is_elected_again_answers_the_rest() {
-    let mut solo = Solo::new(3, Tuning { answer_interval_us: 100_000, ..fast() });
-    solo.lead_all();
+    let mut solo = Solo::leading(3, Tuning { answer_interval_us: 100_000, ..fast() });
     for number in 0..PUTS {
         solo.ask(CLIENT, &format!("m{number}"), put_of(number));
     }
-    let batches = solo.wait(ms(1));
-    let mut oks = answered(&solo.acknowledge(&batches), &OK);
+    let mut oks = answered(&solo.replicate(), &OK);
     assert_eq!(solo.raft().commit(), solo.raft().log().last_index());
     // From now on, no member answers this leader.
     let silent = solo.wait(ms(3_000));
@@ -138,13 +134,11 @@ fn r27_a_leader_that_is_elected_again_answers_the_rest() {
 /// applies them, and does not answer them when it leads again.
 #[test]
 fn r27_a_put_that_the_next_leader_answered_is_not_answered_again() {
-    let mut solo = Solo::new(3, Tuning { answer_interval_us: 1_000_000, ..fast() });
-    solo.lead_all();
+    let mut solo = Solo::leading(3, Tuning { answer_interval_us: 1_000_000, ..fast() });
     for number in 0..PUTS {
         solo.ask(CLIENT, &format!("m{number}"), put_of(number));
     }
-    let batches = solo.wait(ms(1));
-    let early = answered(&solo.acknowledge(&batches), &OK).len();
+    let early = answered(&solo.replicate(), &OK).len();
     assert!((120..=128).contains(&early), "{early} answered at once");
     let (term, last) = (solo.raft().term(), solo.raft().log().last_index());
     let next = append(1, term + 1, (term, last), &[]);
@@ -162,8 +156,7 @@ fn r27_a_put_that_the_next_leader_answered_is_not_answered_again() {
 #[test]
 fn r03_a_voter_tells_only_of_commits_that_are_answered() {
     let tuning = Tuning { answer_window: 1, answer_interval_us: 1_000_000, ..fast() };
-    let mut solo = Solo::new(3, tuning);
-    solo.lead_all();
+    let mut solo = Solo::leading(3, tuning);
     let sent: Vec<_> = ["a", "b", "c"].iter().flat_map(|value| solo.put("k", value)).collect();
     let sent = [sent, solo.wait(ms(0))].concat();
     solo.acknowledge(&sent);
@@ -224,11 +217,9 @@ fn r27_an_answer_that_waits_for_room_needs_no_message_to_go_on() {
         let late = answered(&solo.wait(ms(121)), outcome);
         assert_eq!(late, asked[8..], "and twelve more in twelve intervals");
     };
-    let mut leader = Solo::new(3, tuning.clone());
-    leader.lead_all();
+    let mut leader = Solo::leading(3, tuning.clone());
     ask_all(&mut leader, &Outcome::Ok(Some("".into())));
-    let mut follower = Solo::new(3, tuning);
-    follower.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut follower = Solo::following(3, tuning);
     ask_all(&mut follower, &Outcome::Redirect);
 }
 

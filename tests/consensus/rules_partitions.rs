@@ -13,12 +13,8 @@ use crate::solo::{Solo, append, pre_vote_causes, pre_vote_reply};
 /// only the partition explains the silence, and each member is asked less and less often.
 #[test]
 fn r16_a_leader_without_a_quorum_asks_no_oftener_than_loss_explains() {
-    let mut cluster = Cluster::new(5, 3, course());
-    let leader = cluster.elect();
-    for number in 0..40 {
-        cluster.put(leader, "k", &number.to_string());
-        cluster.run_for(ms(20));
-    }
+    let (mut cluster, leader) = Cluster::elected(5, 3, course());
+    cluster.put_many(leader, 40, ms(20));
     let others = cluster.others(leader);
     cluster.cut(&[&[leader, others[0]], &others[1..]]);
     let mark = cluster.records.len();
@@ -36,8 +32,7 @@ fn r16_a_leader_without_a_quorum_asks_no_oftener_than_loss_explains() {
 /// asked one at a time, each time the one that has gone longest without hearing.
 #[test]
 fn r16_a_leader_without_a_quorum_asks_its_suspects_in_turn() {
-    let mut cluster = Cluster::new(5, 3, course());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 3, course());
     let others = cluster.others(leader);
     cluster.cut(&[&[leader, others[0]], &others[1..]]);
     cluster.put(leader, "k", "waits");
@@ -66,8 +61,7 @@ fn r16_a_leader_without_a_quorum_asks_its_suspects_in_turn() {
 #[test]
 fn r16_a_leader_that_was_given_up_is_a_suspect_until_it_answers() {
     for seed in 0..test_seeds::count(20) {
-        let mut cluster = Cluster::new(5, seed, course());
-        let old = cluster.elect();
+        let (mut cluster, old) = Cluster::elected(5, seed, course());
         let others = cluster.others(old);
         cluster.cut(&[&[old], &others]);
         let mark = cluster.records.len();
@@ -80,13 +74,7 @@ fn r16_a_leader_that_was_given_up_is_a_suspect_until_it_answers() {
             .map(|(_, _, event)| event)
             .collect();
         assert_eq!(suspects, [Event::Suspected { member: old }], "seed {seed}");
-        let work = |cluster: &mut Cluster, puts: usize| {
-            for number in 0..puts {
-                cluster.put(leader, "k", &number.to_string());
-                cluster.run_for(ms(100));
-            }
-        };
-        work(&mut cluster, 10);
+        cluster.put_many(leader, 10, ms(100));
         let appends = cluster.records[mark..].iter().filter(|record| {
             let is_from_leader = record.source == leader;
             let to_old = |to| matches!(to, To::Member(member) if member == old);
@@ -96,7 +84,7 @@ fn r16_a_leader_that_was_given_up_is_a_suspect_until_it_answers() {
         assert_eq!(appends.count(), 0, "seed {seed}: nothing is sent into the void");
         cluster.heal();
         let commit = cluster.raft(leader).commit();
-        work(&mut cluster, 50);
+        cluster.put_many(leader, 50, ms(100));
         assert!(cluster.raft(old).commit() > commit, "seed {seed}: it is back");
         assert_eq!(cluster.leader(), Some(leader), "seed {seed}");
     }
@@ -108,17 +96,13 @@ fn r16_a_leader_that_was_given_up_is_a_suspect_until_it_answers() {
 fn r28_a_returning_replica_asks_its_leader_and_is_sent_what_it_lacks() {
     let mut asked = 0;
     for seed in 0..20 {
-        let mut cluster = Cluster::new(5, seed, course());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, seed, course());
         cluster.put(leader, "k", "before");
         cluster.run_for(ms(1_000));
         let others = cluster.others(leader);
         let (near, far) = others.split_at(2);
         cluster.cut(&[&[leader, near[0], near[1]], far]);
-        for number in 0..24 {
-            cluster.put(leader, "k", &number.to_string());
-            cluster.run_for(ms(100));
-        }
+        cluster.put_many(leader, 24, ms(100));
         cluster.heal();
         let mark = cluster.records.len();
         let commit = cluster.raft(leader).commit();

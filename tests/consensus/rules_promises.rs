@@ -51,8 +51,7 @@ fn r07_nothing_but_time_ends_a_promise() {
 
 #[test]
 fn r07_a_leader_has_promised_too() {
-    let mut solo = Solo::new(3, fast());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, fast());
     let term = solo.raft().term();
     solo.hear(1, vote_reply(term + 3, false));
     assert_eq!(solo.role(), RoleName::Follower, "deposed by a higher term");
@@ -76,8 +75,7 @@ fn r07_the_own_candidacy_waits_for_the_promise() {
 /// (rule R21). It ends no campaign, but the campaign must not go on under the promise.
 #[test]
 fn r07_a_promise_made_in_the_middle_of_a_campaign_stops_it() {
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut solo = Solo::following(3, fast());
     solo.hear(1, Message::Append(Append { round: 5, ..append(1, 1, (1, 9), &[1]) }));
     solo.wait(ms(2_400));
     assert_eq!(solo.role(), RoleName::PreCandidate);
@@ -139,8 +137,7 @@ fn r08_the_append_says_how_long_the_promise_is() {
     solo.hear(1, Message::Append(asks));
     solo.wait(ms(699));
     assert!(!vote(&solo.hear(2, pre_vote_request(9, (8, 50)))).0, "not its own tuning");
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut solo = Solo::following(3, fast());
     assert!(vote(&solo.hear(2, pre_vote_request(9, (8, 50)))).0, "no promise was asked for");
     // The promise that a leader asks for is the one that its lease rests on.
     let opening = Solo::new(3, fast()).lead();
@@ -173,8 +170,7 @@ fn r09_an_answer_is_dated_by_the_send_time_of_its_round() {
 
 #[test]
 fn r09_a_read_counts_only_rounds_begun_after_it_came() {
-    let mut solo = Solo::new(3, Tuning { reads: Reads::Confirm, ..fast() });
-    solo.lead_all();
+    let mut solo = Solo::leading(3, Tuning { reads: Reads::Confirm, ..fast() });
     solo.put("other", "P");
     let before = solo.wait(ms(1));
     assert_eq!(answers(&solo.get("k", "read")), []);
@@ -206,20 +202,17 @@ fn r09_rounds_and_lease_die_with_the_term() {
 
 #[test]
 fn r10_a_read_takes_its_value_when_it_is_answered() {
-    let mut solo = Solo::new(3, Tuning { reads: Reads::Confirm, ..fast() });
-    solo.lead_all();
+    let mut solo = Solo::leading(3, Tuning { reads: Reads::Confirm, ..fast() });
     solo.get("k", "read");
     solo.put("k", "new");
-    let batch = solo.wait(ms(1));
-    let out = solo.acknowledge(&batch);
+    let out = solo.replicate();
     assert_eq!(answered(&out, &Outcome::Ok(Some("new".into()))), ["read"]);
 }
 
 #[test]
 fn r10_the_lease_is_the_promise_less_a_margin_and_is_looked_at_when_a_read_is_answered() {
     let margin = Tuning { lease_margin_us: 70_000, ..fast() };
-    let mut solo = Solo::new(3, margin);
-    solo.lead_all();
+    let mut solo = Solo::leading(3, margin);
     let until = solo.replica.status().lease_until.expect("a lease");
     assert_eq!(until.since(solo.now - ms(1)), ms(730));
     solo.now = until - Micros(1);
@@ -259,8 +252,7 @@ fn r18_candidacy_waits_at_least_the_promise_and_a_heartbeat_interval() {
     assert_eq!(violation.key, "promise_us");
     // So the promise to a dead leader never makes its followers refuse the first pre-vote.
     for seed in 0..test_seeds::count(20) {
-        let mut cluster = Cluster::new(5, seed, fast());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, seed, fast());
         cluster.run_for(ms(seed * 37));
         cluster.kill(leader);
         let mark = cluster.records.len();
@@ -289,8 +281,7 @@ fn r18_a_member_with_a_longer_log_campaigns_at_once() {
 
 #[test]
 fn r18_a_pre_candidate_goes_on_naming_the_last_leader() {
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut solo = Solo::following(3, fast());
     let campaign = solo.wait(ms(2_000));
     assert_eq!(solo.role(), RoleName::PreCandidate);
     assert!(!campaign.is_empty());
@@ -302,12 +293,8 @@ fn r18_a_pre_candidate_goes_on_naming_the_last_leader() {
 /// withdrawn.
 #[test]
 fn r20_an_id_that_restarts_is_not_admitted() {
-    let mut cluster = Cluster::new(3, 4, fast());
-    let leader = cluster.elect();
-    for put in 0..10 {
-        cluster.put(leader, "k", &format!("{put}"));
-        cluster.run_for(ms(10));
-    }
+    let (mut cluster, leader) = Cluster::elected(3, 4, fast());
+    cluster.put_many(leader, 10, ms(10));
     let forgetful = cluster.others(leader)[0];
     cluster.restart_without_memory(forgetful, fast());
     cluster.run_for(ms(1_000));
@@ -322,8 +309,7 @@ fn r20_an_id_that_restarts_is_not_admitted() {
 
 #[test]
 fn r20_refusing_what_was_acknowledged_takes_nothing_back() {
-    let mut solo = Solo::new(3, fast());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, fast());
     let term: Term = solo.raft().term();
     let last = solo.raft().log().last_index();
     assert_eq!(solo.raft().commit(), last);

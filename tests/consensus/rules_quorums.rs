@@ -52,13 +52,9 @@ fn r15_an_append_says_whether_it_wants_an_answer_and_a_refusal_always_comes() {
 fn r15_an_idle_leader_keeps_its_lease_and_its_role() {
     for fan_out in [FanOut::Thrifty, FanOut::Chain, FanOut::Star, FanOut::Broadcast] {
         for count in [2, 3, 4, 5, 21] {
-            let mut cluster = Cluster::new(count, 2, Tuning { fan_out, ..fast() });
-            let leader = cluster.elect();
+            let (mut cluster, leader) = Cluster::elected(count, 2, Tuning { fan_out, ..fast() });
             // These puts spread the heartbeats over the interval.
-            for put in 0..u64::from(count) {
-                cluster.put(leader, "k", &format!("{put}"));
-                cluster.run_for(ms(90));
-            }
+            cluster.put_many(leader, count.into(), ms(90));
             for _ in 0..500 {
                 cluster.run_for(ms(20));
                 let until = cluster.replica(leader).status().lease_until;
@@ -70,8 +66,7 @@ fn r15_an_idle_leader_keeps_its_lease_and_its_role() {
 
 #[test]
 fn r16_every_silent_member_of_a_broken_chain_is_asked_directly_and_suspected_if_silent_to_that() {
-    let mut solo = Solo::new(5, chain());
-    solo.lead_all();
+    let mut solo = Solo::leading(5, chain());
     solo.put("k", "P");
     let batch = appends(&solo.wait(ms(1)));
     assert_eq!(batch[0].route.len(), 2);
@@ -108,18 +103,11 @@ fn r16_every_silent_member_of_a_broken_chain_is_asked_directly_and_suspected_if_
 /// At 50 % loss, a chain of three messages arrives only one time in eight.
 #[test]
 fn r16_chains_fall_apart_when_much_is_lost_and_form_again() {
-    let mut cluster = Cluster::new(5, 8, chain());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 8, chain());
     let share_relayed = |cluster: &mut Cluster| {
-        for put in 0..300 {
-            cluster.put(leader, &format!("k{put}"), "v");
-            cluster.run_for(ms(30));
-        }
+        cluster.put_many(leader, 300, ms(30));
         let mark = cluster.records.len();
-        for put in 0..300 {
-            cluster.put(leader, &format!("k{put}"), "v");
-            cluster.run_for(ms(30));
-        }
+        cluster.put_many(leader, 300, ms(30));
         let relay = |_, why| matches!(why, laconic_raft::Why::Relay(_));
         cluster.count(mark, relay)
     };
@@ -139,8 +127,7 @@ fn r16_chains_fall_apart_when_much_is_lost_and_form_again() {
 #[test]
 fn r17_a_batch_goes_to_those_who_have_gone_longest_without_hearing_with_all_they_lack() {
     for fan_out in [FanOut::Thrifty, FanOut::Chain] {
-        let mut solo = Solo::new(5, Tuning { fan_out, ..fast() });
-        solo.lead_all();
+        let mut solo = Solo::leading(5, Tuning { fan_out, ..fast() });
         let mut quorums = Vec::new();
         for put in 0..4 {
             solo.put("k", &format!("{put}"));
@@ -159,8 +146,7 @@ fn r17_a_batch_goes_to_those_who_have_gone_longest_without_hearing_with_all_they
 #[test]
 fn r17_under_load_everyone_is_reached_without_a_heartbeat() {
     for fan_out in [FanOut::Thrifty, FanOut::Chain] {
-        let mut cluster = Cluster::new(5, 2, Tuning { fan_out, ..fast() });
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, 2, Tuning { fan_out, ..fast() });
         let mark = cluster.records.len();
         for put in 0..200 {
             cluster.put(leader, &format!("k{put}"), "v");
@@ -181,8 +167,7 @@ fn is_batch(why: laconic_raft::Why) -> bool {
 
 fn check_long_appends(fan_outs: &[FanOut], count: usize) {
     for &fan_out in fan_outs {
-        let mut cluster = Cluster::new(5, 2, Tuning { fan_out, ..fast() });
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, 2, Tuning { fan_out, ..fast() });
         let away = cluster.others(leader)[2];
         cluster.cut(&[&cluster.others(away)]);
         let mark = cluster.records.len();
@@ -216,19 +201,12 @@ fn slow_r19_appends_are_cut_by_encoded_bytes() {
 
 #[test]
 fn r19_a_silent_follower_gets_empty_probes_not_its_backlog() {
-    let mut cluster = Cluster::new(5, 2, fast());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 2, fast());
     let dead = cluster.others(leader)[0];
     cluster.kill(dead);
-    for put in 0..20 {
-        cluster.put(leader, &format!("k{put}"), "v");
-        cluster.run_for(ms(30));
-    }
+    cluster.put_many(leader, 20, ms(30));
     let mark = cluster.records.len();
-    for put in 0..200 {
-        cluster.put(leader, &format!("k{put}"), "v");
-        cluster.run_for(ms(30));
-    }
+    cluster.put_many(leader, 200, ms(30));
     let sent = cluster.since(mark).iter().filter_map(|record| match record.fact {
         Fact::Sent { to: laconic_raft::To::Member(to), entries, .. } if to == dead => Some(entries),
         _ => None,
@@ -242,8 +220,7 @@ fn r19_a_silent_follower_gets_empty_probes_not_its_backlog() {
 #[test]
 fn r19_the_rest_of_a_shortened_append_follows_at_once() {
     let tuning = Tuning { batch_most_bytes: 1_000, batch_most_entries: 4, ..fast() };
-    let mut cluster = Cluster::new(3, 2, Tuning { fan_out: FanOut::Star, ..tuning });
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(3, 2, Tuning { fan_out: FanOut::Star, ..tuning });
     cluster.kill(cluster.others(leader)[0]);
     cluster.run_for(ms(1_500));
     // Ten batches are lost together, while the follower is still trusted.

@@ -13,11 +13,9 @@ const OK: Outcome = Outcome::Ok(None);
 
 /// A leader of three that has committed this put.
 fn leader_with(key: &str, value: &str) -> Solo {
-    let mut solo = Solo::new(3, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, each_answered());
     solo.put(key, value);
-    let sent = solo.wait(ms(1));
-    assert_eq!(answered(&solo.acknowledge(&sent), &OK), [value]);
+    assert_eq!(answered(&solo.replicate(), &OK), [value]);
     solo
 }
 
@@ -25,8 +23,7 @@ fn leader_with(key: &str, value: &str) -> Solo {
 fn r42_a_put_that_comes_again_is_applied_once_and_answered_again() {
     let mut solo = leader_with("k", "first");
     solo.put("k", "second");
-    let sent = solo.wait(ms(1));
-    solo.acknowledge(&sent);
+    solo.replicate();
     let last = solo.raft().log().last_index();
     assert_eq!(answered(&solo.put("k", "first"), &OK), ["first"]);
     assert_eq!(solo.raft().log().last_index(), last);
@@ -36,14 +33,12 @@ fn r42_a_put_that_comes_again_is_applied_once_and_answered_again() {
 
 #[test]
 fn r42_a_put_that_comes_again_before_its_commit_is_answered_once() {
-    let mut solo = Solo::new(3, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, each_answered());
     solo.put("k", "v");
     let last = solo.raft().log().last_index();
     assert!(answered(&solo.put("k", "v"), &OK).is_empty());
     assert_eq!(solo.raft().log().last_index(), last);
-    let sent = solo.wait(ms(1));
-    assert_eq!(answered(&solo.acknowledge(&sent), &OK), ["v"]);
+    assert_eq!(answered(&solo.replicate(), &OK), ["v"]);
 }
 
 /// Clients that reuse MIDs after a restart lose nothing.
@@ -58,8 +53,7 @@ fn r42_another_put_under_the_same_mid_is_another_put() {
 
 #[test]
 fn r42_a_new_leader_knows_what_earlier_ones_have_taken_in() {
-    let mut solo = Solo::new(3, fast());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut solo = Solo::following(3, fast());
     let opening = solo.lead();
     let last = solo.raft().log().last_index();
     let again = Operation::Put { key: "k".into(), value: "t1p0".into() };
@@ -72,8 +66,7 @@ fn r42_a_new_leader_knows_what_earlier_ones_have_taken_in() {
 /// A `redirect` would say that it never takes effect (rule R1).
 #[test]
 fn r42_a_follower_redirects_no_put_that_its_log_has() {
-    let mut solo = Solo::new(3, each_answered());
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut solo = Solo::following(3, each_answered());
     let again = Operation::Put { key: "k".into(), value: "t1p0".into() };
     assert!(solo.ask(CLIENT, "t1p0", again).is_empty());
     let committed = Append { commit: 1, round: 2, ..append(1, 1, (1, 1), &[]) };
@@ -84,17 +77,14 @@ fn r42_a_follower_redirects_no_put_that_its_log_has() {
 #[test]
 fn r42_a_put_that_was_refused_is_applied_when_it_comes_again() {
     let tuning = Tuning { waiting_most_requests: 1, ..each_answered() };
-    let mut solo = Solo::new(3, tuning);
-    solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+    let mut solo = Solo::following(3, tuning);
     assert_eq!(answered(&solo.put("k", "redirected"), &Outcome::Redirect), ["redirected"]);
     solo.lead_all();
     solo.put("k", "redirected");
     assert_eq!(answered(&solo.put("k", "failed"), &Outcome::Fail), ["failed"]);
-    let sent = solo.wait(ms(1));
-    assert_eq!(answered(&solo.acknowledge(&sent), &OK), ["redirected"]);
+    assert_eq!(answered(&solo.replicate(), &OK), ["redirected"]);
     solo.put("k", "failed");
-    let sent = solo.wait(ms(1));
-    assert_eq!(answered(&solo.acknowledge(&sent), &OK), ["failed"]);
+    assert_eq!(answered(&solo.replicate(), &OK), ["failed"]);
 }
 
 #[test]
@@ -117,8 +107,7 @@ fn r42_puts_are_known_after_a_restart_and_the_latest_also_when_the_log_was_clean
 
 #[test]
 fn r42_an_overwritten_put_is_appended_again() {
-    let mut solo = Solo::new(3, each_answered());
-    solo.lead_all();
+    let mut solo = Solo::leading(3, each_answered());
     solo.put("k", "v");
     let sent = appends(&solo.wait(ms(1)));
     let (index, term) = (solo.raft().log().last_index(), solo.raft().term());

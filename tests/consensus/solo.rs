@@ -9,7 +9,7 @@ use laconic_raft::{
     Cause, Disposition, Entry, Event, Index, Member, MemberSet, Message, Micros, Raft, RoleName,
     Term, Tuning,
 };
-use laconic_records::{Address, Fact, Membership, Outcome, Record, numbers_before};
+use laconic_records::{Address, Fact, Membership, Outcome, Record, numbers_before, samples};
 use laconic_replica::interface::{Operation, Request};
 use laconic_replica::wire::{Datagram, MeasuredDatagram, Payload, decode, encode};
 use laconic_replica::{Arrival, Replica};
@@ -37,6 +37,20 @@ impl Solo {
         let members = Membership::new(Address(0), &others).expect("a sound membership");
         let replica = Replica::new(members, tuning, 7, Micros(0));
         Solo { replica, now: Micros(0), records: Vec::new() }
+    }
+
+    /// A leader whose first entry all others have acknowledged.
+    pub fn leading(count: u8, tuning: Tuning) -> Solo {
+        let mut solo = Solo::new(count, tuning);
+        solo.lead_all();
+        solo
+    }
+
+    /// A follower of member 1, from which it has one entry of term 1.
+    pub fn following(count: u8, tuning: Tuning) -> Solo {
+        let mut solo = Solo::new(count, tuning);
+        solo.hear(1, Message::Append(append(1, 1, (0, 0), &[1])));
+        solo
     }
 
     /// The replica's core.
@@ -106,6 +120,19 @@ impl Solo {
         }
         self.now = end;
         out
+    }
+
+    /// Waits, a millisecond at a time, until the replica starts an election.
+    pub fn wait_until_it_stands(&mut self) {
+        while self.role() == RoleName::Follower {
+            self.wait(ms(1));
+        }
+    }
+
+    /// Lets the leader send its batch, and acknowledges it. Returns what the leader sends then.
+    pub fn replicate(&mut self) -> Vec<Datagram> {
+        let batch = self.wait(ms(1));
+        self.acknowledge(&batch)
     }
 
     /// Reports the unread bytes in the simulator's socket to the replica.
@@ -201,11 +228,23 @@ impl Solo {
 
 /// The causes of the pre-votes among `sent`, in order.
 pub fn pre_vote_causes(sent: &[Datagram]) -> Vec<Cause> {
-    let cause = |datagram: &Datagram| match &datagram.payload {
-        Payload::Peer { message: Message::PreVote(request), .. } => Some(request.cause),
+    questions(sent).map(|request| request.cause).collect()
+}
+
+/// The messages to other replicas among `sent`.
+pub fn messages(sent: &[Datagram]) -> impl Iterator<Item = &Message> {
+    sent.iter().filter_map(|datagram| match &datagram.payload {
+        Payload::Peer { message, .. } => Some(message),
         _ => None,
-    };
-    sent.iter().filter_map(cause).collect()
+    })
+}
+
+/// The pre-vote requests among `sent`.
+pub fn questions(sent: &[Datagram]) -> impl Iterator<Item = &PreVote> {
+    messages(sent).filter_map(|message| match message {
+        Message::PreVote(request) => Some(request),
+        _ => None,
+    })
 }
 
 /// The appends among `sent`.
@@ -230,13 +269,9 @@ pub fn reply(sent: &[Datagram]) -> AppendReply {
 
 /// Whether `sent` grants a vote or a pre-vote, and the answerer's term.
 pub fn vote(sent: &[Datagram]) -> (bool, Term) {
-    let votes = sent.iter().filter_map(|datagram| match &datagram.payload {
-        Payload::Peer { message: Message::VoteReply(reply), .. } => {
-            Some((reply.granted, reply.term))
-        }
-        Payload::Peer { message: Message::PreVoteReply(reply), .. } => {
-            Some((reply.granted, reply.term))
-        }
+    let votes = messages(sent).filter_map(|message| match message {
+        Message::VoteReply(reply) => Some((reply.granted, reply.term)),
+        Message::PreVoteReply(reply) => Some((reply.granted, reply.term)),
         _ => None,
     });
     let votes: Vec<_> = votes.collect();
@@ -275,24 +310,9 @@ pub fn entries(terms: &[Term]) -> Arc<[Entry]> {
 /// An append of `leader` in `term` to this replica. Its entries have the `terms` and follow
 /// `previous` (a term and an index). It asks for no promise.
 pub fn append(leader: u8, term: Term, previous: (Term, Index), terms: &[Term]) -> Append {
-    Append {
-        term,
-        leader: Member(leader),
-        round: 1,
-        cause: Cause::Replicate,
-        previous: Position { term: previous.0, index: previous.1 },
-        commit: 0,
-        entries: entries(terms),
-        promise: Micros(0),
-        election_timeout: Micros(0),
-        inquiries: 0,
-        loss_ppm: 0,
-        round_trip: Micros(0),
-        question: 0,
-        wants_answer: true,
-        route: Route::direct(ME),
-        accepted: MemberSet::EMPTY,
-    }
+    let previous = Position { term: previous.0, index: previous.1 };
+    let route = Route::direct(ME);
+    Append { term, leader: Member(leader), previous, route, ..samples::append(entries(terms)) }
 }
 
 /// The answer by which all hops of `append` accept it and say that they hold entries up to

@@ -14,8 +14,7 @@ const OK: Outcome = Outcome::Ok(None);
 /// Section 5.3: a command that never left the leader is lost with it, and was never acknowledged.
 #[test]
 fn a_leader_that_crashes_before_anyone_has_the_command() {
-    let mut cluster = Cluster::new(5, 1, fast());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 1, fast());
     cluster.obeys(move |flight| if flight.from == leader { Fate::Lose } else { Fate::Pass });
     let put = cluster.put(leader, "k", "lost");
     cluster.run_for(ms(15));
@@ -35,8 +34,7 @@ fn a_leader_that_crashes_before_anyone_has_the_command() {
 #[test]
 fn a_leader_that_crashes_after_one_follower_has_the_command() {
     for holder in 0..2 {
-        let mut cluster = Cluster::new(3, 1, fast());
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(3, 1, fast());
         let holder = cluster.others(leader)[holder];
         cluster.run_for(ms(1_000));
         cluster.obeys(move |flight| {
@@ -87,8 +85,7 @@ fn several_candidates_at_once() {
 fn an_old_leader_cut_off_from_its_quorum_answers_no_reads() {
     let confirm = Tuning { reads: Reads::Confirm, ..fast() };
     for tuning in [fast(), confirm, without_check_quorum()] {
-        let mut cluster = Cluster::new(5, 1, tuning);
-        let old = cluster.elect();
+        let (mut cluster, old) = Cluster::elected(5, 1, tuning);
         cluster.put(old, "k", "old");
         cluster.run_for(ms(10));
         let rest = cluster.others(old);
@@ -173,8 +170,7 @@ fn duplicated_delayed_and_reordered_messages_change_nothing() {
 /// Rule R16: the middle of a chain dies while it has a batch, which one resend timeout then saves.
 #[test]
 fn a_chain_whose_middle_dies_with_the_batch() {
-    let mut cluster = Cluster::new(7, 1, Tuning { fan_out: FanOut::Chain, ..fast() });
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(7, 1, Tuning { fan_out: FanOut::Chain, ..fast() });
     cluster.obeys(|flight| match &flight.message {
         Message::Append(append) if append.accepted.len() == 1 => Fate::Hold,
         _ => Fate::Pass,
@@ -244,8 +240,7 @@ fn clocks_that_drift_beyond_the_margin_are_found_out() {
 #[test]
 fn pre_vote_keeps_a_returning_member_from_deposing_the_leader() {
     for pre_vote in [true, false] {
-        let mut cluster = Cluster::new(5, 1, Tuning { pre_vote, ..fast() });
-        let leader = cluster.elect();
+        let (mut cluster, leader) = Cluster::elected(5, 1, Tuning { pre_vote, ..fast() });
         let term = cluster.raft(leader).term();
         let away = cluster.others(leader)[0];
         cluster.cut(&[&cluster.others(away)]);
@@ -268,8 +263,7 @@ fn pre_vote_keeps_a_returning_member_from_deposing_the_leader() {
 fn check_quorum_ends_a_leader_that_nobody_hears() {
     for check_quorum in [true, false] {
         let tuning = if check_quorum { fast() } else { without_check_quorum() };
-        let mut cluster = Cluster::new(5, 1, tuning);
-        let old = cluster.elect();
+        let (mut cluster, old) = Cluster::elected(5, 1, tuning);
         cluster.cut(&[&cluster.others(old), &[old]]);
         cluster.run_for(ms(1_000));
         let get = cluster.get(old, "k");
@@ -284,8 +278,7 @@ fn check_quorum_ends_a_leader_that_nobody_hears() {
 /// count.
 #[test]
 fn a_pair_of_different_terms_elects_a_leader_at_the_first_try() {
-    let mut cluster = Cluster::new(3, 1, fast());
-    let first = cluster.elect();
+    let (mut cluster, first) = Cluster::elected(3, 1, fast());
     cluster.kill(first);
     let [ahead, behind] = cluster.others(first)[..] else { panic!("three members") };
     cluster.obeys(|_| Fate::Lose);

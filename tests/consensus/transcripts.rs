@@ -10,7 +10,6 @@ use laconic_raft::tuning::{FanOut, Reads};
 use laconic_raft::{Micros, Tuning};
 
 use crate::cluster::{Cluster, Fate, fast, ms};
-use crate::costs::warm;
 
 /// A story: what the test does to the cluster, and all that is recorded meanwhile.
 struct Transcript {
@@ -62,7 +61,7 @@ fn transcripts_of_an_election() {
 #[test]
 fn transcripts_of_a_put() {
     for (name, fan_out) in [("put_thrifty", FanOut::Thrifty), ("put_chain", FanOut::Chain)] {
-        let (mut cluster, leader) = warm(5, Tuning { fan_out, ..fast() });
+        let (mut cluster, leader) = Cluster::elected(5, 1, Tuning { fan_out, ..fast() });
         let mut transcript = Transcript::of(name, &cluster);
         cluster.put(leader, "k", "v");
         cluster.run_for(ms(5));
@@ -73,7 +72,7 @@ fn transcripts_of_a_put() {
 
 #[test]
 fn transcripts_of_a_batch_that_is_lost() {
-    let (mut cluster, leader) = warm(5, fast());
+    let (mut cluster, leader) = Cluster::elected(5, 1, fast());
     let mut transcript = Transcript::of("lost_batch", &cluster);
     cluster.obeys(|_| Fate::Lose);
     cluster.put(leader, "k", "v");
@@ -87,7 +86,7 @@ fn transcripts_of_a_batch_that_is_lost() {
 
 #[test]
 fn transcripts_of_a_follower_that_dies() {
-    let (mut cluster, leader) = warm(3, fast());
+    let (mut cluster, leader) = Cluster::elected(3, 1, fast());
     let mut transcript = Transcript::of("dead_follower", &cluster);
     let dead = cluster.others(leader)[0];
     cluster.kill(dead);
@@ -103,8 +102,7 @@ fn transcripts_of_a_follower_that_dies() {
 /// R18 and R25).
 #[test]
 fn transcripts_of_a_leaders_death() {
-    let mut cluster = Cluster::new(5, 2, fast());
-    let leader = cluster.elect();
+    let (mut cluster, leader) = Cluster::elected(5, 2, fast());
     cluster.put(leader, "k", "v");
     cluster.run_for(ms(5));
     let mut transcript = Transcript::of("dead_leader", &cluster);
@@ -116,7 +114,7 @@ fn transcripts_of_a_leaders_death() {
 
 #[test]
 fn transcripts_of_a_leader_that_was_cut_off() {
-    let (mut cluster, old) = warm(3, fast());
+    let (mut cluster, old) = Cluster::elected(3, 1, fast());
     cluster.run_for(ms(500));
     let mut transcript = Transcript::of("cut_off", &cluster);
     cluster.cut(&[&cluster.others(old), &[old]]);
@@ -134,7 +132,7 @@ fn transcripts_of_a_leader_that_was_cut_off() {
 
 #[test]
 fn transcripts_of_a_read_by_a_round() {
-    let (mut cluster, leader) = warm(3, Tuning { reads: Reads::Confirm, ..fast() });
+    let (mut cluster, leader) = Cluster::elected(3, 1, Tuning { reads: Reads::Confirm, ..fast() });
     let mut transcript = Transcript::of("read_by_a_round", &cluster);
     cluster.get(leader, "k");
     cluster.get(leader, "l");
@@ -151,7 +149,7 @@ fn transcripts_of_one_acknowledgement_for_a_drain() {
         fan_out: FanOut::Star,
         ..fast()
     };
-    let (mut cluster, leader) = warm(3, tuning);
+    let (mut cluster, leader) = Cluster::elected(3, 1, tuning);
     let mut transcript = Transcript::of("shared_acknowledgement", &cluster);
     cluster.put(leader, "k", "v");
     cluster.put(leader, "l", "w");
@@ -162,7 +160,7 @@ fn transcripts_of_one_acknowledgement_for_a_drain() {
 
 #[test]
 fn transcripts_of_a_request_at_a_follower() {
-    let (mut cluster, leader) = warm(3, fast());
+    let (mut cluster, leader) = Cluster::elected(3, 1, fast());
     let mut transcript = Transcript::of("redirect", &cluster);
     let follower = cluster.others(leader)[0];
     cluster.get(follower, "k");

@@ -8,7 +8,7 @@ use laconic_raft::message::{
     VoteReply,
 };
 use laconic_raft::{Cause, Entry, Member, MemberSet, Message, Micros};
-use laconic_records::{Address, Garbage, Membership, OperationKind, Outcome};
+use laconic_records::{Address, Garbage, Membership, OperationKind, Outcome, samples};
 use laconic_replica::interface::Operation;
 use laconic_replica::kv::Command;
 use laconic_replica::wire::{
@@ -49,24 +49,7 @@ fn any_entry() -> impl Strategy<Value = Entry> {
 
 /// A datagram with these entries.
 fn append_of(entries: Vec<Entry>) -> Datagram {
-    let append = Append {
-        term: 1,
-        leader: Member(0),
-        round: 1,
-        cause: Cause::Replicate,
-        previous: Position::default(),
-        commit: 0,
-        entries: entries.into(),
-        promise: Micros(0),
-        election_timeout: Micros(0),
-        inquiries: 0,
-        loss_ppm: 0,
-        round_trip: Micros(0),
-        question: 0,
-        wants_answer: true,
-        route: Route::EVERYONE,
-        accepted: MemberSet::EMPTY,
-    };
+    let append = Append { route: Route::EVERYONE, ..samples::append(entries.into()) };
     Datagram {
         source: Address(0),
         destination: Address(1),

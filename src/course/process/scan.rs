@@ -122,24 +122,9 @@ mod tests {
         let put = |mid| Command::put(Address(0x15), mid, "MID", "\"entries\\").encode();
         let command = [put("m1"), [].into(), put("m2")];
         assert_eq!(command.each_ref().map(|bytes| mid_of(bytes)), [Some("m1"), None, Some("m2")]);
-        let append = Append {
-            term: 1,
-            leader: Member(0),
-            round: 1,
-            cause: Cause::Replicate,
-            previous: Position::default(),
-            commit: 0,
-            entries: command.map(|command| Entry { term: 1, command }).into(),
-            promise: Micros(0),
-            election_timeout: Micros(0),
-            inquiries: 0,
-            loss_ppm: 0,
-            round_trip: Micros(0),
-            question: 0,
-            wants_answer: true,
-            route: Route::direct(Member(1)),
-            accepted: MemberSet::EMPTY,
-        };
+        let append = laconic_records::samples::append(
+            command.map(|command| Entry { term: 1, command }).into(),
+        );
         let append = encoded(Payload::Peer { number: 1, message: Message::Append(append) });
         assert_eq!(seen(&append), ("append", vec!["m1", "m2"]));
     }
