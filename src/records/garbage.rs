@@ -5,18 +5,7 @@ use strum::{IntoStaticStr, VariantArray};
 
 /// Why a datagram was dropped, or a request in it refused.
 #[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    Serialize,
-    VariantArray,
-    IntoStaticStr,
-    thiserror::Error,
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, VariantArray, IntoStaticStr, thiserror::Error,
 )]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]

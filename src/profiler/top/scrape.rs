@@ -39,21 +39,10 @@ pub struct ReplicaStatus {
     pub leader: Option<String>,
     /// The commit index.
     pub commit: u64,
-    /// Index of the last entry that has taken effect in its store.
-    pub applied: u64,
     /// Time since its start, in microseconds.
     pub uptime_us: u64,
     /// Until when it may answer reads under its lease, on the same clock; none without a lease.
     pub lease_until_us: Option<u64>,
-    /// The end of its log.
-    pub last: Last,
-}
-
-/// The end of a log: its last entry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct Last {
-    /// The entry's index, or 0 without entries.
-    pub index: u64,
 }
 
 /// A replica's answers.

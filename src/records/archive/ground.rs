@@ -1,26 +1,10 @@
 //! The evidence for the inferred cause of a message.
 
 use serde::{Deserialize, Serialize};
-use strum::{EnumCount, IntoStaticStr, VariantArray};
 
 /// The evidence for an inference.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    EnumCount,
-    IntoStaticStr,
-    Serialize,
-    Deserialize,
-    VariantArray,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
 pub enum Ground {
     /// Its sender says why.
     Stated,
@@ -59,9 +43,6 @@ pub enum Ground {
 }
 
 impl Ground {
-    /// Every ground, in the order that reports use.
-    pub const ALL: [Ground; Ground::COUNT] = *Ground::VARIANTS.first_chunk().unwrap();
-
     /// Whether the cause is certain, and not only likely.
     pub const fn is_sure(self) -> bool {
         use Ground::{AnotherWay, Incomplete, LeaderAsked, Nothing, ReadWaits, Silent, Unseen};
@@ -69,11 +50,6 @@ impl Ground {
             self,
             AnotherWay | Incomplete | LeaderAsked | Nothing | ReadWaits | Silent | Unseen
         )
-    }
-
-    /// The ground's name in reports.
-    pub fn name(self) -> &'static str {
-        self.into()
     }
 
     /// What was seen, in words.
