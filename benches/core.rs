@@ -18,6 +18,7 @@ fn main() {
 }
 
 /// Members whose messages arrive at once, without a network.
+#[derive(Default)]
 struct Cluster {
     rafts: Vec<Raft>,
     leader: usize,
@@ -35,12 +36,8 @@ impl Cluster {
         let raft = |rank| Raft::new(Member(rank), count, tuning.clone(), 1, Micros(0));
         let mut cluster = Cluster {
             rafts: (0..count as u8).map(raft).collect(),
-            leader: 0,
-            now: Micros(0),
-            outputs: Vec::new(),
-            queue: Vec::new(),
-            tickets: 0,
             command: Arc::from([7u8; 16]),
+            ..Cluster::default()
         };
         while !cluster.rafts.iter().any(|raft| raft.is_leader() && raft.commit() > 0) {
             cluster.now += Micros(1_000);

@@ -71,6 +71,7 @@ impl Sink for Instruments {
 }
 
 /// Replicas whose datagrams arrive at once, without a network.
+#[derive(Default)]
 struct Cluster {
     replicas: Vec<(Replica, Instruments)>,
     leader: usize,
@@ -101,15 +102,8 @@ impl Cluster {
             };
             (Replica::new(members.clone(), tuning.clone(), 1, Micros(0)), instruments)
         };
-        let mut cluster = Cluster {
-            replicas: (0..MEMBERS).map(replica).collect(),
-            leader: 0,
-            now: Micros(0),
-            out: Vec::new(),
-            queue: Vec::new(),
-            asked: 0,
-            ok: 0,
-        };
+        let mut cluster =
+            Cluster { replicas: (0..MEMBERS).map(replica).collect(), ..Cluster::default() };
         while !cluster.replicas.iter().any(|(replica, _)| replica.raft().is_leader()) {
             cluster.advance(1_000);
         }

@@ -14,8 +14,8 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use laconic_process::timer_lateness;
-use laconic_raft::message::{Append, Position, Route};
-use laconic_raft::{Cause, Entry, Member, MemberSet, Message, Micros};
+use laconic_raft::message::{Append, Position};
+use laconic_raft::{Entry, Message, Micros};
 use laconic_records::{Address, Membership};
 use laconic_replica::kv::Command as Put;
 use laconic_replica::wire::{Datagram, Payload, decode, encode};

@@ -91,7 +91,7 @@ struct Seen {
 }
 
 /// The data that the page animates.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(super) struct Animation {
     /// By rank, the states in order of time.
     states: Vec<Vec<State>>,
@@ -116,10 +116,7 @@ impl Animation {
             states: vec![vec![State::default()]; replicas],
             leases: vec![Vec::new(); replicas],
             terms: vec![Vec::new(); replicas],
-            timers: Vec::new(),
-            requests: Vec::new(),
-            seen: HashMap::new(),
-            kept: 0,
+            ..Animation::default()
         }
     }
 

@@ -145,6 +145,7 @@ pub enum Step {
 }
 
 /// All that was ever met of a cluster within its bounds.
+#[derive(Default)]
 pub struct Cluster {
     /// The bounds.
     pub bounds: Bounds,
@@ -177,21 +178,8 @@ pub struct Cluster {
 impl Cluster {
     /// A cluster, and the state in which `bounds` say that the exploration begins.
     pub fn new(bounds: &Bounds) -> (Cluster, State) {
-        let mut cluster = Cluster {
-            bounds: bounds.clone(),
-            seen: BTreeSet::new(),
-            marks: Marks::default(),
-            nodes: Kept::default(),
-            letters: Kept::default(),
-            inboxes: Kept::default(),
-            ghosts: Kept::default(),
-            cells: Vec::new(),
-            cell_of: FxHashMap::default(),
-            with: FxHashMap::default(),
-            steps: vec![Step::Nothing],
-            step_of: FxHashMap::default(),
-            ghost_after: FxHashMap::default(),
-        };
+        let mut cluster =
+            Cluster { bounds: bounds.clone(), steps: vec![Step::Nothing], ..Cluster::default() };
         let state = cluster.first();
         (cluster, state)
     }

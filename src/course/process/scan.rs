@@ -84,8 +84,8 @@ impl<'a> Iterator for Strings<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laconic_raft::message::{Append, Position, Route};
-    use laconic_raft::{Cause, Entry, Member, MemberSet, Message, Micros};
+
+    use laconic_raft::{Entry, Message};
     use laconic_records::{Address, Membership};
     use laconic_replica::interface::Operation;
     use laconic_replica::kv::Command;

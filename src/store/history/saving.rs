@@ -35,7 +35,7 @@ pub enum Save {
 }
 
 /// Decides when a history is written.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SaveSchedule {
     unsaved_slices: Vec<Slice>,
     /// The bytes that may be written. The allowance can be negative after trouble was saved.
@@ -57,14 +57,8 @@ const fn bytes_written_by_append(bytes: u64) -> i64 {
 
 impl SaveSchedule {
     /// The schedule for a file of this size. `file_bytes` is `None` if there is no intact file.
-    pub const fn new(file_bytes: Option<u64>) -> SaveSchedule {
-        SaveSchedule {
-            unsaved_slices: Vec::new(),
-            allowance_bytes: 0,
-            saved_at: Micros(0),
-            has_urgent_change: false,
-            file_bytes,
-        }
+    pub fn new(file_bytes: Option<u64>) -> SaveSchedule {
+        SaveSchedule { file_bytes, ..SaveSchedule::default() }
     }
 
     /// Records that the member has sent a backup. The backup's time is saved as soon as trouble

@@ -13,7 +13,7 @@ use laconic_raft::Index;
 use crate::model_users::{Map, Users, covers};
 
 /// The state after one log entry.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct StateAtIndex {
     pub revision: i64,
     pub compacted: i64,
@@ -83,16 +83,7 @@ fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp, part: &dyn Fn(&Bytes, u
 
 impl Default for Model {
     fn default() -> Model {
-        let first = StateAtIndex {
-            revision: 1,
-            compacted: -1,
-            leases: BTreeMap::new(),
-            users: Rc::default(),
-            limits: BTreeMap::new(),
-            has_overdraft: false,
-            over_limit_since: BTreeMap::new(),
-            used_overdraft: BTreeMap::new(),
-        };
+        let first = StateAtIndex { revision: 1, compacted: -1, ..StateAtIndex::default() };
         Model { keys: vec![Map::new(); 2], states: vec![first] }
     }
 }

@@ -25,7 +25,7 @@ pub struct Open {
 }
 
 /// What the records show of a replica.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct KnownState {
     /// The current term, if known.
     pub term: Option<Term>,
@@ -84,10 +84,7 @@ impl KnownState {
             term: known(0),
             role: from_the_start.then_some(RoleName::Follower),
             commit: known(0),
-            leader: None,
-            batched: 0,
-            open: BTreeMap::new(),
-            log: Terms::default(),
+            ..KnownState::default()
         }
     }
 

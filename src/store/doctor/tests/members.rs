@@ -16,15 +16,10 @@ pub fn remove(world: &mut World, rank: u8) {
 fn change_leader(world: &mut World, second: u64, own_cause: Option<StepDownCause>) {
     let change = LeaderChange {
         term: second as _,
-        from: 0,
         to: 1,
-        at: Micros(0),
         silence: Micros(9_000),
-        has_closed: false,
-        has_lost_majority: false,
-        was_announced: false,
         own_cause,
-        longest_wait: Micros(0),
+        ..LeaderChange::default()
     };
     world.event(LEADER, second, &Event::LeaderChanged { change });
 }

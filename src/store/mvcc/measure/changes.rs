@@ -33,7 +33,7 @@ pub enum Resignation {
 }
 
 /// One member's observations of a change of leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderChange {
     /// The new leader's term.
     pub term: Term,

@@ -14,6 +14,7 @@ const SECOND: Micros = Micros::from_seconds(1);
 /// Beyond this many slices, neighbours are merged.
 const MAX_SLICES: usize = 256;
 
+#[derive(Default)]
 pub struct Writes {
     /// The current time. A later time in a value is wrong.
     now: Micros,
@@ -32,16 +33,7 @@ pub struct Writes {
 
 impl Writes {
     pub fn new(now: Micros) -> Writes {
-        Writes {
-            now,
-            clock: None,
-            slices: Vec::new(),
-            step: SECOND,
-            from: None,
-            total: Tally::default(),
-            sources: UsageTable::default(),
-            keys: UsageTable::default(),
-        }
+        Writes { now, step: SECOND, ..Writes::default() }
     }
 
     pub const fn has_times(&self) -> bool {

@@ -89,7 +89,7 @@ impl BandwidthTest {
 
 /// Consecutive latency surveys. Each compares the followers with the leader's best latencies so
 /// far, so noise favours the current leader.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct SurveySeries {
     began_at: Micros,
     surveys: u32,
@@ -256,14 +256,9 @@ impl LeaderSearch {
     pub fn begin_survey(&mut self, now: Micros, followers: MemberSet) -> u64 {
         let series = self.series.get_or_insert_with(|| SurveySeries {
             began_at: now,
-            surveys: 0,
             followers,
             candidates: followers,
-            best_leader_latencies: None,
-            requests: BTreeMap::new(),
-            writes: 0,
-            written_bytes: 0,
-            bandwidth_test: None,
+            ..SurveySeries::default()
         });
         series.surveys += 1;
 

@@ -48,7 +48,7 @@ pub struct WriteInProgress {
 }
 
 /// Tracks the log write in progress, and holds back the messages that wait for its fsync.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct LogWriter {
     in_progress: Option<WriteInProgress>,
     /// The term on disk.
@@ -67,16 +67,8 @@ pub struct LogWriter {
 
 impl LogWriter {
     /// Starts with `term` on disk.
-    pub const fn new(term: Term) -> LogWriter {
-        LogWriter {
-            in_progress: None,
-            synced_term: term,
-            held_messages: Vec::new(),
-            delayed_until: None,
-            snapshot_to_store: None,
-            is_flushing: false,
-            has_lost_directory: false,
-        }
+    pub fn new(term: Term) -> LogWriter {
+        LogWriter { synced_term: term, ..LogWriter::default() }
     }
 
     pub const fn in_progress(&self) -> Option<WriteInProgress> {

@@ -105,7 +105,7 @@ impl Summarised for ReplacedVersion {
 }
 
 /// The keys and their history.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Keys {
     /// The current versions, by key.
     live_versions: List<Version>,
@@ -151,23 +151,13 @@ impl Keys {
     /// in `files`, or else in memory.
     pub fn new(compacted: Revision, files: Option<&Arc<ValueFiles>>) -> Keys {
         Keys {
-            live_versions: List::default(),
-            replaced_versions: List::default(),
-            history: List::default(),
-            leased_versions: List::default(),
             values: files.map(Values::on_disk).unwrap_or_default(),
             // The changes of the compacted revision can still be watched, and are restored next. So
             // start one revision before it.
             last_complete_revision: (compacted - 1).max(1),
-            has_open_revision: false,
             compacted,
             history_from: compacted,
-            swept_changes: 0,
-            bytes: 0,
-            state_file_bytes: 0,
-            quota_bytes: 0,
-            compacted_deletion_bytes: 0,
-            live_digest: 0,
+            ..Keys::default()
         }
     }
 

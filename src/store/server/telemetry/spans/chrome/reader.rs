@@ -18,6 +18,7 @@ use super::events::{MEMBER, MESSAGE, RECORDS, message_label};
 const MAX_TIME_US: u64 = 4_000_000_000_000_000;
 
 /// The content of one file of `--chrome-trace`.
+#[derive(Default)]
 pub struct MemberTrace {
     /// The member's name.
     pub name: String,
@@ -108,11 +109,7 @@ impl MemberTrace {
         Some(MemberTrace {
             name: args["name"].as_str()?.to_owned(),
             started_at,
-            names: Vec::new(),
-            records: Vec::new(),
-            spans: Vec::new(),
-            damage: None,
-            has_damaged_start: false,
+            ..MemberTrace::default()
         })
     }
 
