@@ -10,9 +10,7 @@ use crate::kept::Kept;
 /// The text without the marks for bold and colours, and without line ends.
 fn told(report: &BudgetReport) -> String {
     let styled = text(&document(report));
-    let mut parts = styled.split('\u{1b}');
-    let first = parts.next().unwrap_or_default().to_owned();
-    let plain = first + &parts.filter_map(|part| Some(part.split_once('m')?.1)).collect::<String>();
+    let plain = anstream::adapter::strip_str(&styled).to_string();
     plain.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

@@ -10,13 +10,7 @@ use crate::{analysed, scenario, tuning};
 
 /// The text without the escape codes for colours.
 fn plain(text: &str) -> String {
-    let mut plain = String::new();
-    let mut rest = text;
-    while let Some(start) = rest.find('\u{1b}') {
-        plain += &rest[..start];
-        rest = rest[start..].split_once('m').map_or("", |(_, rest)| rest);
-    }
-    plain + rest
+    anstream::adapter::strip_str(text).to_string()
 }
 
 /// The cells of each table row: in Markdown those between bars, in text those between two spaces.

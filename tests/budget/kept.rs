@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -85,10 +85,8 @@ fn packed(text: &str) -> Vec<u8> {
 }
 
 fn unpacked(path: &Path) -> String {
-    let mut text = String::new();
     let file = fs::File::open(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    GzDecoder::new(file).read_to_string(&mut text).unwrap();
-    text
+    std::io::read_to_string(GzDecoder::new(file)).unwrap()
 }
 
 /// Does a run and keeps its files: each as the numbers of its bytes.

@@ -1,7 +1,6 @@
 //! Explains kept datagrams as `laconic import` does.
 
 use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
@@ -25,9 +24,7 @@ pub fn place(name: &str) -> PathBuf {
 
 /// The text in the packed file `name`.
 pub fn unpacked(name: &str) -> String {
-    let mut text = String::new();
-    GzDecoder::new(File::open(place(name)).unwrap()).read_to_string(&mut text).unwrap();
-    text
+    std::io::read_to_string(GzDecoder::new(File::open(place(name)).unwrap())).unwrap()
 }
 
 /// The datagrams in the packed file `name`.

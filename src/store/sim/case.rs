@@ -5,6 +5,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
+use strum::VariantArray;
 
 use crate::cluster::{Cluster, Counts, SMALL_PAGE_BYTES, Setup};
 use crate::conditions::Condition;
@@ -99,7 +100,7 @@ impl Case {
         let request_gap = Micros::from_millis(pick(&[60, 200, 600]));
         let change_gap = Micros::from_millis(pick(&[200, 2_000, NEVER.0 / 1_000]));
         let count = FAULTS_END.0 / pick(&[500_000, 1_500_000, 4_000_000]);
-        let condition = random.pick(&Condition::ALL).copied().filter(|_| has_large_values);
+        let condition = random.pick(Condition::VARIANTS).copied().filter(|_| has_large_values);
         let mut fault = |_| (Micros(random.below(FAULTS_END.0)), random.below(u64::MAX));
         let mut faults = Vec::from_iter((0..count).map(&mut fault));
         faults.sort();

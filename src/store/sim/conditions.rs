@@ -9,6 +9,7 @@ use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::{MemberSet, Micros};
+use strum::VariantArray;
 
 use crate::checks::max_request_latency;
 use crate::cluster::{Cluster, Setup};
@@ -20,7 +21,7 @@ const SECOND: Micros = Micros::from_seconds(1);
 const LOAD_GAP: Micros = Micros::from_millis(125);
 
 /// An adverse condition, such as a slow link or disk, that lasts for a whole check.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, VariantArray)]
 pub enum Condition {
     FarFollower,
     SlowLinks,
@@ -35,16 +36,6 @@ pub enum Condition {
 type Hosts = [usize; 3];
 
 impl Condition {
-    pub const ALL: [Condition; 7] = [
-        Condition::FarFollower,
-        Condition::SlowLinks,
-        Condition::StalledLeader,
-        Condition::StalledFollower,
-        Condition::SlowSnapshot,
-        Condition::SlowApply,
-        Condition::Transfer,
-    ];
-
     /// Applies the condition, unless the cluster has fewer than three voters.
     pub fn check(self, cluster: &mut Cluster) {
         let leader = cluster.leader().expect("a leader");

@@ -4,13 +4,14 @@ use std::fmt;
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::Micros;
+use strum::VariantArray;
 
 use crate::cluster::Cluster;
 
 /// The period of a simulated CPU quota: a throttled process gets to run once in each period.
 const QUOTA_PERIOD: Micros = Micros::from_millis(200);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum Fault {
     Crash,
     PowerLoss,
@@ -27,25 +28,12 @@ pub enum Fault {
 }
 
 /// All faults. Those that can also hit a single-member cluster come first.
-const FAULTS: [Fault; 12] = [
-    Fault::Crash,
-    Fault::PowerLoss,
-    Fault::Pause,
-    Fault::Throttling,
-    Fault::DiskStall,
-    Fault::SlowDisk,
-    Fault::SlowApply,
-    Fault::MemberCutOff,
-    Fault::LinkCut,
-    Fault::LinkCutOneWay,
-    Fault::SilentConnection,
-    Fault::Distance,
-];
+const FAULTS: &[Fault] = Fault::VARIANTS;
 const SINGLE_MEMBER_FAULT_COUNT: usize = 7;
 
 impl Fault {
     pub fn draw(random: &mut RandomStream, members: u64) -> Fault {
-        let possible = if members == 1 { &FAULTS[..SINGLE_MEMBER_FAULT_COUNT] } else { &FAULTS };
+        let possible = if members == 1 { &FAULTS[..SINGLE_MEMBER_FAULT_COUNT] } else { FAULTS };
         *random.pick(possible).expect("there are faults")
     }
 

@@ -9,6 +9,7 @@ mod optimisation;
 mod run;
 
 use laconic_raft::Micros;
+use strum::VariantArray;
 
 pub use environment::Environment;
 pub use optimisation::{Measure, Optimisation};
@@ -105,7 +106,7 @@ fn harm_of(optimisation: Optimisation, environment: &Environment, first: &Run) -
         find_harm(optimisation, pair, price_of(other)).is_none()
             && find_harm(optimisation, plain_pair, price_of(optimisation)).is_none()
     };
-    let mut others = Optimisation::ALL.into_iter().filter(|other| *other != optimisation);
+    let mut others = Optimisation::VARIANTS.iter().copied().filter(|other| *other != optimisation);
     (!others.any(is_explained_by)).then_some(harm)
 }
 
@@ -115,8 +116,8 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     let environment = Environment::draw(seed);
     let has_story = cluster.event_log.is_some();
     let first = Run::of(&environment, Variant { without: &[], delays: 0, has_story });
-    let compared =
-        Vec::from_iter(Optimisation::ALL.into_iter().filter(|it| has_acted(*it, &first.cluster)));
+    let mut compared = Optimisation::VARIANTS.to_vec();
+    compared.retain(|it| has_acted(*it, &first.cluster));
     let found = compared.iter().find_map(|it| Some((*it, harm_of(*it, &environment, &first)?)));
 
     if let (Some(story), Some(more)) = (&mut cluster.event_log, &first.cluster.event_log) {

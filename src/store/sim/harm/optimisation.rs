@@ -4,6 +4,7 @@
 use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
+use strum::VariantArray;
 
 use super::environment::Environment;
 use crate::network::RETRANSMISSION;
@@ -25,7 +26,7 @@ const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
 const FAILOVER_ROUND_TRIPS: u64 = 4;
 
 /// Something that Laconic does, and plain Raft does not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum Optimisation {
     /// A leader sends each batch only to as many followers as a quorum needs (rules R17 and R90).
     BareQuorum,
@@ -86,14 +87,6 @@ impl Measure {
 }
 
 impl Optimisation {
-    pub const ALL: [Optimisation; 5] = [
-        Optimisation::BareQuorum,
-        Optimisation::QuickFailover,
-        Optimisation::Placement,
-        Optimisation::EarlyAnswer,
-        Optimisation::Budget,
-    ];
-
     /// Whether a difference in `measure` can be blamed on this optimisation although the two runs
     /// have different leaders. Often it cannot: the incident then hits a member in another role,
     /// and latencies depend on where the leader is.
