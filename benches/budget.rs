@@ -11,7 +11,6 @@ use laconic_model::tuning_file;
 use laconic_raft::{Event, Micros};
 use laconic_records::archive::{FileHeader, RecordFile, RunRecords, read_history};
 use laconic_records::{Fact, Record, SIMULATOR, Sink};
-use laconic_sim::delays::Delays;
 use laconic_sim::directory::{Tuned, client_requests, finish, run_json};
 use laconic_sim::outcome::{RunMeasurements, Setup, judge};
 use laconic_sim::scenario::Scenario;
@@ -74,12 +73,8 @@ fn keep(directory: &Path, name: &str) {
     let scenario = Scenario::load(name).expect("an embedded scenario");
     let profile = tuning_file::load("course").expect("an embedded profile");
     let options = VirtualOptions {
-        seed: 1,
-        tuning: profile.tuning.clone(),
-        precise: false,
-        through_codec: false,
-        delays: Delays::embedded(),
         records: Keep::Folder(directory.to_owned()),
+        ..VirtualOptions::new(1, profile.tuning.clone())
     };
     let (evidence, _) = RunMeasurements::of_virtual(run(&scenario, &options).expect("a run"));
     let setup =

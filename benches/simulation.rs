@@ -3,11 +3,10 @@
 
 use divan::{Bencher, black_box};
 use laconic_model::tuning_file;
-use laconic_sim::delays::Delays;
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::report::RunReport;
 use laconic_sim::scenario::Scenario;
-use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
+use laconic_sim::virtual_time::{VirtualOptions, run};
 
 const AIMS: &str = "
 Aim, simple-2: 4 ms a run of 37 simulated seconds, 9,000 times real time.";
@@ -27,13 +26,7 @@ fn judged(scenario: &Scenario, options: &VirtualOptions) -> RunOutcome {
 #[divan::bench(args = ["simple-2", "advanced-4"])]
 fn virtual_run(bencher: Bencher, name: &str) {
     let scenario = Scenario::load(name).expect("an embedded scenario");
-    let options = VirtualOptions {
-        seed: 1,
-        tuning: tuning_file::load("course").expect("an embedded profile").tuning,
-        precise: false,
-        through_codec: false,
-        delays: Delays::embedded(),
-        records: Keep::Nothing,
-    };
+    let options =
+        VirtualOptions::new(1, tuning_file::load("course").expect("an embedded profile").tuning);
     bencher.bench(|| black_box(RunReport(&judged(&scenario, &options)).to_string()));
 }

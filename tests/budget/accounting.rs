@@ -6,7 +6,6 @@ use laconic_campaign::test_seeds;
 use laconic_model::run_info::RunInfo;
 use laconic_raft::Member;
 use laconic_records::{Fact, Record, Sink};
-use laconic_sim::delays::Delays;
 use laconic_sim::directory::{Tuned, client_requests, run_json};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::scenario::{COURSE, Scenario};
@@ -75,14 +74,8 @@ fn slow_the_books_of_the_seventeen_balance_and_latencies_add_up() {
 }
 
 pub fn records(scenario: &Scenario, seed: u64) -> (Vec<Record>, RunOutcome) {
-    let options = VirtualOptions {
-        seed,
-        tuning: tuning("course"),
-        precise: false,
-        through_codec: false,
-        delays: Delays::embedded(),
-        records: Keep::Memory,
-    };
+    let options =
+        VirtualOptions { records: Keep::Memory, ..VirtualOptions::new(seed, tuning("course")) };
     let (evidence, mut records) = RunMeasurements::of_virtual(run(scenario, &options).unwrap());
     records.sort_by_key(|record| (record.at, record.source));
     let setup =

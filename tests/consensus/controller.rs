@@ -9,7 +9,6 @@ use laconic_campaign::test_seeds;
 use laconic_raft::tuning::{Control, FanOut};
 use laconic_raft::{Deposed, Event, Member, Micros, Tuning};
 use laconic_records::Fact;
-use laconic_sim::delays::Delays;
 use laconic_sim::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
 use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_observed};
 use rayon::prelude::*;
@@ -287,12 +286,9 @@ fn a_controller_that_is_turned_off_stops_at_every_replica_even_at_one_that_is_do
     scenario.network.faults.push(Fault { kind, at: ms(1_000), lasts: ms(2_000) });
     let retuning = Retuning { at: scenario.start_wait + ms(2_000), tuning: textbook() };
     let options = VirtualOptions {
-        seed: 1,
-        tuning: adaptive(textbook()),
         precise: true,
-        through_codec: false,
-        delays: Delays::embedded(),
         records: Keep::Memory,
+        ..VirtualOptions::new(1, adaptive(textbook()))
     };
 
     let run = run_observed(&scenario, &options, Some(&retuning), &mut ()).expect("no files");

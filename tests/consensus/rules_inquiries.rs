@@ -9,7 +9,6 @@ use laconic_raft::{
     Cause, Disposition, Event, Kind, Member, Message, Micros, RoleName, To, Tuning, Why,
 };
 use laconic_records::Fact;
-use laconic_sim::delays::Delays;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_observed};
 
@@ -480,14 +479,8 @@ fn r30_a_non_watcher_gets_heartbeats_when_they_go_to_all() {
     let tuning = watched();
     let everyone = Tuning { heartbeat_to: HeartbeatTo::Everyone, ..tuning.clone() };
     let retuning = Retuning { at: ms(15_000), tuning: everyone };
-    let options = VirtualOptions {
-        seed: 1,
-        tuning,
-        precise: true,
-        through_codec: false,
-        delays: Delays::embedded(),
-        records: Keep::Memory,
-    };
+    let options =
+        VirtualOptions { precise: true, records: Keep::Memory, ..VirtualOptions::new(1, tuning) };
     let run = run_observed(&scenario, &options, Some(&retuning), &mut ()).expect("no files");
     let late = run.records.iter().filter(|record| record.at > ms(20_000));
     let heard =

@@ -18,7 +18,6 @@ use laconic_import::observe::observe;
 use laconic_model::tuning_file;
 use laconic_raft::Cause;
 use laconic_records::{Fact, OperationKind, Record};
-use laconic_sim::delays::Delays;
 use laconic_sim::outcome::RunMeasurements;
 use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
@@ -84,12 +83,8 @@ fn infer(lines: &[Line], replicas: usize, matrix: &mut Matrix) -> u64 {
 
 fn lines_of(scenario: &Scenario, profile: &str, seed: u64) -> Vec<Line> {
     let options = VirtualOptions {
-        seed,
-        tuning: tuning_file::load(profile).unwrap().tuning,
-        precise: false,
-        through_codec: false,
-        delays: Delays::embedded(),
         records: Keep::Memory,
+        ..VirtualOptions::new(seed, tuning_file::load(profile).unwrap().tuning)
     };
     let (_, mut records) = RunMeasurements::of_virtual(run(scenario, &options).unwrap());
     records.sort_by_key(|record| (record.at, record.source));

@@ -7,21 +7,14 @@ use laconic_raft::{Event, Micros};
 use laconic_records::{Address, Fact, Record};
 use laconic_replica::kv::Command;
 use laconic_sim::course::score::GENERATION_CHECK;
-use laconic_sim::delays::{Delays, Quantiles};
+use laconic_sim::delays::Quantiles;
 use laconic_sim::ideal_store;
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::scenario::{COURSE, Fault, FaultKind, FaultTarget, Scenario};
 use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run};
 
 pub fn options(seed: u64) -> VirtualOptions {
-    VirtualOptions {
-        seed,
-        tuning: tuning_file::load("course").unwrap().tuning,
-        precise: false,
-        through_codec: false,
-        delays: Delays::embedded(),
-        records: Keep::Nothing,
-    }
+    VirtualOptions::new(seed, tuning_file::load("course").unwrap().tuning)
 }
 
 fn scenario(name: &str) -> Scenario {

@@ -64,7 +64,7 @@ pub fn warning(jobs: &[Job], real: bool) -> Option<String> {
 mod tests {
     use super::*;
     use laconic_model::tuning_file;
-    use laconic_sim::delays::Delays;
+
     use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 
     fn jobs(name: &str, count: usize) -> Vec<Job> {
@@ -78,12 +78,8 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let scenario = Scenario::load(name).unwrap();
             let options = VirtualOptions {
-                seed: 1,
-                tuning: tuning_file::load("course").unwrap().tuning,
-                precise: false,
-                through_codec: false,
-                delays: Delays::embedded(),
                 records: Keep::Folder(directory.path().to_owned()),
+                ..VirtualOptions::new(1, tuning_file::load("course").unwrap().tuning)
             };
             run(&scenario, &options).unwrap();
             let records = std::fs::read_dir(directory.path().join("records")).unwrap();

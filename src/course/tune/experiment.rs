@@ -5,7 +5,6 @@ use laconic_budget::{Analysis, Phases};
 use laconic_model::run_info::RunInfo;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::{ClientRequest, Record, Sink};
-use laconic_sim::delays::Delays;
 use laconic_sim::directory::{Tuned, client_requests, run_json};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::scenario::Scenario;
@@ -94,12 +93,9 @@ impl Experiment {
     /// How a run of this experiment is done.
     pub fn options(&self, tuning: &Tuning, seed: u64, records: Keep) -> VirtualOptions {
         VirtualOptions {
-            seed,
-            tuning: tuning.clone(),
             precise: self.precise,
-            through_codec: false,
-            delays: Delays::embedded(),
             records,
+            ..VirtualOptions::new(seed, tuning.clone())
         }
     }
 

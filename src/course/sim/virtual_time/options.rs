@@ -24,6 +24,20 @@ pub struct VirtualOptions {
     pub records: Keep,
 }
 
+impl VirtualOptions {
+    /// A run with the course's timing and the built-in delays, which keeps no records.
+    pub fn new(seed: u64, tuning: Tuning) -> VirtualOptions {
+        VirtualOptions {
+            seed,
+            tuning,
+            precise: false,
+            through_codec: false,
+            delays: Delays::embedded(),
+            records: Keep::Nothing,
+        }
+    }
+}
+
 /// Where a run's records go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Keep {
