@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 import pytest
 
+import http2
 from members import LACONIC, Lab, Member, found, run, stop, until
 from network import Network, links
 from rpc import fails
@@ -107,6 +108,21 @@ def test_a_backup_counts_towards_the_limit_until_it_is_read(lab: Lab) -> None:
         next(unread[-1])
     with fails("RESOURCE_EXHAUSTED", "too many requests"):
         next(clients[4].method("Snapshot")(iter([{}])))
+
+
+def test_a_backup_ends_at_its_deadline_even_if_its_client_hangs(lab: Lab) -> None:
+    member = lab.single()
+    for number in range(30):
+        member.client.put(b"%d" % number, bytes(1_000_000))
+    for _ in range(4):
+        connection = http2.Connection(lab, member.address)
+        connection.send(
+            http2.call(1, "Maintenance/Snapshot", ("grpc-timeout", "2S")),
+            http2.message(1, b"", http2.END_STREAM),
+        )
+        next(connection.messages(1))
+
+    until(lambda: "saved" in member.etcdctl("snapshot", "save", lab.directory / "db", status=None))
 
 
 def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:

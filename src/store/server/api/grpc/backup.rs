@@ -17,6 +17,7 @@ use laconic_mvcc::state::{Auth, Keys, State, Version};
 use ring::digest::{Context, SHA256};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
 
 use super::access;
 use super::stream::{Requests, Responses};
@@ -116,6 +117,9 @@ pub async fn snapshot(
 
     // Another thread makes, hashes and encodes the backup, so this one stays free for the clients.
     let meters = api.meters.clone();
+    // That thread must end with the call, for example at a deadline, even if nobody reads.
+    let call_end = CancellationToken::new();
+    let _in_call = call_end.clone().drop_guard();
     let sent = tasks::blocking(move || {
         // The thread keeps the permit, because it can outlast the call.
         let _permit = permit;
@@ -126,9 +130,11 @@ pub async fn snapshot(
                 blob: blob.bytes,
                 version: ETCD_VERSION.to_owned(),
             };
+            let batch = part.blobs().map(response).collect();
             let sending =
-                send_unless_stalled(&api, &responses, part.blobs().map(response).collect());
-            Handle::current().block_on(sending).map_err(io::Error::other)
+                call_end.run_until_cancelled(send_unless_stalled(&api, &responses, batch));
+            let sent = Handle::current().block_on(sending).unwrap_or(Err(Error::Stopped));
+            sent.map_err(io::Error::other)
         })
     });
     let cause = |error: io::Error| error.downcast::<Error>().unwrap_or(Error::Unreadable);
