@@ -35,10 +35,9 @@ function actionsFor(run, rank, at) {
   const add = (fault) => change(events, [...faults, { time, ...fault }]);
   const crash = (lasts) => add({ type: "crash", replica: rank, lasts });
 
-  // The end of a crash restarts a server, whatever has stopped it.
-  const outages = ["crash", "restart"].flatMap((type) => run.faultsAt(type, at));
-  const own = outages.filter(({ replica }) => replica === rank);
-  const revive = own.length > 0 ? change(events, endedAt(time, faults, own)) : crash(INSTANT_S);
+  // A crash that lasts no time restarts a server, whatever has stopped it up to this moment.
+  const soon = exactSeconds(time + INSTANT_S);
+  const revive = add({ type: "crash", replica: rank, time: soon, lasts: 0 });
 
   const splits = run.faultsAt("split", at).filter(({ side }) => side.includes(rank));
   const isParted = run.partedAt(at).includes(rank);

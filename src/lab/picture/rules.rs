@@ -90,8 +90,10 @@ fn an_action_changes_only_the_future_of_its_server_and_the_picture_is_the_state(
             } else {
                 json!({"type": "split", "side": [rank]})
             };
-            if !student.end(&fault, time) {
-                student.add(fault, time, if was_down { json!(0.001) } else { json!(1_200) });
+            if was_down {
+                student.add(fault, time + 0.001, json!(0));
+            } else if toggles_server || !student.end(&fault, time) {
+                student.add(fault, time, json!(1_200));
             }
 
             let after = run(&student);

@@ -143,7 +143,7 @@ pub enum FaultKind {
         bytes: u64,
     },
     /// A replica crashes, and clients notice that. When the fault ends, it restarts with all that
-    /// it knew, whatever has stopped it. It needs no disk, so the past stays as it is.
+    /// it knew, even if an event has killed it. It needs no disk, so the past stays as it is.
     Crash {
         /// The replica.
         whom: FaultTarget,
@@ -258,12 +258,17 @@ impl Fault {
         })
     }
 
+    /// Whether it is a crash that lasts no time. That ends the replica's other outages too.
+    pub(crate) fn is_revival(&self) -> bool {
+        matches!(self.kind, FaultKind::Crash { .. }) && self.lasts == Micros(0)
+    }
+
     /// Why it has no effect in a run that ends at `end` (counted like `at`); `None` if it may have
     /// one.
     pub(super) fn why_idle(&self, replicas: usize, end: Micros) -> Option<&'static str> {
         let reasons = [
             (self.at >= end, "begins after the end of the run"),
-            (self.lasts == Micros(0), "lasts no time"),
+            (self.lasts == Micros(0) && !self.is_revival(), "lasts no time"),
             (self.kind.is_empty(replicas), "affects nothing"),
         ];
         reasons.into_iter().find_map(|(is_so, reason)| is_so.then_some(reason))

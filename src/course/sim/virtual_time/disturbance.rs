@@ -53,17 +53,16 @@ impl Change {
     }
 }
 
+/// Whether a fault of this `kind` keeps its replica down for all its time.
+const fn is_outage(kind: FaultKind) -> bool {
+    matches!(kind, FaultKind::Crash { .. } | FaultKind::Restart { .. })
+}
+
 /// Whether a replica restarts when the fault `ended` is over, while these `others` still affect it.
 fn restarts_after(ended: FaultKind, others: &[FaultKind]) -> bool {
-    use FaultKind::{Crash, FullDisk, Leave, Restart};
-    let is_held_by = |other: &FaultKind| match (ended, other) {
-        // The lab restarts a server with a short crash, whatever else has stopped it.
-        (Crash { .. }, other) => matches!(other, Crash { .. }),
-        (_, Crash { .. } | Restart { .. }) => true,
-        (_, other) => ended.name() == other.name(),
-    };
-    matches!(ended, Crash { .. } | Restart { .. } | Leave { .. } | FullDisk { .. })
-        && !others.iter().any(is_held_by)
+    let may_stop = matches!(ended, FaultKind::Leave { .. } | FaultKind::FullDisk { .. });
+    let is_held = others.iter().any(|other| is_outage(*other) || other.name() == ended.name());
+    (is_outage(ended) || may_stop) && !is_held
 }
 
 /// An active fault.
@@ -153,6 +152,10 @@ impl Disturbance {
         if let Some(whom) = kind.whom() {
             affected = whom.resolve(leader);
             let Some(member) = affected else { return };
+            if fault.is_revival() {
+                let own = self.active.iter_mut().filter(|other| other.whom == affected);
+                own.filter(|other| is_outage(other.kind)).for_each(|outage| outage.until = now);
+            }
             let mut apply = |change| changes.push((member, change));
             match kind {
                 FaultKind::Restart { found, told: true, .. } => {

@@ -64,7 +64,9 @@ fn a_replica_is_down_until_its_last_outage_ends() {
     let restart = |found| FaultKind::Restart { whom, found, told: false };
     let (crash, full) = (FaultKind::Crash { whom }, FaultKind::FullDisk { whom });
     let kept = restart(Found::Kept);
-    for kinds in [[kept, kept], [crash, crash], [crash, kept], [kept, full], [full, full]] {
+    for kinds in
+        [[kept, kept], [crash, crash], [crash, kept], [kept, crash], [kept, full], [full, full]]
+    {
         let run = run_with(nested(kinds), 1);
         let ends = Vec::from_iter(run.outages.iter().map(|outage| outage.until));
         assert_eq!(ends, [Micros::from_seconds(18)], "{kinds:?}");
@@ -73,6 +75,19 @@ fn a_replica_is_down_until_its_last_outage_ends() {
     let rotten = nested([kept, restart(Found::Rotten)]);
     let refuses = |seed| run_with(rotten.clone(), seed).outages[0].until == Micros::NEVER;
     assert!((1..=8).any(refuses), "the shorter outage damages the disk too");
+}
+
+#[test]
+fn a_crash_that_lasts_no_time_ends_each_outage() {
+    let leader = FaultKind::Crash { whom: FaultTarget::Leader };
+    let whom = FaultTarget::Replica(run_with(vec![fault(leader)], 1).outages[0].member);
+    let at = Micros::from_seconds(7);
+    let revival = Fault { kind: FaultKind::Crash { whom }, at, lasts: Micros(0) };
+    for kind in [leader, FaultKind::RestartAll { found: Found::Kept }] {
+        let run = run_with(vec![fault(kind), revival], 1);
+        let early = run.outages.iter().filter(|it| it.until == Micros::from_seconds(10));
+        assert_eq!(Vec::from_iter(early.map(|it| FaultTarget::Replica(it.member))), [whom]);
+    }
 }
 
 #[test]
