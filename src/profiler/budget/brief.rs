@@ -29,6 +29,14 @@ pub struct Room {
 }
 
 impl Room {
+    /// The room of a report that fits in no other way.
+    const LEAST: Room = Room { rows: 2, items: 0, has_legend: false };
+
+    /// Whether a report must leave out all that it can.
+    pub const fn is_least(self) -> bool {
+        self.rows == Room::LEAST.rows
+    }
+
     /// The first items of `all`, and a line that counts the others.
     pub fn shorten(self, mut all: Vec<String>) -> Vec<String> {
         let others = all.len().saturating_sub(self.items);
@@ -54,7 +62,7 @@ pub fn fitted(report: impl Fn(Room) -> Vec<Block>, ending: &[Block]) -> Vec<Bloc
     let bare = (3..=MIN_ROWS).rev().map(|rows| Room { rows, items: 0, has_legend: false });
     let mut forms = [whole].into_iter().chain(fewer_rows).chain(fewer_items).chain(bare).map(form);
     let fitting = forms.find(|blocks| text(blocks).lines().count() <= MAX_LINES);
-    fitting.unwrap_or_else(|| form(Room { rows: 2, items: 0, has_legend: false }))
+    fitting.unwrap_or_else(|| form(Room::LEAST))
 }
 
 /// The short report of a run. `more_figures` follow its figures. If a search has given `advice`,

@@ -140,9 +140,11 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
     // report's main result.
     let changes = Room { items: room.items.max(1), ..room };
     blocks.extend(what_to_change(report, changes.shorten(findings(report))));
-    match report.replays.as_ref().filter(|_| room.items > 0) {
-        Some(replays) if replays.advised.is_some() => blocks.extend(price(replays)),
-        Some(replays) => blocks.push(Block::Paragraph(replays.basis())),
+    match report.replays.as_ref().filter(|_| !room.is_least()) {
+        Some(replays) if replays.advised.is_some() && room.items > 0 => {
+            blocks.extend(price(replays))
+        }
+        Some(replays) => blocks.push(Block::Paragraph(replays.expectation())),
         None => {}
     }
 

@@ -69,7 +69,7 @@ impl Figures {
         let change = notable_change(before, after)?;
         let direction = if change < 0.0 { "fewer" } else { "more" };
         Some(format!(
-            "The clients that wait would get {} {direction} answers.",
+            "Together, the clients that wait would get {} {direction} answers.",
             percent(change.abs())
         ))
     }
@@ -93,9 +93,10 @@ impl WhatIf {
             .then(|| format!("{} of the requests would fail", percent(figures.failed_share)));
         if let Some(LinkBytes { from, to, bytes_per_second }) = self.overloaded_links.first() {
             let growth = "the figures hold only at first";
+            let doubt = if self.has_estimated_bandwidth { "probably " } else { "" };
             return format!(
-                "With {changes}, the link from {from} to {to} could not keep up, because it would \
-                 need {} Mbit/s. Its queue would keep growing, so {}.",
+                "With {changes}, the link from {from} to {to} {doubt}could not keep up, because it \
+                 would need {} Mbit/s. Its queue would keep growing, so {}.",
                 number(bytes_per_second * 8.0 / 1e6, 1),
                 failures.as_deref().unwrap_or(growth),
             );
@@ -169,6 +170,18 @@ impl Replays {
         Vec::from_iter([self.load.clone()].into_iter().chain(self.accuracy.words())).join(" ")
     }
 
+    /// What clients may expect after the change, if there is one, and on which basis.
+    pub(crate) fn expectation(&self) -> String {
+        let mut sentences = Vec::new();
+        if let Some((_, after)) = self.after() {
+            sentences.extend(after.range_words());
+            let failing = format!("{} of the requests would fail.", percent(after.failed_share));
+            sentences.extend((after.failed_share > 0.0).then_some(failing));
+        }
+        sentences.push(self.basis());
+        sentences.join(" ")
+    }
+
     /// The heading of their figures.
     pub(crate) fn title(&self) -> String {
         match (&self.what_if, &self.advised) {
@@ -194,16 +207,8 @@ pub fn price(replays: &Replays) -> Vec<Block> {
         Vec::from_iter(all.into_iter().chain(replays.after()).map(|it| (it.0, it.1.scorecard())));
     let columns = Vec::from_iter(all.iter().map(|(name, figures)| (*name, figures)));
 
-    let mut sentences = Vec::new();
-    if let Some((_, after)) = replays.after() {
-        sentences.extend(after.range_words());
-        let failing = format!("{} of the requests would fail.", percent(after.failed_share));
-        sentences.extend((after.failed_share > 0.0).then_some(failing));
-    }
-    sentences.push(replays.basis());
-
     let mut blocks = vec![heading(&replays.title()), scorecard_table(&columns)];
-    blocks.push(Block::Paragraph(sentences.join(" ")));
+    blocks.push(Block::Paragraph(replays.expectation()));
     if let Some(what_if) = &replays.what_if {
         let spots = Block::List(what_if.blind_spots.clone());
         blocks.extend([heading("What the replay cannot predict"), spots]);

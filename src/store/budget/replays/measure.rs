@@ -55,6 +55,10 @@ pub struct Accuracy {
     /// The wait for TCP's window that the observed times include.
     #[serde(skip)]
     window_wait_us: f64,
+    /// By how much the machine's noise may lengthen a p99, if the replay's own slow requests hide
+    /// that noise.
+    #[serde(skip)]
+    hidden_noise: Micros,
     /// The two times between which a few requests would move the median, if those are far apart.
     /// The median of a true replay can then be either.
     pub unsteady_median_us: Option<(Micros, Micros)>,
@@ -154,6 +158,8 @@ impl Accuracy {
         let of_times =
             |(real, ours): (Micros, Micros)| relative_error(real.0 as f64, ours.0 as f64);
         let [messages, syncs] = counts.map(|(real, ours)| relative_error(real, ours));
+        let hides_noise = !is_near(tails, P99_ERROR) && extra(0.99) < 0;
+        let real_times = real.p50_us.zip(real.p99_us).filter(|_| hides_noise);
         let accuracy = Accuracy {
             messages,
             syncs,
@@ -165,6 +171,7 @@ impl Accuracy {
             usual_extra_us: extras[2],
             p99_extra_us: extra(0.99),
             window_wait_us: window_wait_us(&observed.replay),
+            hidden_noise: real_times.map_or(Micros(0), |(median, tail)| tail.since(median)),
             unsteady_median_us: range
                 .map(|(low, high)| (plus(low, extras[2]), plus(high, extras[2])))
                 .filter(|range| !is_near(Some(*range), MEDIAN_ERROR)),
@@ -190,15 +197,16 @@ impl Accuracy {
         let noisy = plus(tail, self.p99_extra_us).max(usual(median));
 
         let window_us = window_wait_us(replay) - self.window_wait_us;
-        let with_window = |factor: f64| plus(noisy, (factor * window_us) as i64).max(usual(median));
+        let least = noisy.min(usual(tail));
+        let with_window = |factor: f64| plus(noisy, (factor * window_us) as i64).max(least);
 
-        let mut tails = [usual(tail), noisy, with_window(2.0)];
-        tails.sort_unstable();
+        let tails = [usual(tail), noisy, with_window(2.0), usual(median) + self.hidden_noise];
+        let most = tails.into_iter().fold(least, Micros::max);
         Figures {
             p50_us: Some(usual(median)),
             p99_us: Some(with_window(1.0)),
             p50_range_us: Some([*range.start(), *range.end()].map(usual)),
-            p99_range_us: Some([tails[0], tails[2]]),
+            p99_range_us: Some([least, most]),
             ..figures
         }
     }

@@ -223,6 +223,9 @@ impl Edit {
             Edit::Budget(Resource::Bytes, _) => {
                 Some("Only the bytes of the log count, and not those of snapshots and the history.")
             }
+            Edit::Budget(..) => {
+                Some("A budget must hold in the busiest seconds, and not on average.")
+            }
             Edit::RoundTrip(..) => Some("The times lack the way from a client to its member."),
             _ => None,
         }
@@ -259,6 +262,9 @@ pub struct WhatIf {
     pub blind_spots: Vec<String>,
     /// The links that could not carry their bytes. A replay ends before their queues are full.
     pub overloaded_links: Vec<LinkBytes>,
+    /// Whether a link's bandwidth is only estimated.
+    #[serde(skip)]
+    pub has_estimated_bandwidth: bool,
 }
 
 /// The links of `replay` whose traffic in `figures` exceeds their bandwidth.
@@ -305,7 +311,8 @@ impl WhatIf {
         }
 
         let mut blind_spots = Vec::from_iter(spots.into_iter().map(str::to_owned));
-        if let Some(bandwidth) = estimated_bandwidth(&observed.replay, &replay) {
+        let estimate = estimated_bandwidth(&observed.replay, &replay);
+        if let Some(bandwidth) = estimate {
             blind_spots.push(format!(
                 "The links are assumed to carry {} Mbit/s, which would explain the time of the \
                  large writes. A CPU can cause that time too, so use `--set bandwidth`.",
@@ -322,6 +329,7 @@ impl WhatIf {
         Ok(WhatIf {
             changes: changes.iter().map(|change| change.text.clone()).collect(),
             overloaded_links: overloaded_links(&replay, &figures),
+            has_estimated_bandwidth: estimate.is_some(),
             figures: Figures { failover_us: replay.failover(), ..figures },
             budget: result.compliance,
             blind_spots,
