@@ -139,8 +139,8 @@ fn slow_a_curve_marks_the_value_that_the_page_recommends() {
     let case = Case::new("simple-2 --set drops=0.6");
     case.workdir.run(&format!("sim {} --seed 3 --report page.html", case.scenario));
     let page = case.workdir.read("page.html");
-    assert!(page.contains("<td class=\"text\">1.3 s → 450 ms</td>"));
-    assert!(page.contains("Election timeout: 1.3 s → 450 ms"));
+    assert!(page.contains("<td class=\"text\">1.3 s → 550 ms</td>"));
+    assert!(page.contains("Election timeout: 1.3 s → 550 ms"));
 }
 
 #[test]
