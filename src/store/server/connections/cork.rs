@@ -124,53 +124,46 @@ mod tests {
 
     use super::*;
 
-    fn block_on(test: impl Future<Output = ()>) {
-        tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(test);
-    }
-
-    #[test]
-    fn small_writes_leave_together_when_their_writer_waits() {
-        block_on(async {
-            let (near, mut far) = duplex(1_000);
-            let corked = Corked::new(near);
-            let mut stream = &corked;
-            let ask = corked.run(async {
-                for word in ["one ", "two"] {
-                    stream.write_all(word.as_bytes()).await?;
-                    stream.flush().await?;
-                }
-                assert_eq!(locked(&corked.0).held_bytes, b"one two");
-                stream.read_u8().await.map(drop)
-            });
-            let answer = async {
-                let mut question = [0; 7];
-                far.read_exact(&mut question).await.unwrap();
-                assert_eq!(&question, b"one two");
-                far.write_u8(1).await
-            };
-            tokio::try_join!(ask, answer).unwrap();
-            assert_eq!(locked(&corked.0).held_bytes.capacity(), 0);
+    #[tokio::test]
+    async fn small_writes_leave_together_when_their_writer_waits() {
+        let (near, mut far) = duplex(1_000);
+        let corked = Corked::new(near);
+        let mut stream = &corked;
+        let ask = corked.run(async {
+            for word in ["one ", "two"] {
+                stream.write_all(word.as_bytes()).await?;
+                stream.flush().await?;
+            }
+            assert_eq!(locked(&corked.0).held_bytes, b"one two");
+            stream.read_u8().await.map(drop)
         });
+        let answer = async {
+            let mut question = [0; 7];
+            far.read_exact(&mut question).await.unwrap();
+            assert_eq!(&question, b"one two");
+            far.write_u8(1).await
+        };
+        tokio::try_join!(ask, answer).unwrap();
+        assert_eq!(locked(&corked.0).held_bytes.capacity(), 0);
     }
 
-    #[test]
-    fn a_slow_reader_gets_all_in_order_and_little_is_held_for_it() {
+    #[tokio::test]
+    async fn a_slow_reader_gets_all_in_order_and_little_is_held_for_it() {
         let sizes = [10, 9_000, 9_000, 40_000, 1, MAX_HELD_BYTES, 300];
         let writes = Vec::from_iter(sizes.into_iter().zip(0..).map(|(size, id)| vec![id; size]));
-        block_on(async {
-            let (near, mut far) = duplex(100);
-            let corked = Corked::new(near);
-            let mut stream = &corked;
-            let write = corked.run(async {
-                for bytes in &writes {
-                    stream.write_all(bytes).await?;
-                    assert!(locked(&corked.0).held_bytes.len() <= MAX_HELD_BYTES);
-                }
-                stream.shutdown().await
-            });
-            let mut read = Vec::new();
-            tokio::try_join!(write, far.read_to_end(&mut read)).unwrap();
-            assert!(read == writes.concat());
+
+        let (near, mut far) = duplex(100);
+        let corked = Corked::new(near);
+        let mut stream = &corked;
+        let write = corked.run(async {
+            for bytes in &writes {
+                stream.write_all(bytes).await?;
+                assert!(locked(&corked.0).held_bytes.len() <= MAX_HELD_BYTES);
+            }
+            stream.shutdown().await
         });
+        let mut read = Vec::new();
+        tokio::try_join!(write, far.read_to_end(&mut read)).unwrap();
+        assert!(read == writes.concat());
     }
 }

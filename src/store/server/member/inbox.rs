@@ -74,30 +74,27 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn requests_that_are_at_hand_together_wake_the_driver_once() {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        runtime.block_on(async {
-            let (inbox, events) = Inbox::new();
-            let inbox = Arc::new(inbox);
-            let own = inbox.clone();
-            let driver = tokio::spawn(async move {
-                own.wait_until_nonempty(&events).await;
-                events.len()
-            });
-            let own = inbox.clone();
-            tokio::spawn(async move { own.wake_for_clients().await });
-            // Each client starts the next one, which puts that behind a driver that was woken.
-            fn start_client(inbox: Arc<Inbox<u32>>, number: u32) {
-                tokio::spawn(async move {
-                    inbox.send_in_batch(number).await;
-                    if number < 10 {
-                        start_client(inbox, number + 1);
-                    }
-                });
-            }
-            start_client(inbox, 1);
-            assert_eq!(driver.await.unwrap(), 10);
+    #[tokio::test]
+    async fn requests_that_are_at_hand_together_wake_the_driver_once() {
+        let (inbox, events) = Inbox::new();
+        let inbox = Arc::new(inbox);
+        let own = inbox.clone();
+        let driver = tokio::spawn(async move {
+            own.wait_until_nonempty(&events).await;
+            events.len()
         });
+        let own = inbox.clone();
+        tokio::spawn(async move { own.wake_for_clients().await });
+        // Each client starts the next one, which puts that behind a driver that was woken.
+        fn start_client(inbox: Arc<Inbox<u32>>, number: u32) {
+            tokio::spawn(async move {
+                inbox.send_in_batch(number).await;
+                if number < 10 {
+                    start_client(inbox, number + 1);
+                }
+            });
+        }
+        start_client(inbox, 1);
+        assert_eq!(driver.await.unwrap(), 10);
     }
 }
