@@ -73,10 +73,7 @@ fn history_that_a_crash_has_lost_is_no_change_of_the_load() {
     world.evidence.members[2].slices.drain(..70);
     assert!(!world.diagnose().changes.is_empty());
     let after = laconic_history::ExitKind::Crash;
-    world.event(
-        FOLLOWER,
-        70,
-        &laconic_history::Event::Started { after, number: 2, memory_kills: None },
-    );
+    let started = laconic_history::Event::Started { after, number: 2, memory_kills: None };
+    world.event(FOLLOWER, 70, &started);
     assert!(world.diagnose().changes.is_empty());
 }

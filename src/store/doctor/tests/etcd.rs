@@ -19,11 +19,9 @@ pub fn failed_start(world: &mut World, second: u64) {
 
 pub fn unknown_messages(world: &mut World, count: u64) {
     let quote = "something new".to_owned();
-    log(
-        world,
-        80,
-        LoggedMessage { quote, count, level: LogLevel::Warning, ..LoggedMessage::default() },
-    );
+    let remark =
+        LoggedMessage { quote, count, level: LogLevel::Warning, ..LoggedMessage::default() };
+    log(world, 80, remark);
 }
 
 pub fn slow_disk(world: &mut World, mean_us: u64) {

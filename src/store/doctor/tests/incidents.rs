@@ -20,10 +20,8 @@ fn replay(name: &str, kinds: &[Kind]) -> Diagnosis {
 fn check_running_incidents(incidents: &[(&str, &[Kind], &str)]) {
     for &(name, kinds, words) in incidents {
         let trouble = &replay(name, kinds).troubles[0];
-        assert!(
-            trouble.is_ongoing && format!("{trouble:?}").contains(words),
-            "{name}: {trouble:?}"
-        );
+        let is_named = trouble.is_ongoing && format!("{trouble:?}").contains(words);
+        assert!(is_named, "{name}: {trouble:?}");
     }
 }
 

@@ -8,16 +8,15 @@ use crate::{Kind, Trouble};
 
 const QUOTA: u64 = 100_000_000;
 
+fn key_row(key: &str, covers_other_keys: bool, tally: Tally) -> UsageRow {
+    let who = CLIENT.into();
+    UsageRow { who, what: key.into(), covers_other_keys, tally, ..UsageRow::default() }
+}
+
 fn rewriting(key: &str, covers_other_keys: bool) -> World {
     let mut world = World::new();
     let tally = Tally { commits: 2, bytes_written: 50_000, ..requests(2) };
-    let row = UsageRow {
-        who: CLIENT.into(),
-        what: key.into(),
-        covers_other_keys,
-        tally,
-        ..UsageRow::default()
-    };
+    let row = key_row(key, covers_other_keys, tally);
     world.each(LEADER, LATE, |_, slice| row.add_to(&mut slice.keys));
     world.level(ResourceKind::Quota, |_| Level::new(0, QUOTA));
     world
@@ -45,8 +44,7 @@ fn hot_key(rate: impl Fn(u64) -> u64) -> Trouble {
     world.each(LEADER, 0..1_000, |second, slice| {
         let commits = rate(second);
         let tally = Tally { commits, bytes_written: commits * 30_000, ..requests(commits) };
-        let (who, what) = (CLIENT.into(), "job1".into());
-        UsageRow { who, what, tally, ..UsageRow::default() }.add_to(&mut slice.keys);
+        key_row("job1", false, tally).add_to(&mut slice.keys);
     });
     world.trouble()
 }
@@ -88,8 +86,7 @@ fn a_key_that_fills_its_prefix_alone_is_limited_instead_of_the_prefix() {
     for (covers_other_keys, limited) in [(false, Some("/jobs/1")), (true, None)] {
         let mut world = filling();
         let tally = Tally { commits: 10, bytes_written: 500_000, ..requests(10) };
-        let (who, what) = (CLIENT.into(), "/jobs/1".into());
-        let row = UsageRow { who, what, covers_other_keys, tally, ..UsageRow::default() };
+        let row = key_row("/jobs/1", covers_other_keys, tally);
         world.each(LEADER, 0..100, |_, slice| row.add_to(&mut slice.keys));
         world.each(LEADER, 99..100, |_, slice| slice.standing.no_space_us = 1);
         world.level(ResourceKind::Quota, |second| Level::new(second * 500_000, QUOTA / 2));
@@ -116,10 +113,8 @@ fn the_advice_says_what_a_limit_would_not_stop() {
     let tally = Tally { commits: 10, bytes_written: 300_000, ..requests(10) };
     world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/mail/", tally));
     let advice = world.trouble().advice;
-    assert!(
-        advice.contains("covers 62 % of the bytes") && advice.contains("its overdraft"),
-        "{advice}"
-    );
+    assert!(advice.contains("covers 62 % of the bytes"), "{advice}");
+    assert!(advice.contains("its overdraft"), "{advice}");
 }
 
 #[test]
@@ -148,10 +143,8 @@ fn there_is_no_forecast_for_writes_that_a_limit_will_stop() {
         world.evidence.members[0].prefix_limits.push(limit);
         let diagnosis = world.diagnose();
         let left = diagnosis.levels[0].full_in_seconds.map(f64::round);
-        assert_eq!(
-            diagnosis.troubles.iter().any(|it| it.kind == Kind::QuotaFilling),
-            left.is_some()
-        );
+        let is_filling = diagnosis.troubles.iter().any(|it| it.kind == Kind::QuotaFilling);
+        assert_eq!(is_filling, left.is_some());
         left
     };
     assert_eq!(seconds_left(2 * QUOTA), Some(101.0));

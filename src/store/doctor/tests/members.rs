@@ -14,13 +14,8 @@ pub fn remove(world: &mut World, rank: u8) {
 }
 
 fn change_leader(world: &mut World, second: u64, own_cause: Option<StepDownCause>) {
-    let change = LeaderChange {
-        term: second as _,
-        to: 1,
-        silence: Micros(9_000),
-        own_cause,
-        ..LeaderChange::default()
-    };
+    let change = LeaderChange { to: 1, silence: Micros(9_000), ..LeaderChange::default() };
+    let change = LeaderChange { term: second as _, own_cause, ..change };
     world.event(LEADER, second, &Event::LeaderChanged { change });
 }
 
@@ -124,68 +119,34 @@ pub fn flapping_link(world: &mut World, closes: u64) {
 }
 
 pub fn peer_unreachable(world: &mut World, down_us: u64) {
-    world.link(
-        ONCE,
-        &Link {
-            down_us,
-            rejections: 2,
-            received_bytes: 9,
-            error: "failed to lookup m2".into(),
-            ..Default::default()
-        },
-    );
+    let error = "failed to lookup m2".into();
+    let link = Link { down_us, rejections: 2, received_bytes: 9, error, ..Link::default() };
+    world.link(ONCE, &link);
 }
 
 pub fn mtu_mismatch(world: &mut World, opens: u64) {
-    world.link(
-        ONCE,
-        &Link {
-            opens,
-            closes: opens,
-            tcp_retransmissions: 1,
-            longest_probe_us: opens * 500_000,
-            ..Default::default()
-        },
-    );
+    let reopened = Link { opens, closes: opens, tcp_retransmissions: 1, ..Link::default() };
+    world.link(ONCE, &Link { longest_probe_us: opens * 500_000, ..reopened });
 }
 
 pub fn lossy_link(world: &mut World, tcp_segments: u64) {
-    world.link(
-        LATE,
-        &Link {
-            tcp_segments,
-            tcp_retransmissions: 1,
-            tcp_delivered_bytes: 900,
-            ..Default::default()
-        },
-    );
+    let lossy = Link { tcp_segments, tcp_retransmissions: 1, ..Link::default() };
+    world.link(LATE, &Link { tcp_delivered_bytes: 900, ..lossy });
 }
 
 pub fn saturated_link(world: &mut World, seconds: u64) {
-    world.link(
-        80..80 + seconds,
-        &Link {
-            backlog_bytes: 1 << 20,
-            tcp_delivered_bytes: 1 << 20,
-            probes: 1,
-            longest_probe_us: 90_000,
-            ..Default::default()
-        },
-    );
+    let full = Link { backlog_bytes: 1 << 20, tcp_delivered_bytes: 1 << 20, ..Link::default() };
+    world.link(80..80 + seconds, &Link { probes: 1, longest_probe_us: 90_000, ..full });
 }
 
 pub fn distant_member(world: &mut World, us: u64) {
-    world.link(
-        LATE,
-        &Link { probes: 1, fastest_probe_us: us, longest_probe_us: us, ..Default::default() },
-    );
+    world.link(LATE, &probed(us, us));
 }
 
 /// m0 is 80 ms from the others, and leads until the second 60. The clients are at m1.
 fn distant_first_leader() -> World {
     let mut world = World::new();
-    let far =
-        Link { probes: 1, fastest_probe_us: 80_000, longest_probe_us: 80_000, ..Link::default() };
+    let far = probed(80_000, 80_000);
     world.each(LEADER, 0..100, |_, it| it.links.values_mut().for_each(|link| link.merge(&far)));
     world.each(1..2, 10..59, |_, slice| slow(slice, Wait::Follower(2), 170_000));
     world.each(ALL, 60..100, |_, slice| slice.standing.leader = Some(1));
@@ -250,11 +211,8 @@ pub fn lagging_member(world: &mut World, snapshots: u64) {
 pub fn transfer(world: &mut World, times: u64) {
     for second in 80..80 + times {
         change_leader(world, second, Some(StepDownCause::Transfer));
-        world.event(
-            LEADER,
-            second,
-            &Event::Acted { who: CLIENT.into(), act: AdminAction::LeaderMove },
-        );
+        let moved = Event::Acted { who: CLIENT.into(), act: AdminAction::LeaderMove };
+        world.event(LEADER, second, &moved);
     }
 }
 

@@ -44,9 +44,8 @@ fn a_small_quota_of_one_member_is_raised_and_no_other_is_lowered() {
 
     let roomy = trouble(200);
     assert_eq!((roomy.culprit.to_string(), &roomy.containment), ("m1".to_owned(), &None));
-    assert!(
-        roomy.steps[0].contains("Restart m1 with the others' `--quota-backend-bytes=200000000`")
-    );
+    let restart = "Restart m1 with the others' `--quota-backend-bytes=200000000`";
+    assert!(roomy.steps[0].contains(restart));
     assert!(roomy.steps[1].contains("alarm disarm") && roomy.steps.len() == 2);
 
     let tight = trouble(9);
@@ -146,13 +145,7 @@ fn a_leak_of_connections_stays_a_warning_when_it_reaches_the_limit() {
 fn a_gate_is_blamed_before_a_link_that_is_mostly_idle() {
     let hurting = |backlog_every: usize| {
         let mut world = World::new();
-        let distant = Link {
-            probes: 1,
-            fastest_probe_us: 60_000,
-            longest_probe_us: 90_000,
-            tcp_delivered_bytes: 1 << 20,
-            ..Link::default()
-        };
+        let distant = Link { tcp_delivered_bytes: 1 << 20, ..probed(60_000, 90_000) };
         world.link(80..100, &distant);
         for second in (80..100).step_by(backlog_every) {
             world.link(second..second + 1, &Link { backlog_bytes: 400_000, ..distant.clone() });

@@ -40,13 +40,10 @@ fn a_compaction_comes_first_if_it_makes_room_and_idle_data_stay() {
 #[test]
 fn a_deletion_has_its_amount_and_comes_after_a_larger_quota() {
     let trouble = trouble(&full(95));
-    assert!(
-        trouble.words.contains("In 35 seconds, 10.0.0.7 wrote 35 MB under /jobs/"),
-        "{trouble:?}"
-    );
-    assert!(
-        trouble.steps[0].contains("frees only 5 MB") && trouble.steps[0].contains("=200000000`")
-    );
+    let blame = "In 35 seconds, 10.0.0.7 wrote 35 MB under /jobs/";
+    assert!(trouble.words.contains(blame), "{trouble:?}");
+    assert!(trouble.steps[0].contains("frees only 5 MB"));
+    assert!(trouble.steps[0].contains("=200000000`"));
     assert!(trouble.steps[1].contains("at least 25 MB that are not needed under /jobs/,"));
     assert_eq!(trouble.containment.unwrap()[2], "/jobs/");
 }
@@ -80,13 +77,8 @@ fn a_writer_that_was_only_refused_is_not_blamed() {
     world.level(ResourceKind::Quota, |_| Level::new(QUOTA, QUOTA));
     world.each(ALL, 0..100, |_, slice| {
         slice.standing.no_space_us = slice.period.length().0;
-        add_use(
-            slice,
-            CLIENT,
-            Operation::Put,
-            "/",
-            Tally { failed: 1, bytes_written: 17, ..requests(1) },
-        );
+        let refused = Tally { failed: 1, bytes_written: 17, ..requests(1) };
+        add_use(slice, CLIENT, Operation::Put, "/", refused);
     });
     assert_ne!(world.trouble().culprit.to_string(), CLIENT);
 }

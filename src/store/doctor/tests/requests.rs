@@ -26,14 +26,14 @@ pub fn silent_clients(world: &mut World, leases: u64) {
 }
 
 pub fn distant_client(world: &mut World, tcp_round_trip_us: u64) {
-    let link = Link { tcp_round_trip_us, ..Default::default() };
-    world.each(LEADER, LATE, |_, it| {
-        it.add_client_link_if_degraded(CLIENT.into(), link.clone(), Micros(100_000))
-    });
+    client_link(world, &Link { tcp_round_trip_us, ..Default::default() });
 }
 
 pub fn lossy_client_link(world: &mut World, tcp_segments: u64) {
-    let link = Link { tcp_segments, tcp_retransmissions: 1, ..Default::default() };
+    client_link(world, &Link { tcp_segments, tcp_retransmissions: 1, ..Default::default() });
+}
+
+fn client_link(world: &mut World, link: &Link) {
     world.each(LEADER, LATE, |_, it| {
         it.add_client_link_if_degraded(CLIENT.into(), link.clone(), Micros(100_000))
     });
@@ -41,20 +41,15 @@ pub fn lossy_client_link(world: &mut World, tcp_segments: u64) {
 
 pub fn idle_timeout(world: &mut World, times: u64) {
     for turn in 1..=times {
-        world.event(
-            LEADER,
-            30 * turn,
-            &Event::StreamsCut { who: CLIENT.into(), silent_us: 30_000_000 },
-        );
+        let cut = Event::StreamsCut { who: CLIENT.into(), silent_us: 30_000_000 };
+        world.event(LEADER, 30 * turn, &cut);
     }
 }
 
 pub fn mass_deletion(world: &mut World, left: u64) {
-    world.event(
-        LEADER,
-        80,
-        &Event::Deleted { who: CLIENT.into(), what: "/jobs/".into(), keys: 100, left, revision: 9 },
-    );
+    let deleted =
+        Event::Deleted { who: CLIENT.into(), what: "/jobs/".into(), keys: 100, left, revision: 9 };
+    world.event(LEADER, 80, &deleted);
 }
 
 pub fn streams_used_up(world: &mut World, streams: u64) {
@@ -138,13 +133,8 @@ pub fn overdue_leases(world: &mut World, leases: u64) {
 pub fn failing_retries(world: &mut World, seconds: u64) {
     world.each(LEADER, 0..100, |second, slice| {
         let conflicts = (second + seconds >= 100).into();
-        add_use(
-            slice,
-            CLIENT,
-            Operation::Txn,
-            "/jobs/",
-            Tally { commits: 1, conflicts, ..requests(1) },
-        );
+        let attempt = Tally { commits: 1, conflicts, ..requests(1) };
+        add_use(slice, CLIENT, Operation::Txn, "/jobs/", attempt);
     });
 }
 

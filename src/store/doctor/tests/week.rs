@@ -32,13 +32,8 @@ fn add_jobs(slice: &mut Slice, second: u64) {
     let at = slice.period.from;
     if second % (6 * HOUR) == HOUR {
         slice.events.push((at, Event::Acted { who: "timer".into(), act: AdminAction::Backup }));
-        add_use(
-            slice,
-            "timer",
-            Operation::Backup,
-            "",
-            Tally { bytes_returned: 900 << 20, ..requests(1) },
-        );
+        let backup = Tally { bytes_returned: 900 << 20, ..requests(1) };
+        add_use(slice, "timer", Operation::Backup, "", backup);
         slice.syncs.longest_us = 120_000;
         slice.slow.push(SlowRequests { wait: Wait::Disk, count: 2, longest_us: 130_000 });
     }
@@ -46,13 +41,8 @@ fn add_jobs(slice: &mut Slice, second: u64) {
         add_use(slice, "report", Operation::Range, "/orders/", requests(1_500 * STEP));
     }
     if second.is_multiple_of(STEP) {
-        let who = "shop".to_owned();
-        slice.errors.push(Failures {
-            kind: ErrorKind::Token,
-            who,
-            count: 1,
-            ..Failures::default()
-        });
+        let failure = Failures { kind: ErrorKind::Token, count: 1, ..Failures::default() };
+        slice.errors.push(Failures { who: "shop".to_owned(), ..failure });
     }
 }
 

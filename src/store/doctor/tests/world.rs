@@ -45,6 +45,11 @@ pub fn add_use(slice: &mut Slice, who: &str, operation: Operation, what: &str, t
     UsageRow { operation, what: what.into(), ..client }.add_to(&mut slice.sources);
 }
 
+/// A link whose probe had these round trips.
+pub fn probed(fastest_probe_us: u64, longest_probe_us: u64) -> Link {
+    Link { probes: 1, fastest_probe_us, longest_probe_us, ..Link::default() }
+}
+
 pub fn requests(requests: u64) -> Tally {
     Tally { requests, ..Tally::default() }
 }
@@ -101,17 +106,10 @@ impl World {
         let peer = |rank| (rank, Peer { name: format!("m{rank}"), ..Peer::default() });
         let member = |rank| {
             let members = ALL.map(peer).collect();
-            MemberHistory {
-                state: Observation {
-                    rank,
-                    members,
-                    is_leader: rank == 0,
-                    ..Observation::default()
-                },
-                now: time(count * length),
-                slices: (0..count).map(|at| calm(rank, at * length..(at + 1) * length)).collect(),
-                ..MemberHistory::default()
-            }
+            let state =
+                Observation { rank, members, is_leader: rank == 0, ..Observation::default() };
+            let slices = (0..count).map(|at| calm(rank, at * length..(at + 1) * length)).collect();
+            MemberHistory { state, now: time(count * length), slices, ..MemberHistory::default() }
         };
         let members = ALL.map(member).collect();
         World { evidence: Evidence { members, is_live: true, ..Evidence::default() } }

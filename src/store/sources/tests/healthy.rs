@@ -79,12 +79,8 @@ fn whole_logs_are_healthy_together_and_alone() {
         for part in logs.chunks(1).chain([&logs[..]]) {
             let diagnosis = diagnose(part.to_vec()).unwrap();
             let place = format!("{run}, {} from {}", part.len(), part[0].0);
-            assert_eq!(
-                diagnosis.verdict.status,
-                Status::Healthy,
-                "{place}: {:?}",
-                accused(&diagnosis)
-            );
+            let accused = accused(&diagnosis);
+            assert_eq!(diagnosis.verdict.status, Status::Healthy, "{place}: {accused:?}");
         }
     }
 }
@@ -100,10 +96,8 @@ fn check_parts(runs: &[&str]) {
             answered += 1;
             for trouble in diagnosis.troubles {
                 let is_risky = RISKY_WORDS.iter().any(|words| trouble.advice.contains(words));
-                assert!(
-                    trouble.kind != Kind::LostMajority && !is_risky,
-                    "{run} {seed}: {trouble:#?}"
-                );
+                let is_safe = trouble.kind != Kind::LostMajority && !is_risky;
+                assert!(is_safe, "{run} {seed}: {trouble:#?}");
             }
         }
         assert!(answered > seeds * 3 / 4, "{run}: the doctor refuses too many parts");

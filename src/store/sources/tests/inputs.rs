@@ -85,10 +85,8 @@ fn members_in_one_file_stay_apart() {
     }
 
     let other = start(0).replace("a1", "b2").replace("one", "two") + &ready(1);
-    assert_eq!(
-        accused(&diagnose(start(0) + &ready(1) + &slow_sync(9) + &other)),
-        ["slow_disk one"]
-    );
+    let found = accused(&diagnose(start(0) + &ready(1) + &slow_sync(9) + &other));
+    assert_eq!(found, ["slow_disk one"]);
 }
 
 #[test]

@@ -34,16 +34,14 @@ impl Story {
         let long = if rank == 0 { count(&self.stalls) as f64 } else { 0.0 };
         let syncs = (now - since + 100) as f64;
 
+        let started_at = restart.map_or(START - 9, |at| START + at);
         let mut page = vec![
             (format!("etcd_server_id{{server_id=\"a{rank}\"}}"), 1.0),
             ("etcd_server_has_leader".into(), 1.0),
             ("etcd_server_proposals_committed_total".into(), 9e6 + now as f64),
             ("etcd_server_is_leader".into(), f64::from(rank == 0)),
             ("etcd_server_leader_changes_seen_total".into(), 1.0 + count(&self.elections) as f64),
-            (
-                "process_start_time_seconds".into(),
-                restart.map_or(START - 9, |at| START + at) as f64,
-            ),
+            ("process_start_time_seconds".into(), started_at as f64),
             (format!("{SYNCS}_count"), syncs),
             (format!("{SYNCS}_sum"), syncs / 1e3 + 3.0 * long),
         ];
@@ -90,6 +88,14 @@ fn hours(all: &[u64]) -> Vec<u64> {
     all.iter().map(|hour| hour * HOUR + 30).collect()
 }
 
+/// The page of a member that has seen these elections in two days.
+fn page_after(elections: Vec<u64>) -> String {
+    let page = Story { elections, ..Story::default() }.page(0, 48 * HOUR);
+    let now = format!("go_memstats_last_gc_time_seconds {}\n", START + 48 * HOUR);
+    let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
+    lines.chain([now]).collect()
+}
+
 fn causes(advice: &TimerAdvice) -> Vec<ElectionCause> {
     advice.measured.history.iter().map(|election| election.cause).collect()
 }
@@ -130,10 +136,8 @@ fn the_series_of_two_clusters_are_not_mixed() {
     let rows = [Story::default().rows("one"), Story::default().rows("two")].concat();
     let text = answer(rows).replacen("\"a0\"", "\"b0\"", 1).replacen("\"a1\"", "\"b1\"", 1);
     let refusal = read(text.replacen("\"a2\"", "\"b2\"", 1)).unwrap_err();
-    assert!(
-        refusal.contains("cluster=\"one\"") && refusal.contains("cluster=\"two\""),
-        "{refusal}"
-    );
+    let names_both = refusal.contains("cluster=\"one\"") && refusal.contains("cluster=\"two\"");
+    assert!(names_both, "{refusal}");
 }
 
 #[test]
@@ -157,12 +161,7 @@ fn a_federated_page_has_one_member_for_each_instance() {
 
 #[test]
 fn the_counters_of_one_page_show_hundreds_of_elections() {
-    let status = |elections| {
-        let page = Story { elections, ..Story::default() }.page(0, 48 * HOUR);
-        let now = format!("go_memstats_last_gc_time_seconds {}\n", START + 48 * HOUR);
-        let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
-        diagnose(lines.chain([now]).collect::<String>()).verdict.status
-    };
+    let status = |elections| diagnose(page_after(elections)).verdict.status;
     assert_eq!(status((1..=612).collect()), Status::Warning);
     assert_eq!(status(vec![1, 2]), Status::Healthy);
 }
@@ -342,10 +341,7 @@ fn countless_elections_are_counted_but_not_all_dated() {
 
 #[test]
 fn past_elections_are_only_a_note_in_a_live_sample() {
-    let page = Story { elections: (1..=612).collect(), ..Story::default() }.page(0, 48 * HOUR);
-    let now = format!("go_memstats_last_gc_time_seconds {}\n", START + 48 * HOUR);
-    let lines = page.iter().map(|(series, value)| format!("{series} {value}\n"));
-    let mut evidence = read(lines.chain([now]).collect::<String>()).unwrap();
+    let mut evidence = read(page_after((1..=612).collect())).unwrap();
     evidence.etcd.as_mut().unwrap().sampled = Some(evidence.period());
 
     let diagnosis = Diagnosis::of(&evidence, Period::ALWAYS);

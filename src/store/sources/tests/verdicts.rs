@@ -10,6 +10,11 @@ pub fn elections(seconds: std::ops::Range<u64>) -> String {
     seconds.map(|second| line(second, "info", &message, "")).collect()
 }
 
+fn changed(second: u64, from: &str, to: &str) -> String {
+    let words = format!("raft.node: {OWN_ID} changed leader from {from} to {to} at term {second}");
+    line(second, "info", &words, "")
+}
+
 #[test]
 fn health_needs_evidence() {
     let healthy = start(0) + &elections(1..6) + &ready(6);
@@ -201,10 +206,6 @@ fn a_message_that_is_harmless_for_a_while_counts_if_it_goes_on() {
 #[test]
 fn a_transfer_explains_only_one_election() {
     let [one, other] = [OWN_ID, "b2b2b2b2b2b2b2b2"];
-    let changed = |second, from, to| {
-        let words = format!("raft.node: {one} changed leader from {from} to {to} at term {second}");
-        line(second, "info", &words, "")
-    };
     let asked =
         line(20, "info", &format!("{one} [term 2] received MsgTimeoutNow from {other}"), "");
     let first = start(0) + &ready(1) + &changed(2, one, other);
@@ -255,12 +256,6 @@ fn a_silence_begins_at_the_heartbeat_before_the_late_one() {
 fn the_pauses_that_a_leader_has_survived_stand_for_those_that_it_could_not_log() {
     let other = "b2b2b2b2b2b2b2b2";
     let raft = |second, words: String| line(second, "info", &words, "");
-    let changed = |second, from, to| {
-        raft(
-            second,
-            format!("raft.node: {OWN_ID} changed leader from {from} to {to} at term {second}"),
-        )
-    };
     let forecast = |exceeded: &str| {
         let message = "leader failed to send out heartbeat on time; took too long";
         let fields = format!(r#","heartbeat-interval":"100ms","exceeded-duration":"{exceeded}""#);

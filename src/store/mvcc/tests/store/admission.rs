@@ -124,11 +124,8 @@ fn r87_a_flood_keeps_its_window_until_the_path_becomes_slower() {
     let mut size_after = |path_millis: u64| {
         for _ in 0..60_000 {
             now += Micros::from_millis(1);
-            window.on_write_completed(
-                now,
-                write(&window, 5, path_millis.max(window.size() / 5)),
-                true,
-            );
+            let ended = write(&window, 5, path_millis.max(window.size() / 5));
+            window.on_write_completed(now, ended, true);
         }
         window.size()
     };
@@ -146,14 +143,11 @@ fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
             now += Micros::from_millis(8);
             let took = window.size() / 2;
             let batch_time = Micros::from_millis(delay_millis + took / 8);
-            window.on_write_completed(
-                now,
-                CompletedWrite {
-                    path: path(batch_time),
-                    ..write(&window, 16, delay_millis + took)
-                },
-                true,
-            );
+            let ended = CompletedWrite {
+                path: path(batch_time),
+                ..write(&window, 16, delay_millis + took)
+            };
+            window.on_write_completed(now, ended, true);
         }
         window.size()
     };

@@ -7,7 +7,7 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, Outcome, State};
 use laconic_mvcc::watch::{NO_WATCH, WatchIndex, Watchers};
 
-use crate::requests::{apply, put, txn};
+use crate::requests::{apply, delete, put, txn};
 
 fn all(revision: i64, limit: i64) -> Request {
     let key = "a".into();
@@ -18,8 +18,7 @@ fn all(revision: i64, limit: i64) -> Request {
 /// Revisions 2 to 4 put a, b and c. Revision 5 deletes a, and 6 puts d.
 fn state() -> State {
     let mut state = State::new(Members::default());
-    let delete = Request::DeleteRange(DeleteRangeRequest { key: "a".into(), ..Default::default() });
-    for request in [put("a", 1), put("b", 1), put("c", 1), delete, put("d", 1)] {
+    for request in [put("a", 1), put("b", 1), put("c", 1), delete("a"), put("d", 1)] {
         apply(&mut state, request).unwrap();
     }
     state
@@ -226,14 +225,8 @@ fn the_events_of_one_transaction_are_not_split() {
 
 #[test]
 fn a_transaction_reports_the_error_of_its_first_failing_operation() {
-    let bad_put = |lease| {
-        Request::Put(PutRequest {
-            key: "x".into(),
-            lease,
-            ignore_value: true,
-            ..Default::default()
-        })
-    };
+    let update = PutRequest { key: "x".into(), ignore_value: true, ..Default::default() };
+    let bad_put = |lease| Request::Put(PutRequest { lease, ..update.clone() });
     let error = |requests| apply(&mut state(), txn(requests)).unwrap_err();
     assert_eq!(error([all(9, 0), bad_put(7)]), Error::FutureRevision);
     assert_eq!(error([bad_put(7), all(9, 0)]), Error::LeaseNotFound);

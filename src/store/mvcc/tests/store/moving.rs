@@ -16,11 +16,8 @@ fn put(key: usize, bytes: usize) -> Write {
 
 fn backup(state: &State) -> Vec<u8> {
     let is_closed = state.alarms.is_closed();
-    let head = DatabaseMetadata {
-        compacted: state.keys.compacted(),
-        is_closed,
-        ..DatabaseMetadata::default()
-    };
+    let compacted = state.keys.compacted();
+    let head = DatabaseMetadata { compacted, is_closed, ..DatabaseMetadata::default() };
     let layout = Layout::of(&head, state.keys.versions()).unwrap();
     let mut file = Vec::new();
     let collect = |pages: &[u8]| std::io::Write::write_all(&mut file, pages);

@@ -9,6 +9,10 @@ pub fn put(key: impl Into<Bytes>, bytes: usize) -> Request {
     Request::Put(PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() })
 }
 
+pub fn delete(key: impl Into<Bytes>) -> Request {
+    Request::DeleteRange(DeleteRangeRequest { key: key.into(), ..Default::default() })
+}
+
 pub fn txn(requests: impl IntoIterator<Item = Request>) -> Request {
     let success = requests.into_iter().map(Into::into).collect();
     Request::Txn(TxnRequest { success, ..Default::default() })

@@ -5,7 +5,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::state::{Alarms, Members, State};
 
-use crate::requests::{apply, txn};
+use crate::requests::{apply, delete, txn};
 
 fn put(key: &'static str) -> PutRequest {
     PutRequest { key: key.into(), ..Default::default() }
@@ -59,9 +59,8 @@ fn a_transaction_is_undone_if_its_put_needs_a_key_that_it_has_deleted() {
     for (ignore_value, ignore_lease) in [(true, false), (false, true)] {
         let mut state = with_leased_key();
         let before = state.read(&range("a", ""));
-        let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
         let update = PutRequest { ignore_value, ignore_lease, ..put("a") };
-        let request = txn([Request::DeleteRange(delete), Request::Put(update)]);
+        let request = txn([delete("a"), Request::Put(update)]);
         assert_eq!(apply(&mut state, request), Err(Error::KeyNotFound));
         assert_eq!(state.read(&range("a", "")), before);
     }
