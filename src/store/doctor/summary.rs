@@ -142,11 +142,8 @@ impl MemberRow {
             let seconds: f64 = slices.iter().map(|slice| slice.period.seconds()).sum();
             let link = |(to, _)| {
                 let is_open = last.links.get(&to)?.down_us == 0;
-                Some(LinkRow {
-                    to: context.name(to),
-                    is_open,
-                    figures: sum.links.get(&to)?.clone(),
-                })
+                let figures = sum.links.get(&to)?.clone();
+                Some(LinkRow { to: context.name(to), is_open, figures })
             };
             let backup_age = |member: &MemberHistory| Some(member.now.since(member.last_backup?));
             MemberRow {

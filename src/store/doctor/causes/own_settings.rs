@@ -187,10 +187,8 @@ fn blame_retention(context: &Context, suspect: &mut Suspect) {
     let shortest = delays.min_by_key(|(delay, _)| *delay).filter(|(delay, _)| *delay < MINUTE);
     if let Some((Micros(delay), member)) = shortest {
         let name = member.state.name();
-        suspect.add_sentence(&format!(
-            "{name} compacts the history within {} by itself.",
-            time(delay)
-        ));
+        let delay = time(delay);
+        suspect.add_sentence(&format!("{name} compacts the history within {delay} by itself."));
         suspect.advice.prepend_step("Raise --auto-compaction-retention on all members.");
     }
 }

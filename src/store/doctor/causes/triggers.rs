@@ -60,9 +60,8 @@ pub fn add_to(context: &Context, trouble: &mut Trouble) {
         _ => MAX_TRIGGER_DELAY,
     };
     let acts = admin_actions(context, action, period.widened(lead, Micros(0)));
-    let clients = list(BTreeSet::from_iter(
-        acts.iter().map(|(_, who)| client_name_or_default(who).to_owned()),
-    ));
+    let clients = acts.iter().map(|(_, who)| client_name_or_default(who).to_owned());
+    let clients = list(BTreeSet::from_iter(clients));
     let times = span(acts.iter().map(|(at, _)| Period::new(*at, *at)));
     trouble.words += &match acts.len() {
         0 => return,

@@ -108,9 +108,8 @@ fn advice(group: &Group, is_over: bool) -> Advice {
     for suspect in reported_suspects(group) {
         advice.extend(&suspect.advice);
     }
-    for command in
-        reported_suspects(group).flat_map(|suspect| &suspect.suggested_limit).filter(|_| !is_over)
-    {
+    let commands = reported_suspects(group).flat_map(|suspect| &suspect.suggested_limit);
+    for command in commands.filter(|_| !is_over) {
         advice.push_step(suggested_limits::advice_step(command));
     }
     advice

@@ -154,13 +154,10 @@ impl Candidate<'_> {
         let members = Vec::from_iter(self.members.iter().map(|rank| context.name(*rank)));
         let period = axis.period(&self.shift.steps);
         let is_ongoing = self.shift.steps.end == axis.steps();
-        let mut words = format!(
-            "{} {} {} near {}",
-            self.subject_words(&members),
-            if self.shift.is_rise() { "rose" } else { "fell" },
-            unit.range(before, after),
-            time_of_day(period.from),
-        );
+        let subject = self.subject_words(&members);
+        let verb = if self.shift.is_rise() { "rose" } else { "fell" };
+        let range = unit.range(before, after);
+        let mut words = format!("{subject} {verb} {range} near {}", time_of_day(period.from));
         if !is_ongoing {
             words += &format!(", for {}", about(period.seconds()));
         }

@@ -59,13 +59,8 @@ impl ShiftSearch<'_> {
         }
         let support = (baseline_steps.len() * steps.len()) as f64
             / (baseline_steps.len() + steps.len()) as f64;
-        Some(Shift {
-            steps,
-            baseline_steps,
-            before,
-            after,
-            score: ratio.ln().abs() * support.sqrt(),
-        })
+        let score = ratio.ln().abs() * support.sqrt();
+        Some(Shift { steps, baseline_steps, before, after, score })
     }
 
     /// The steps before `start` that serve as the baseline.

@@ -47,10 +47,8 @@ fn client_link_suspect(
         let repeats = counted(all.tcp_retransmissions, "segment", "segments");
         (Kind::LossyClientLink, format!("loses packets: TCP had to repeat {repeats}"))
     } else if is_sustained(run, |link| link.is_far_for_a_client(Micros(context.latency_goal_us))) {
-        (
-            Kind::DistantClient,
-            format!("is slow: a round trip takes up to {}", time(all.tcp_round_trip_us)),
-        )
+        let trip = time(all.tcp_round_trip_us);
+        (Kind::DistantClient, format!("is slow: a round trip takes up to {trip}"))
     } else {
         return None;
     };

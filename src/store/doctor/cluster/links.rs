@@ -67,15 +67,12 @@ struct FaultyLink {
 fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option<LinkSample<'a>> {
     let link = &slice.links[&to];
     let is_broken = link.down_us + link.closes > 0;
+    let has_backlog = link.backlog_bytes >= Link::LONG_BACKLOG_BYTES;
     let delay = [
         link.longest_probe_us,
         if link.tcp_retransmissions > 0 { RETRANSMISSION_US } else { 0 },
         if is_broken { DELAY_PER_CLOSE_US } else { 0 },
-        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES {
-            context.us(DISTANT_ROUND_TRIP)
-        } else {
-            0
-        },
+        if has_backlog { context.us(DISTANT_ROUND_TRIP) } else { 0 },
     ];
     let delay = delay.into_iter().max().filter(|delay| *delay >= context.us(DISTANT_ROUND_TRIP))?;
     let mut occurrence = Occurrence::of_delay(slice.period, link.longest_probe_us);
@@ -140,10 +137,8 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let has_queue = all.tcp_round_trip_us >= context.us(DISTANT_ROUND_TRIP) || !is_lossy;
     let far_seconds =
         seconds_with(run, |link| link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP));
-    if has_standing_backlog(run)
-        && has_queue
-        && all.longest_probe_us >= context.us(DISTANT_ROUND_TRIP)
-    {
+    let has_slow_probe = all.longest_probe_us >= context.us(DISTANT_ROUND_TRIP);
+    if has_standing_backlog(run) && has_queue && has_slow_probe {
         Some(Fault::Saturated)
     } else if is_lossy {
         Some(Fault::Lossy)
@@ -225,10 +220,8 @@ fn drops_large_packets(context: &Context, run: &[LinkSample]) -> bool {
     };
     let opens_at_once = all.opens >= STUCK_CONNECTIONS && all.timeouts + all.unanswered == 0;
     let is_mostly_stuck = 3.0 * seconds_with(run, is_stuck) >= seconds_with(run, |_| true);
-    opens_at_once
-        && all.closes >= STUCK_CONNECTIONS
-        && all.tcp_retransmissions > 0
-        && is_mostly_stuck
+    let keeps_closing = all.closes >= STUCK_CONNECTIONS;
+    opens_at_once && keeps_closing && all.tcp_retransmissions > 0 && is_mostly_stuck
 }
 
 /// The faults in one incident between two members.
@@ -399,6 +392,7 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
         && worst.link.longest_probe_us < context.us(LONG_SILENCE);
     // Loopback loses no packets. Retransmissions there come from a process that lacks CPU time and
     // acknowledges late.
+    let is_rejected = worst.fault == Fault::Rejected;
     let is_false_loss = worst.fault == Fault::Lossy && context.is_on_one_machine();
     let mut suspect = Suspect {
         members,
@@ -406,11 +400,7 @@ fn link_fault_suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
         description,
         advice: advice.into(),
         severity: warning_if(!is_short && !is_false_loss),
-        errors: if worst.fault == Fault::Rejected {
-            &[ErrorKind::Tls, ErrorKind::Stranger]
-        } else {
-            &[]
-        },
+        errors: if is_rejected { &[ErrorKind::Tls, ErrorKind::Stranger] } else { &[] },
         ..Suspect::new(kind, culprits, occurrences)
     };
     let still_leads = |rank: u8| {

@@ -53,11 +53,8 @@ pub fn document(contents: &SnapshotContents, is_full: bool) -> Vec<Block> {
         format!("Current values take {}, and old versions {}.", size(live_bytes), size(old_bytes));
     if let Some(free) = contents.free_bytes {
         let rest = contents.file_bytes.saturating_sub(contents.total.bytes().saturating_add(free));
-        summary += &format!(
-            " Free pages take {}, and the file's own structure {}.",
-            size(free),
-            size(rest)
-        );
+        let [free, rest] = [free, rest].map(size);
+        summary += &format!(" Free pages take {free}, and the file's own structure {rest}.");
     }
     let mut blocks = vec![heading("What fills the store"), Block::Paragraph(summary)];
     blocks.extend(sizes("prefix", &contents.prefixes, |row| &row.what, most));
@@ -67,11 +64,9 @@ pub fn document(contents: &SnapshotContents, is_full: bool) -> Vec<Block> {
         if contents.compacted.is_some() { "the last compaction" } else { "the store began" };
     let writers = writers(contents, most);
     if !writers.is_empty() {
-        let all = format!(
-            "The store had {} with {}. These keys were rewritten most:",
-            counted(writes, "write", "writes"),
-            size(written_bytes)
-        );
+        let writes = counted(writes, "write", "writes");
+        let written = size(written_bytes);
+        let all = format!("The store had {writes} with {written}. These keys were rewritten most:");
         blocks.push(heading(&format!("Who has written most since {since}")));
         blocks.extend([Block::Paragraph(all), Block::List(writers)]);
     }

@@ -105,11 +105,9 @@ pub fn suspect_for_unexplained_delays(
     if let Some(row) = largest(&sources, |tally| tally.bytes_returned) {
         let each = row.tally.bytes_returned / row.tally.requests.max(1);
         if is_reading || each >= LARGE_RESPONSE_BYTES {
-            suspect.add_sentence(&format!(
-                "Slow ranges{} returned {} each.",
-                under(&row.what),
-                size(each)
-            ));
+            let place = under(&row.what);
+            let each = size(each);
+            suspect.add_sentence(&format!("Slow ranges{place} returned {each} each."));
             suspect.advice.push_step(pages);
         }
     }

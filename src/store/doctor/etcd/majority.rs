@@ -112,10 +112,8 @@ impl<'a> Outage<'a> {
 
     /// Whether the outage may be no more than the first seconds of a start or of a join.
     fn is_early(&self, context: &Context) -> bool {
-        let slices = context.during(
-            self.last_message.rank,
-            self.last_message.period.widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP),
-        );
+        let around = self.last_message.period.widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP);
+        let slices = context.during(self.last_message.rank, around);
         let mut events = slices.iter().flat_map(|slice| &slice.events);
         let has_started = events.any(|(_, event)| matches!(event, Event::Started { .. }));
         let is_forming = self.last_message.row.as_deref() == Some(Row::FORMING);
@@ -174,11 +172,8 @@ impl<'a> Outage<'a> {
         suspect.add_sentence(&quote_logged_message(context, self.last_message));
         let links = context.sum(self.period).links;
         for (rank, link) in links.iter().filter(|(_, link)| !link.error.is_empty()).take(2) {
-            suspect.add_sentence(&format!(
-                "Calls to {} ended with: {}.",
-                context.name(*rank),
-                link.error
-            ));
+            let peer = context.name(*rank);
+            suspect.add_sentence(&format!("Calls to {peer} ended with: {}.", link.error));
         }
         suspect.add_sentence(remark);
 

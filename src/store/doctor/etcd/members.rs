@@ -115,11 +115,8 @@ fn clock_drift(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     let (&(one, other), &drift_us) = pairs.first_key_value()?;
     let is_in_all = |rank: &u8| pairs.keys().all(|(a, b)| a == rank || b == rank);
     let ranks = Vec::from_iter([one, other].into_iter().filter(is_in_all));
-    let mut suspect = Suspect::new(
-        Kind::ClockSkew,
-        Vec::from_iter(ranks.iter().map(|it| context.name(*it))),
-        occurrences,
-    );
+    let names = Vec::from_iter(ranks.iter().map(|it| context.name(*it)));
+    let mut suspect = Suspect::new(Kind::ClockSkew, names, occurrences);
     // etcd also warns of clock drift after a single late probe, so one or two warnings of a small
     // drift prove nothing.
     let is_certain =

@@ -95,10 +95,8 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
     if let Some(sampled) =
         etcd.sampled.filter(|it| it.overlaps(context.period) && !etcd.measured.is_empty())
     {
-        let period = Period::new(
-            sampled.from.max(context.period.from),
-            sampled.until.min(context.period.until),
-        );
+        let until = sampled.until.min(context.period.until);
+        let period = Period::new(sampled.from.max(context.period.from), until);
         let sum = context.sum(period);
         // Latencies are known only for the doctor's own reads, and not for the clients' requests.
         words += &format!(
@@ -130,12 +128,10 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
     let covered = logs.flat_map(|member| member.during(context.period)).map(|slice| slice.period);
     if let Some(covered) = covered.reduce(Period::joined) {
         let members = etcd.logged.iter().filter(|rank| Some(**rank) != etcd.unknown_writer);
-        words += &format!(
-            " The logs of {} cover {} from {}.",
-            counted(members.count() as u64, "member", "members"),
-            about(covered.seconds()),
-            time_of_day(covered.from),
-        );
+        let members = counted(members.count() as u64, "member", "members");
+        let length = about(covered.seconds());
+        let from = time_of_day(covered.from);
+        words += &format!(" The logs of {members} cover {length} from {from}.");
     }
     let was_stopped =
         |rank: &&u8| matches!(reported_exit(context, **rank), Some((_, ExitKind::Stop)));

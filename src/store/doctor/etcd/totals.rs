@@ -38,12 +38,9 @@ fn warning(context: &Context, kind: Kind, rank: u8, totals: &MetricTotals) -> Su
 /// A warning about something that has happened at some time since the member's start.
 fn since_start(context: &Context, kind: Kind, rank: u8, totals: &MetricTotals) -> Suspect {
     let name = context.name(rank);
-    Suspect {
-        description: format!(
-            "These are totals since the start of {name}, so they do not show when."
-        ),
-        ..warning(context, kind, rank, totals)
-    }
+    let description =
+        format!("These are totals since the start of {name}, so they do not show when.");
+    Suspect { description, ..warning(context, kind, rank, totals) }
 }
 
 /// The suspect for a disk that was slow at some time since its member's start.
@@ -64,10 +61,8 @@ fn slow_disk(context: &Context, rank: u8, totals: &MetricTotals) -> Option<Suspe
     }
     if long_syncs.count > 0 {
         let (long, all) = (count(long_syncs.count), count(syncs.count));
-        suspect.add_sentence(&format!(
-            "{long} of {all} syncs took over {}.",
-            time(MetricTotals::LONG_SYNC_US)
-        ));
+        let limit = time(MetricTotals::LONG_SYNC_US);
+        suspect.add_sentence(&format!("{long} of {all} syncs took over {limit}."));
     }
     suspect.advice = Advice::from([TEST_DISK, GIVE_LOGS]);
 
@@ -104,11 +99,9 @@ fn elections(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     let mut suspect = since_start(context, Kind::Unknown, rank, totals);
     (suspect.culprit, suspect.members) = Default::default();
     let period = (uptime > Micros(0)).then(|| format!(" in {}", about(uptime.as_seconds())));
-    suspect.add_sentence(&format!(
-        "That member has seen {} of leader{}.",
-        counted(changes, "change", "changes"),
-        period.unwrap_or_default()
-    ));
+    let changes = counted(changes, "change", "changes");
+    let period = period.unwrap_or_default();
+    suspect.add_sentence(&format!("That member has seen {changes} of leader{period}."));
     if totals.failed_requests > 0 {
         let failed = counted(totals.failed_requests, "request", "requests");
         suspect.impact = format!("At {}, {failed} failed.", context.name(rank));

@@ -308,11 +308,8 @@ fn silent_member_suspect(
         ));
     } else {
         suspect.add_sentence(&peer_observations(context, &silence.link));
-        suspect.advice = format!(
-            "Give the doctor the {} of that member too.",
-            context.by_product("data directory", "log")
-        )
-        .into();
+        let source = context.by_product("data directory", "log");
+        suspect.advice = format!("Give the doctor the {source} of that member too.").into();
         // A short absence of an etcd member is normal, because that is how an orderly restart looks
         // in another member's log.
         let is_back = silence.period.length() < MINUTE && !silence.period.overlaps(context.end());
@@ -362,10 +359,8 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
             let has_quoted =
                 matches!(reported_exit(context, rank), Some((_, ExitKind::Failure(_))));
             if has_quoted {
-                missing.add_sentence(&format!(
-                    "It has failed {} before.",
-                    counted(crashes.occurrences.len() as u64, "time", "times")
-                ));
+                let times = counted(crashes.occurrences.len() as u64, "time", "times");
+                missing.add_sentence(&format!("It has failed {times} before."));
             } else {
                 missing.add_sentence(&crashes.description);
             }

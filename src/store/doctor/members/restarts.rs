@@ -282,11 +282,9 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
             if restarts.len() == 1 && last.memory_kills.is_none() =>
         {
             suspect.kind = Kind::Restart;
-            suspect.description = format!(
-                "{name} restarted{how_often}. {}",
-                context
-                    .by_product("It has no history from before.", "How it had ended is unknown.")
-            );
+            let unknown = context
+                .by_product("It has no history from before.", "How it had ended is unknown.");
+            suspect.description = format!("{name} restarted{how_often}. {unknown}");
             suspect.severity = Some(Severity::Note);
         }
         // The metrics of etcd do not say how a process has ended, and every rollout restarts it.
@@ -317,10 +315,8 @@ fn restart_suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option
     }
     let catching_up = last.period.until.since(last.started_at);
     if catching_up >= MAX_DETECTION_TIME {
-        suspect.add_sentence(&format!(
-            "After its start, it could not serve for {}.",
-            time(catching_up.0)
-        ));
+        let took = time(catching_up.0);
+        suspect.add_sentence(&format!("After its start, it could not serve for {took}."));
     }
     Some(suspect)
 }

@@ -90,11 +90,8 @@ pub fn top_writer(sum: &Slice) -> Option<(UsageRow, String)> {
         .filter(|key| key.who == source.who && 2 * key.tally.bytes_written > written);
     let place = key.map_or_else(|| under(&source.what), |key| format!(" to the key {}", key.what));
     let share = percent(part(written, sum.total.bytes_written).min(1.0));
-    let words = format!(
-        "{} wrote {}{place}, {share} of the bytes.",
-        client_name_or_default(&source.who),
-        size(written)
-    );
+    let writer = client_name_or_default(&source.who);
+    let words = format!("{writer} wrote {}{place}, {share} of the bytes.", size(written));
     Some((source.clone(), words))
 }
 

@@ -111,10 +111,8 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
             Slice::sum(context.during(rank, period.widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP)));
         let usual = usual_sync(&around);
         if usual >= context.us(SLOW_SYNC) {
-            suspect.add_sentence(&format!(
-                "The other syncs at that time took {} on average.",
-                time(usual)
-            ));
+            let usual = time(usual);
+            suspect.add_sentence(&format!("The other syncs at that time took {usual} on average."));
         }
     }
     if sum.spent.bytes_written as f64 >= HEAVY_WRITE_BYTES_PER_SECOND * seconds {
@@ -186,10 +184,8 @@ fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
         suspect.advice.push_step(ADVICE);
     }
     if let Some(source) = sum.sources.iter().find(|source| source.operation == Operation::Compact) {
-        suspect.add_sentence(&format!(
-            "{} compacted the history at that time.",
-            client_name_or_default(&source.who)
-        ));
+        let client = client_name_or_default(&source.who);
+        suspect.add_sentence(&format!("{client} compacted the history at that time."));
     }
     suspect
 }
@@ -198,23 +194,13 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
     for member in context.members() {
         let rank = member.state.rank;
-        let syncs = occurrences(
-            context,
-            member,
-            context.us(SLOW_SYNC),
-            |slice| slice.syncs.longest_us,
-            usual_sync,
-        );
+        let longest_sync = |slice: &Slice| slice.syncs.longest_us;
+        let syncs = occurrences(context, member, context.us(SLOW_SYNC), longest_sync, usual_sync);
         found.extend(syncs.into_iter().map(|run| slow_syncs(context, rank, run)));
         let reads = occurrences(context, member, context.us(SHORTEST_DELAY), read_delay, |_| 0);
         found.extend(reads.into_iter().map(|run| slow_reads(context, rank, run)));
-        let applying = occurrences(
-            context,
-            member,
-            context.us(SHORTEST_DELAY),
-            |it| apply_delay(context, it),
-            |_| 0,
-        );
+        let delay = |it: &Slice| apply_delay(context, it);
+        let applying = occurrences(context, member, context.us(SHORTEST_DELAY), delay, |_| 0);
         found.extend(applying.into_iter().map(|run| slow_applying(context, rank, run)));
     }
     found

@@ -172,11 +172,8 @@ pub fn why_limit_failed(context: &Context, prefix: &str) -> String {
     let why = if *max_bytes == 0 {
         "it has no --bytes".to_owned()
     } else if bytes > max_bytes {
-        format!(
-            "that prefix holds {} instead of {}, as its overdraft can allow",
-            size(*bytes),
-            size(*max_bytes)
-        )
+        let [held, allowed] = [*bytes, *max_bytes].map(size);
+        format!("that prefix holds {held} instead of {allowed}, as its overdraft can allow")
     } else {
         format!("it allows {} there, and covers no other keys", size(*max_bytes))
     };

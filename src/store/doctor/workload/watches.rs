@@ -41,14 +41,9 @@ fn watch_suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)])
         if *watchers == 1 { "was" } else { "were" },
         time(*late_us),
     );
-    let behind = context.by_product(
-        behind,
-        format!(
-            "At {name}, {} behind for {}",
-            counted(*watchers, "watcher was", "watchers were"),
-            time(*late_us)
-        ),
-    );
+    let watchers = counted(*watchers, "watcher was", "watchers were");
+    let in_total = format!("At {name}, {watchers} behind for {}", time(*late_us));
+    let behind = context.by_product(behind, in_total);
     let mut suspect = if *is_blocked {
         Suspect {
             description: format!(
