@@ -143,13 +143,8 @@ impl Snapshot {
             encode_version(version, load(version), body);
             Ok(())
         };
-        chunks::write(
-            MAGIC,
-            &self.encode_header(),
-            self.state.keys.versions_by_revision(),
-            encode,
-            out,
-        )
+        let versions = self.state.keys.versions_by_revision();
+        chunks::write(MAGIC, &self.encode_header(), versions, encode, out)
     }
 
     /// The first chunk.

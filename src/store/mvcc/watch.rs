@@ -295,10 +295,8 @@ impl Watchers {
             if watcher.next_revision > span.last {
                 self.unsynced.remove(&id);
             } else {
-                self.unsynced.insert(
-                    id,
-                    RevisionRange { first: span.first.max(watcher.next_revision), ..span },
-                );
+                let first = span.first.max(watcher.next_revision);
+                self.unsynced.insert(id, RevisionRange { first, ..span });
             }
 
             let Some(response) = response else { continue };

@@ -20,12 +20,8 @@ pub fn compacted(watch_id: i64, keys: &Keys) -> WatchResponse {
 /// The response to a create request that fails.
 pub fn create_failed(keys: &Keys, reason: &str) -> WatchResponse {
     let cancel_reason = reason.to_owned();
-    WatchResponse {
-        created: true,
-        canceled: true,
-        cancel_reason,
-        ..response(NO_WATCH, keys.revision())
-    }
+    let empty = response(NO_WATCH, keys.revision());
+    WatchResponse { created: true, canceled: true, cancel_reason, ..empty }
 }
 
 /// Splits a response into parts of at most `max_bytes`, or one event. All but the last are marked.

@@ -54,12 +54,8 @@ impl RateLimiter {
         let mut prefixes = Vec::new();
         for used in limits.limits_for(request).filter(|used| used.limit.writes_per_second > 0) {
             let tokens = used.limit.writes_per_second as f64;
-            let full = TokenBucket {
-                tokens,
-                filled_at: now,
-                writes_at_refill: used.writes,
-                in_progress: 0,
-            };
+            let writes_at_refill = used.writes;
+            let full = TokenBucket { tokens, filled_at: now, writes_at_refill, in_progress: 0 };
             let bucket = self.by_prefix.entry(used.limit.prefix.clone()).or_insert(full);
             bucket.update(now, used);
             if bucket.tokens < (bucket.in_progress + 1) as f64 {

@@ -99,11 +99,9 @@ impl TimerPlan {
         let shortest = delays.shortest_timeout(tuning).0.max(for_pinned_heartbeat).max(for_pause);
         let timeout = (goal.0.saturating_sub(election) * 100 / MAX_TIMEOUT_PERCENT).max(shortest);
         let heartbeat = (timeout * HEARTBEAT_PERCENT / 100).min(timeout - silence);
-        TimerPlan {
-            timeout: Micros(timeout),
-            heartbeat: pinned.unwrap_or(Micros(heartbeat)),
-            failover: Micros(timeout * MAX_TIMEOUT_PERCENT / 100 + election),
-        }
+        let heartbeat = pinned.unwrap_or(Micros(heartbeat));
+        let failover = Micros(timeout * MAX_TIMEOUT_PERCENT / 100 + election);
+        TimerPlan { timeout: Micros(timeout), heartbeat, failover }
     }
 
     /// These timers with up to `speedup` times as many heartbeats. The election timeout shrinks by
@@ -113,11 +111,9 @@ impl TimerPlan {
     pub fn sped_up(self, speedup: u64, shortest_timeout: Micros) -> TimerPlan {
         let wanted = self.heartbeat.since(Micros(self.heartbeat.0 / speedup));
         let gain = wanted.min(self.timeout.since(shortest_timeout));
-        TimerPlan {
-            timeout: self.timeout.since(gain),
-            heartbeat: self.heartbeat.since(gain),
-            failover: self.failover.since(Micros(gain.0 * MAX_TIMEOUT_PERCENT / 100)),
-        }
+        let failover = self.failover.since(Micros(gain.0 * MAX_TIMEOUT_PERCENT / 100));
+        let heartbeat = self.heartbeat.since(gain);
+        TimerPlan { timeout: self.timeout.since(gain), heartbeat, failover }
     }
 }
 

@@ -64,11 +64,8 @@ impl NeededFiles {
 
     /// Reports that the file at `path` was deleted, and that the caller has written it again.
     pub fn report_restored(keys: &Keys, path: &Path) {
-        storage_of(keys).damage().report_finding(format!(
-            "{}: {}",
-            path.display(),
-            FileFault::Deleted
-        ));
+        let finding = format!("{}: {}", path.display(), FileFault::Deleted);
+        storage_of(keys).damage().report_finding(finding);
     }
 
     /// Copies back each faulty file, or marks it as bad. Call this every second or so.

@@ -24,10 +24,8 @@ impl Alarms {
 
     /// Whether the store was made read-only for a migration.
     pub fn is_closed(&self) -> bool {
-        self.0.contains(&(
-            AlarmMember::CLOSED_FOR_MIGRATION.alarm,
-            AlarmMember::CLOSED_FOR_MIGRATION.member_id,
-        ))
+        let AlarmMember { alarm, member_id } = AlarmMember::CLOSED_FOR_MIGRATION;
+        self.0.contains(&(alarm, member_id))
     }
 
     /// The alarms of this type. As in etcd, [`alarm::NONE`] asks for all.

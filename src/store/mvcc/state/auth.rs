@@ -51,12 +51,8 @@ struct StoredAuth {
 impl StoredAuth {
     fn without_tables(auth: &Auth) -> StoredAuth {
         let Auth { is_enabled, changes, .. } = *auth;
-        StoredAuth {
-            is_enabled,
-            changes,
-            token_key: auth.token_key.clone(),
-            ..StoredAuth::default()
-        }
+        let token_key = auth.token_key.clone();
+        StoredAuth { is_enabled, changes, token_key, ..StoredAuth::default() }
     }
 
     fn of(auth: &Auth) -> StoredAuth {

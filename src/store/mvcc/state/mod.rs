@@ -149,12 +149,8 @@ impl State {
 
         if let Request::Range(request) = request {
             let response = range::read(&self.keys, request, &mut loader)?;
-            return Ok(DraftResponse::new(
-                Response::Range(response),
-                &self.keys,
-                loader,
-                Vec::new(),
-            ));
+            let response = Response::Range(response);
+            return Ok(DraftResponse::new(response, &self.keys, loader, Vec::new()));
         }
 
         let mut keys = self.keys.clone();
@@ -200,12 +196,8 @@ impl State {
     /// # Errors
     /// As in etcd, or if a value is damaged.
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
-        let applied = self.apply_entry(
-            write,
-            SourceEntry::default(),
-            ClientLocation::Here,
-            LostValuePolicy::Wait,
-        );
+        let source = SourceEntry::default();
+        let applied = self.apply_entry(write, source, ClientLocation::Here, LostValuePolicy::Wait);
         let mut outcome = applied.map_err(ApplyError::into_read_error)?;
 
         if let Outcome::Keys(draft) = &mut outcome {

@@ -80,10 +80,8 @@ impl Restorer {
             keys.close_restored_revision();
         }
         if revision > keys.next_revision() {
-            return Err(invalid_data_error(&format!(
-                "the snapshot lacks revision {}",
-                keys.next_revision()
-            )));
+            let missing = keys.next_revision();
+            return Err(invalid_data_error(&format!("the snapshot lacks revision {missing}")));
         }
         // Revision 1 is that of the empty store, so it is before every history.
         let is_before_history = (1..keys.compacted().max(2)).contains(&revision);

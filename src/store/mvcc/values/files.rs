@@ -282,11 +282,8 @@ impl ValueFiles {
         let mut removal = RemovalResult::Done;
         if !files.is_empty() {
             let holders = pinned.iter().map(Arc::downgrade).collect();
-            locked(&self.retention).keep_unused(UnusedFiles {
-                files,
-                pinning_views: holders,
-                ..unused
-            });
+            let kept = UnusedFiles { files, pinning_views: holders, ..unused };
+            locked(&self.retention).keep_unused(kept);
             removal = RemovalResult::Pinned { bytes: self.unused_bytes() };
         }
         drop(clean_up);

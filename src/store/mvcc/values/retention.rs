@@ -108,11 +108,8 @@ impl Retention {
         // Keep the files that newer versions share. The snapshot has moved all its values out of
         // the other files, so no version can share those any more.
         files.retain(|file| !self.shared_files.contains_key(file));
-        self.unused_files = (!files.is_empty()).then_some(UnusedFiles {
-            snapshot_generation,
-            files,
-            pinning_views: Vec::new(),
-        });
+        let unused = UnusedFiles { snapshot_generation, files, pinning_views: Vec::new() };
+        self.unused_files = (!unused.files.is_empty()).then_some(unused);
     }
 
     /// Forgets the unused files, until the next snapshot lists them again.
@@ -191,13 +188,8 @@ mod tests {
     fn r60_a_file_stays_for_a_later_version_that_shares_a_place_in_it() {
         let mut retention = Retention::default();
         let saved = retention.begin_lineage();
-        let old = Version::new(
-            b"key",
-            2,
-            VersionMetadata::default(),
-            0,
-            Some(ValueLocation::new(FILES[0], 100)),
-        );
+        let location = Some(ValueLocation::new(FILES[0], 100));
+        let old = Version::new(b"key", 2, VersionMetadata::default(), 0, location);
         retention.share_location(&old, 8);
         retention.set_unused(*saved, 7, FILES.into());
         assert_eq!(retention.unused_files(), [FILES[1]]);

@@ -177,10 +177,8 @@ impl ValueStorage {
         error: &dyn Display,
     ) -> (FileId, String) {
         let path = self.files.volume().path_of(&location.file().name());
-        (
-            location.file(),
-            format!("{path}: cannot read the value at byte {}: {error}", location.offset()),
-        )
+        let offset = location.offset();
+        (location.file(), format!("{path}: cannot read the value at byte {offset}: {error}"))
     }
 
     /// Reads the value of `version` and verifies its checksum. The error is `None` if no file has

@@ -43,14 +43,9 @@ fn kubernetes_resource_of(key: &[u8]) -> &[u8] {
 }
 
 fn flow_of(served: &ServedRequest) -> Flow {
-    Flow {
-        client: FxBuildHasher.hash_one(&served.client),
-        subflow: FxBuildHasher.hash_one((
-            served.connection,
-            kubernetes_resource_of(&served.key),
-            &served.controller,
-        )),
-    }
+    let resource = kubernetes_resource_of(&served.key);
+    let subflow = FxBuildHasher.hash_one((served.connection, resource, &served.controller));
+    Flow { client: FxBuildHasher.hash_one(&served.client), subflow }
 }
 
 /// The fair-queueing flow of the current call, and the memory of its request.
@@ -221,9 +216,7 @@ impl Admission {
 #[test]
 fn only_kubernetes_has_resources() {
     assert_eq!(kubernetes_resource_of(b"/registry/pods/shop/a"), b"/registry/pods/");
-    assert_eq!(
-        kubernetes_resource_of(b"/registry/acme.io/orders/shop/a"),
-        b"/registry/acme.io/orders/"
-    );
+    let resource = kubernetes_resource_of(b"/registry/acme.io/orders/shop/a");
+    assert_eq!(resource, b"/registry/acme.io/orders/");
     assert_eq!(kubernetes_resource_of(b"/jobs/a/b"), b"");
 }

@@ -54,12 +54,9 @@ impl Api {
         tokens: Tokens,
     ) -> Arc<Api> {
         let subscribers = Arc::<Subscribers>::default();
+        let profiler = telemetry.profiler.clone();
         Arc::new(Api {
-            admission: Admission::new(
-                node.clone(),
-                subscribers.clone(),
-                telemetry.profiler.clone(),
-            ),
+            admission: Admission::new(node.clone(), subscribers.clone(), profiler),
             response_ledger: ResponseLedger::new(),
             node,
             profiler: telemetry.profiler.clone(),

@@ -173,11 +173,8 @@ impl ClientService {
                     .await
             } else {
                 let stream = tokio::io::join(input, output);
-                let served = session.serve_http1(CountedStream::new(
-                    stream,
-                    Protocol::Http1,
-                    memory_account,
-                ));
+                let stream = CountedStream::new(stream, Protocol::Http1, memory_account);
+                let served = session.serve_http1(stream);
                 close.run_until_cancelled(served).await.unwrap_or(Ok(()))
             }
         };
@@ -197,10 +194,8 @@ impl ClientService {
         let resource_guard =
             self.api.meters.client_resources.open(ResourceKind::Connections, client.clone());
         resource_guard.add(&[]);
-        resource_guard.set_connection(
-            info.certificate.as_ref().and_then(der::validity),
-            info.streams.clone(),
-        );
+        let validity = info.certificate.as_ref().and_then(der::validity);
+        resource_guard.set_connection(validity, info.streams.clone());
         resource_guard
     }
 

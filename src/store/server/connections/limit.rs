@@ -24,11 +24,8 @@ pub struct ConnectionLimit {
 
 impl ConnectionLimit {
     pub fn new(size: usize) -> Arc<ConnectionLimit> {
-        Arc::new(ConnectionLimit {
-            size,
-            permits: Arc::new(Semaphore::new(size)),
-            idle: Arc::default(),
-        })
+        let permits = Arc::new(Semaphore::new(size));
+        Arc::new(ConnectionLimit { size, permits, idle: Arc::default() })
     }
 
     /// A permit for a new connection. At the limit, this closes the connection that has been idle

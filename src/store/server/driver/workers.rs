@@ -121,12 +121,8 @@ fn check_free_space(directory: &Directory, handle: &NodeHandle) {
     let is_needed_for_quorum = 2 * others.count() <= voters.len();
     let is_filled_by_store = view.state.size() > room.size / 4;
     if is_needed_for_quorum || is_filled_by_store {
-        tracing::error!(
-            free_bytes = room.free,
-            "{}: only {} bytes are free",
-            directory.name(),
-            room.free
-        );
+        let free = room.free;
+        tracing::error!(free_bytes = free, "{}: only {free} bytes are free", directory.name());
         let alarm = handle.no_space_alarm();
         handle.inbox.blocking_send(DriverEvent::call(|node, now| {
             node.write(now, alarm);

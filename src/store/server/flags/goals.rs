@@ -88,12 +88,9 @@ impl Flags {
             let cause = "has no effect beside --election-timeout";
             return Err(Failure::input("--failover-goal", cause));
         }
-        Ok(Goals {
-            failover: if is_pinned { None } else { Some(failover) },
-            batch_wait,
-            heartbeat: self.heartbeat_interval.map(Micros::from_millis),
-            budget: self.budget(),
-        })
+        let failover = if is_pinned { None } else { Some(failover) };
+        let heartbeat = self.heartbeat_interval.map(Micros::from_millis);
+        Ok(Goals { failover, batch_wait, heartbeat, budget: self.budget() })
     }
 
     fn reads(&self) -> Result<Reads, Failure> {

@@ -143,9 +143,7 @@ fn a_time_may_have_a_unit() {
 fn the_built_in_profiles_are_valid() {
     let goals = |name| Profile::load(name).map(|it| (it.failover_goal_ms, it.batch_wait_ms));
     assert_eq!(goals("default"), Ok((Some(3_000), Some(0))));
-    assert_eq!(
-        [goals("Flash"), goals("regions")],
-        [Ok((Some(6_000), Some(50))), Ok((Some(6_000), Some(10)))]
-    );
+    let expected = [Ok((Some(6_000), Some(50))), Ok((Some(6_000), Some(10)))];
+    assert_eq!([goals("Flash"), goals("regions")], expected);
     assert!(goals("course").unwrap_err().contains("default, flash, regions"));
 }

@@ -17,12 +17,9 @@ const TEXT: &str = "This machine has held a store. While this file exists, it fo
 fn content(flags: &Flags) -> String {
     let Some(backup) = &flags.restore else { return TEXT.to_owned() };
     let changed = backup.metadata().map(|it| format!("{}.{:09}", it.mtime(), it.mtime_nsec()));
-    format!(
-        "{TEXT}It was restored from {} of the time {}, with the token {}.\n",
-        backup.display(),
-        changed.unwrap_or_default(),
-        flags.initial_cluster_token
-    )
+    let (backup, changed) = (backup.display(), changed.unwrap_or_default());
+    let token = &flags.initial_cluster_token;
+    format!("{TEXT}It was restored from {backup} of the time {changed}, with the token {token}.\n")
 }
 
 /// Fails if a start on an empty directory would replace the store that this machine has held.

@@ -274,12 +274,9 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
 
 fn log_start(identity: &Identity, flags: &Flags) {
     let me = identity.me();
-    tracing::info!(
-        "starting member {} ({:x}) of cluster {:x}; its ID in metrics and records is {me}",
-        flags.name,
-        identity.member_id,
-        identity.cluster_id
-    );
+    let (name, id, cluster) = (&flags.name, identity.member_id, identity.cluster_id);
+    let member = format!("member {name} ({id:x}) of cluster {cluster:x}");
+    tracing::info!("starting {member}; its ID in metrics and records is {me}");
 }
 
 /// Warns if the member refuses every put although it is ready.
@@ -371,12 +368,8 @@ impl ClientPorts {
 async fn publish_member(handle: Arc<NodeHandle>, flags: Arc<Flags>) {
     let Flags { name, advertise_client_urls: advertised, listen_client_urls, .. } = &*flags;
     let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
-    let member = MemberInfo {
-        id: handle.identity.member_id,
-        name: name.clone(),
-        client_urls,
-        ..MemberInfo::default()
-    };
+    let id = handle.identity.member_id;
+    let member = MemberInfo { id, name: name.clone(), client_urls, ..MemberInfo::default() };
     while let Err(error) = handle.write(Write::UpdateMember(member.clone())).await {
         if matches!(error, Error::MemberNotFound | Error::Stopped) {
             // The member is being removed, or is about to exit.

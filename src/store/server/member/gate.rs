@@ -140,10 +140,8 @@ impl AdmissionTicket {
         let now = Instant::now();
         let took = micros(now - at);
         let mut state = locked(&self.gate.0);
-        state.on_write_completed(
-            micros(now - *CLOCK_ORIGIN),
-            CompletedWrite { cost: self.cost, concurrent_cost, latency: took, path },
-        );
+        let write = CompletedWrite { cost: self.cost, concurrent_cost, latency: took, path };
+        state.on_write_completed(micros(now - *CLOCK_ORIGIN), write);
         state.release(self.cost, wake);
     }
 }

@@ -97,10 +97,8 @@ impl Identity {
             if found.iter().all(|one| matches!(one, IdentityFile::Missing)) {
                 return Ok(None);
             }
-            return Err(Failure::environment(
-                directory.path(IDENTITY),
-                format!("damaged: {REPLACE_MEMBER_ADVICE}"),
-            ));
+            let advice = format!("damaged: {REPLACE_MEMBER_ADVICE}");
+            return Err(Failure::environment(directory.path(IDENTITY), advice));
         };
         // Earlier versions wrote neither the identity's copy nor the term file. So a missing copy
         // counts as damage only if the term file exists.

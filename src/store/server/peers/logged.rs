@@ -45,12 +45,6 @@ impl UnappliedLog {
 
 /// Whether `write` changes the members, or who may change them.
 const fn affects_members(write: &Write) -> bool {
-    matches!(
-        write,
-        Write::AddMember(_)
-            | Write::UpdateMember(_)
-            | Write::RemoveMember(_)
-            | Write::PromoteMember(_)
-            | Write::Auth(_)
-    )
+    use Write::{AddMember, Auth, PromoteMember, RemoveMember, UpdateMember};
+    matches!(write, AddMember(_) | UpdateMember(_) | RemoveMember(_) | PromoteMember(_) | Auth(_))
 }

@@ -65,12 +65,8 @@ impl Limits {
         let Limits { is_used, has_overdraft, .. } = *self;
         let overdrafts =
             self.accounts.iter().filter(|_| has_overdraft).map(|(_, overdraft)| *overdraft);
-        StoredLimits {
-            all: self.all.clone(),
-            is_used,
-            has_overdraft,
-            overdrafts: overdrafts.collect(),
-        }
+        let all = self.all.clone();
+        StoredLimits { all, is_used, has_overdraft, overdrafts: overdrafts.collect() }
     }
 
     /// Applies these `limits` to `keys`, as after a restore.
@@ -109,9 +105,8 @@ impl Limits {
     /// The limits under which any branch of `request` puts a key.
     pub fn limits_for<'a>(&'a self, request: &Request) -> impl Iterator<Item = &'a LimitUse> {
         self.all.iter().filter(|used| {
-            request.any(
-                |it| matches!(it, Request::Put(put) if put.key.starts_with(&used.limit.prefix)),
-            )
+            let prefix = &used.limit.prefix;
+            request.any(|it| matches!(it, Request::Put(put) if put.key.starts_with(prefix)))
         })
     }
 

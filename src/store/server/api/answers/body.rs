@@ -41,11 +41,8 @@ impl ResponseReceiver {
     }
 
     pub const fn into_body(self, ending: LastFrameFn) -> ResponseBody {
-        ResponseBody {
-            source: Source::ResponseBuffer(self, ending),
-            unauthenticated_call: None,
-            active_request: None,
-        }
+        let source = Source::ResponseBuffer(self, ending);
+        ResponseBody { source, unauthenticated_call: None, active_request: None }
     }
 }
 
@@ -69,11 +66,8 @@ enum Source {
 
 impl From<Body> for ResponseBody {
     fn from(body: Body) -> ResponseBody {
-        ResponseBody {
-            source: Source::Plain(body),
-            unauthenticated_call: None,
-            active_request: None,
-        }
+        let source = Source::Plain(body);
+        ResponseBody { source, unauthenticated_call: None, active_request: None }
     }
 }
 
@@ -118,11 +112,8 @@ impl hyper::body::Body for ResponseBody {
             Source::ResponseBuffer(ResponseReceiver(buffer), ending) => {
                 match ready!(buffer.poll_next(context)) {
                     NextChunk::Data(QueuedPayload { payload, is_counted }) => {
-                        let origin = ChunkOrigin {
-                            buffer: buffer.clone(),
-                            is_counted,
-                            taken_at: Instant::now(),
-                        };
+                        let taken_at = Instant::now();
+                        let origin = ChunkOrigin { buffer: buffer.clone(), is_counted, taken_at };
                         return Poll::Ready(Some(Ok(Frame::data(
                             self.chunk(payload, Some(origin)),
                         ))));

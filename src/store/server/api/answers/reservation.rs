@@ -47,12 +47,8 @@ impl ConnectionBacklog {
     /// Counts memory that is in use already, even if all pools are full.
     fn take_now(&self, bytes: u64) -> MemoryPermit {
         let in_member = self.ledger.gates.of(COMMON_POOL).force_admit(bytes);
-        MemoryPermit::new(
-            COMMON_POOL,
-            bytes,
-            in_member,
-            self.gates.of(COMMON_POOL).force_admit(bytes),
-        )
+        let ticket = self.gates.of(COMMON_POOL).force_admit(bytes);
+        MemoryPermit::new(COMMON_POOL, bytes, in_member, ticket)
     }
 
     async fn take_from(&self, pool: MemoryPool, bytes: u64) -> Result<MemoryPermit, Error> {
@@ -121,11 +117,8 @@ impl Reservation {
 
     /// A new buffer for this call's answers.
     pub fn open_buffer(&self) -> Arc<ResponseBuffer> {
-        ResponseBuffer::new(
-            self.backlog.reader.clone(),
-            self.kind,
-            self.backlog.ledger.buffers_with_permit.clone(),
-        )
+        let with_permit = self.backlog.ledger.buffers_with_permit.clone();
+        ResponseBuffer::new(self.backlog.reader.clone(), self.kind, with_permit)
     }
 
     /// The memory of an answer that has this many `bytes` before it is encoded.

@@ -47,12 +47,8 @@ fn the_schema_defines_every_type_that_it_uses() {
 
 #[test]
 fn a_field_has_two_spellings_and_unknown_ones_are_ignored() {
-    let expected = RangeRequest {
-        key: "a".into(),
-        range_end: "b".into(),
-        keys_only: true,
-        ..RangeRequest::default()
-    };
+    let span = RangeRequest { key: "a".into(), range_end: "b".into(), ..RangeRequest::default() };
+    let expected = RangeRequest { keys_only: true, ..span };
     for text in [
         r#"{"key": "YQ==", "range_end": "Yg==", "keys_only": true}"#,
         r#"{"key": "YQ", "rangeEnd": "Yg\n==", "keysOnly": true, "limit": null, "new": [1]}"#,
@@ -210,11 +206,8 @@ fn an_unknown_path_and_a_wrong_verb_have_the_codes_of_etcd() {
     assert_eq!(find(Method::GET, "/v3/kv/get"), Err((StatusCode::NOT_FOUND, Code::NotFound)));
     let wrong_verb = Err((StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented));
     assert_eq!(find(Method::GET, "/v3/kv/put"), wrong_verb);
-    assert!(
-        is_gateway_path("/v3/")
-            && !is_gateway_path("/v3alpha/kv/put")
-            && !is_gateway_path("/version")
-    );
+    assert!(is_gateway_path("/v3/"));
+    assert!(!is_gateway_path("/v3alpha/kv/put") && !is_gateway_path("/version"));
 }
 
 #[test]

@@ -53,13 +53,8 @@ impl Credentials {
     /// The credentials of a connection.
     pub fn new(address: IpAddr, name: Option<String>) -> Credentials {
         let origin = LoginConnection::new(address);
-        Credentials {
-            origin,
-            name: name.map(Arc::from),
-            token: None,
-            auth_error: None,
-            needs_token: false,
-        }
+        let name = name.map(Arc::from);
+        Credentials { origin, name, token: None, auth_error: None, needs_token: false }
     }
 
     /// The credentials of one request on this connection. A token takes precedence over the

@@ -75,11 +75,8 @@ pub async fn remove(api: Arc<Api>, request: MemberId) -> Result<MembersResponse,
 }
 
 pub async fn update(api: Arc<Api>, request: MemberUpdateRequest) -> Result<MembersResponse, Error> {
-    let member = MemberInfo {
-        id: request.id,
-        peer_urls: checked_peer_urls(&request.peer_urls)?,
-        ..MemberInfo::default()
-    };
+    let peer_urls = checked_peer_urls(&request.peer_urls)?;
+    let member = MemberInfo { id: request.id, peer_urls, ..MemberInfo::default() };
     access::write(&api, Write::UpdateMember(member)).await?;
     Ok(members(&api))
 }

@@ -142,12 +142,8 @@ fn if_unchanged(candidate: &LeaderKey, request: Request) -> TxnRequest {
 }
 
 fn put(candidate: &LeaderKey, value: Bytes) -> TxnRequest {
-    let request = PutRequest {
-        key: candidate.key.clone(),
-        value,
-        lease: candidate.lease,
-        ..PutRequest::default()
-    };
+    let key = candidate.key.clone();
+    let request = PutRequest { key, value, lease: candidate.lease, ..PutRequest::default() };
     if_unchanged(candidate, Request::Put(request))
 }
 
@@ -220,11 +216,8 @@ struct WithdrawGuard {
 
 impl WithdrawGuard {
     fn of(api: &Arc<Api>, claim: CandidateKey) -> WithdrawGuard {
-        WithdrawGuard {
-            api: api.clone(),
-            credentials: CREDENTIALS.get(),
-            candidate_key: Some(claim),
-        }
+        let credentials = CREDENTIALS.get();
+        WithdrawGuard { api: api.clone(), credentials, candidate_key: Some(claim) }
     }
 
     fn cancel(mut self) {

@@ -49,10 +49,8 @@ fn lost_keys(api: &Api, state: &State) -> Vec<String> {
     let lost = state.keys.lost_versions();
     let named = lost.iter().filter(is_current).filter(may_read).take(MAX_LOST_KEYS);
     let line = |version: &Version| {
-        format!(
-            "the value of the key {} is lost: put or delete it",
-            damage::printable_key(version.key())
-        )
+        let key = damage::printable_key(version.key());
+        format!("the value of the key {key} is lost: put or delete it")
     };
     named.map(line).collect()
 }
@@ -131,12 +129,8 @@ pub async fn hash(api: Arc<Api>, request: HashRequest) -> Result<HashResponse, E
         let keys = &state.keys;
         let hash_revision = keys.resolve_revision(request.revision)?;
         let hash = (keys.digest_at(hash_revision) ^ hash_revision as u64) as u32;
-        Ok(HashResponse {
-            header: own.header_at(keys.revision()),
-            hash,
-            compact_revision: keys.compacted(),
-            hash_revision,
-        })
+        let header = own.header_at(keys.revision());
+        Ok(HashResponse { header, hash, compact_revision: keys.compacted(), hash_revision })
     })
     .await
 }

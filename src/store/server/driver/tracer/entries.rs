@@ -74,11 +74,8 @@ impl TracedEntries {
         let Some(parent) = own.or(forwarded) else { return };
         let replicate = span_below!(parent, "replicate", index = index as i64, waited_for = Empty);
         self.await_sync(node, index, &Parent::of(&replicate));
-        insert_bounded(
-            &mut self.appended,
-            index,
-            AppendedWrite { request, replication_span: Some(replicate) },
-        );
+        let write = AppendedWrite { request, replication_span: Some(replicate) };
+        insert_bounded(&mut self.appended, index, write);
     }
 
     /// The leader has sent the entry of `write`.
@@ -93,11 +90,8 @@ impl TracedEntries {
     /// earlier fsync, because that is this disk's time too.
     fn await_sync(&mut self, node: &Node, index: Index, parent: &Parent) {
         let member = name_of(&node.state().members, node.raft().member());
-        insert_bounded(
-            &mut self.sync_spans,
-            index,
-            span_below!(parent, "sync", %member, index = index as i64),
-        );
+        let span = span_below!(parent, "sync", %member, index = index as i64);
+        insert_bounded(&mut self.sync_spans, index, span);
     }
 
     pub fn on_synced(&mut self, node: &Node) {

@@ -108,12 +108,8 @@ impl Tracer {
             }
         }
         let (kind, why) = frame.body.kind_and_why();
-        self.messages.open(
-            node,
-            now,
-            TracedMessage { side: Side::Receive, kind, why, peer: from },
-            traced,
-        )
+        let message = TracedMessage { side: Side::Receive, kind, why, peer: from };
+        self.messages.open(node, now, message, traced)
     }
 
     /// Adds its extension to the `frame` that the node sends, and returns the span for writing it.
@@ -129,17 +125,11 @@ impl Tracer {
             (Kind::Append, _) => self.entries.traced_writes(first..first + Index::from(entries)),
             _ => Vec::new(),
         };
-        let span = self.messages.open(
-            node,
-            at,
-            TracedMessage { side: Side::Send, kind, why, peer },
-            &traced,
-        );
+        let message = TracedMessage { side: Side::Send, kind, why, peer };
+        let span = self.messages.open(node, at, message, &traced);
         if !traced.is_empty() {
-            frame.extend(
-                FrameExtension { traced_writes: traced, ..FrameExtension::default() }
-                    .encode_to_vec(),
-            );
+            let extension = FrameExtension { traced_writes: traced, ..FrameExtension::default() };
+            frame.extend(extension.encode_to_vec());
         }
         span
     }

@@ -50,11 +50,8 @@ pub struct Requests(BTreeMap<u64, Request>);
 impl Requests {
     pub fn add(&mut self, number: u64, kind: OperationKind, span: &Span) {
         if self.0.len() < MAX_REQUESTS {
-            let phase = if kind == OperationKind::Put {
-                RequestPhase::Queue
-            } else {
-                RequestPhase::Confirm
-            };
+            let is_put = kind == OperationKind::Put;
+            let phase = if is_put { RequestPhase::Queue } else { RequestPhase::Confirm };
             let mut request = Request { phase, phase_span: Span::none(), span: span.clone() };
             request.begin(phase);
             self.0.insert(number, request);

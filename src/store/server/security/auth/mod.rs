@@ -52,11 +52,8 @@ impl Tokens {
 
     /// A token that is valid at every member, at most until the user's password changes.
     pub fn issue(&self, auth: &Auth, user: &User) -> Result<String, Error> {
-        let caller = Caller {
-            user: user.name.clone(),
-            password_id: user.password_id(),
-            ..Caller::default()
-        };
+        let password_id = user.password_id();
+        let caller = Caller { user: user.name.clone(), password_id, ..Caller::default() };
         match self {
             Tokens::Simple(simple) => simple.issue(auth, caller, now()),
             Tokens::Jwt(jwt) => jwt.issue(auth, &caller, now()),

@@ -149,9 +149,8 @@ async fn handshake(client: &Tls, server: &Tls, host: &'static str) -> Result<Str
 fn the_common_name_is_the_last_one_of_the_subject() {
     let authority = Holder::authority();
     let common_name = |names, purpose| {
-        der::common_name(
-            &Holder::new(names, purpose, &new_key(&P256), Some(&authority)).certificate,
-        )
+        let holder = Holder::new(names, purpose, &new_key(&P256), Some(&authority));
+        der::common_name(&holder.certificate)
     };
     assert_eq!(common_name(&["größe"], Purpose::Host("a")).as_deref(), Some("größe"));
     assert_eq!(common_name(&["root", "bob"], Purpose::Host("a")).as_deref(), Some("bob"));

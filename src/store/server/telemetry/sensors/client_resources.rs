@@ -151,10 +151,9 @@ impl ClientResources {
             }
         }
         for ((resource_kind, who, prefix), amount) in amounts {
-            snapshot.add(
-                resource_kind,
-                Holder { who: printable(who.as_bytes()), what: printable(&prefix), amount },
-            );
+            let holder =
+                Holder { who: printable(who.as_bytes()), what: printable(&prefix), amount };
+            snapshot.add(resource_kind, holder);
         }
         let behind = snapshot.late_streams.clone().into_iter().filter(|late| !late.is_ahead);
         for LateStream { who, what, revisions, .. } in behind {
@@ -216,13 +215,9 @@ impl ResourceGuard {
         let (since, blocked) =
             delay.map_or((now, Micros(0)), |delay| (delay.since, delay.blocked_time));
         let watchers = watchers.max(1) as u64;
-        *delay = Some(StreamDelay {
-            since,
-            blocked_time: blocked,
-            sending_since: Some(now),
-            revision,
-            watchers,
-        });
+        let sending_since = Some(now);
+        let late = StreamDelay { since, blocked_time: blocked, sending_since, revision, watchers };
+        *delay = Some(late);
     }
 
     /// Records that the client has taken the events. The stream is up to date, unless that took
@@ -232,11 +227,8 @@ impl ResourceGuard {
         *delay = delay.and_then(|delay| {
             let took = now.since(delay.sending_since?);
             let is_behind = has_more || took > MAX_UNBLOCKED_SEND_TIME;
-            is_behind.then_some(StreamDelay {
-                blocked_time: delay.blocked_time + took,
-                sending_since: None,
-                ..delay
-            })
+            let blocked_time = delay.blocked_time + took;
+            is_behind.then_some(StreamDelay { blocked_time, sending_since: None, ..delay })
         });
     }
 

@@ -162,12 +162,8 @@ pub fn open(
     tempfile::tempfile_in(directory)?;
     let path = directory.join(format!("{}.json", name.replace('/', "_")));
     let head = Arc::new(OnceLock::new());
-    let files = Files {
-        path,
-        file_header: head.clone(),
-        max_bytes_each: max_bytes / 2,
-        current_file: None,
-    };
+    let max_bytes_each = max_bytes / 2;
+    let files = Files { path, file_header: head.clone(), max_bytes_each, current_file: None };
 
     let queued = Arc::new(AtomicI64::new(0));
     let counted = queued.clone();

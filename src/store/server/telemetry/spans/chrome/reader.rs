@@ -106,11 +106,8 @@ impl MemberTrace {
             "process_name" => None,
             _ => return None,
         };
-        Some(MemberTrace {
-            name: args["name"].as_str()?.to_owned(),
-            started_at,
-            ..MemberTrace::default()
-        })
+        let name = args["name"].as_str()?.to_owned();
+        Some(MemberTrace { name, started_at, ..MemberTrace::default() })
     }
 
     fn add(&mut self, event: Event, trees: &mut HashMap<Value, Tree>) -> Result<(), &'static str> {
