@@ -278,10 +278,8 @@ impl Cluster {
             assert!(self.run_until(Micros::from_seconds(20), has_other_leader), "it keeps leading");
             self.write_some();
         }
-        assert!(
-            self.process(victim).synced_log_end.index == log_end,
-            "a lost directory takes a write"
-        );
+        let is_unchanged = self.process(victim).synced_log_end.index == log_end;
+        assert!(is_unchanged, "a lost directory takes a write");
         // The others must have everything, also if the victim was in the bare majority before.
         self.cut_power_of(&self.running());
         self.restart_stopped_members(roles, NO_RESTART_DELAY);
@@ -323,10 +321,8 @@ impl Cluster {
             accident(self, &roles);
             self.wait_for_recovery();
             for host in self.running() {
-                assert!(
-                    self.call(host, get()).is_ok(),
-                    "a member does not serve after an accident"
-                );
+                let serves = self.call(host, get()).is_ok();
+                assert!(serves, "a member does not serve after an accident");
                 // Reading all values makes this member repair the damaged ones, before the next
                 // failure destroys other members' copies.
                 self.node(host).state().keys.versions().for_each(drop);

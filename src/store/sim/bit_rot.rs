@@ -226,9 +226,7 @@ fn check_alone(cluster: &mut Cluster, host: usize) {
     cluster.must_write(host, replace_if(damaged, compare_result::EQUAL));
     cluster.must_compact(host);
     cluster.run_for(Micros::from_seconds(2));
-    assert!(
-        cluster.node(host).state().keys.lost_versions().is_empty(),
-        "a replaced value stays lost"
-    );
+    let is_whole = cluster.node(host).state().keys.lost_versions().is_empty();
+    assert!(is_whole, "a replaced value stays lost");
     cluster.check_files_are_whole();
 }

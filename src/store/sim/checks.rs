@@ -75,10 +75,8 @@ fn check_recovery(cluster: &mut Cluster) {
         }
         let applied = cluster.node(host).state().index;
         assert!(applied == cluster.judge.commit(), "member {rank} stays at index {applied}");
-        assert!(
-            cluster.process(host).pending_calls.is_empty(),
-            "member {rank} never answers a request"
-        );
+        let has_answered_all = cluster.process(host).pending_calls.is_empty();
+        assert!(has_answered_all, "member {rank} never answers a request");
     }
     assert_eq!(cluster.running().len(), members.current().count(), "a member does not start");
 }

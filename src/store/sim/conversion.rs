@@ -102,10 +102,8 @@ impl Cluster {
             let is_usable = admits_earlier_version(&mut files);
             assert!(!(has_moved && is_usable), "an earlier version starts without all its files");
         }
-        assert!(
-            files.read(IDENTITY).is_ok_and(|it| it == MARKER_TEXT.as_bytes()),
-            "it has no marker"
-        );
+        let has_marker = files.read(IDENTITY).is_ok_and(|it| it == MARKER_TEXT.as_bytes());
+        assert!(has_marker, "it has no marker");
         assert!(!admits_earlier_version(&mut files), "an earlier version starts in the new layout");
         assert!(files.list(UNFINISHED_MARKER).is_empty(), "a conversion leaves a file behind");
         for (name, content) in foreign {

@@ -33,10 +33,8 @@ impl Cluster {
         let bytes = bytes * self.size_factor as usize;
         let process = self.process(host);
         process.log_bytes += (bytes.next_multiple_of(page) + page) as u64;
-        process.node.on_disk_counted(DiskCounters {
-            log_bytes: process.log_bytes,
-            ..DiskCounters::default()
-        });
+        let counters = DiskCounters { log_bytes: process.log_bytes, ..DiskCounters::default() };
+        process.node.on_disk_counted(counters);
     }
 
     pub fn write(&mut self, host: usize, job: WriteJob) {
@@ -87,10 +85,8 @@ impl Cluster {
         self.at_host(host, end, move |cluster| {
             cluster.maybe_break_disk(host);
             let mut saved = job.run();
-            cluster.log_event(
-                host,
-                format_args!("saves state {}: {saved:?}", job.snapshot.state.index),
-            );
+            let index = job.snapshot.state.index;
+            cluster.log_event(host, format_args!("saves state {index}: {saved:?}"));
             let (_, end) = cluster.log_job(host, 0);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;

@@ -242,10 +242,8 @@ impl Judge {
     ) {
         let CommittedWrite { write, caller, expected_result } =
             self.writes.get(&name).expect("an answered write is committed");
-        assert!(
-            matches!(&asked.call, Call::Write(own) if own == write),
-            "a write was changed: {name:?}"
-        );
+        let is_same = matches!(&asked.call, Call::Write(own) if own == write);
+        assert!(is_same, "a write was changed: {name:?}");
         if let Sender::Client(client) = &asked.sender {
             assert_eq!(caller, client, "an entry names the wrong caller");
         }

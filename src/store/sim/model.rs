@@ -299,11 +299,8 @@ impl Model {
                 keys.retain(|_, version| !found.contains(version));
                 let deleted = found.len() as i64;
                 let prev_kvs = if delete.prev_kv { found } else { Vec::new() };
-                Response::DeleteRange(DeleteRangeResponse {
-                    header: header(keys),
-                    deleted,
-                    prev_kvs,
-                })
+                let header = header(keys);
+                Response::DeleteRange(DeleteRangeResponse { header, deleted, prev_kvs })
             }
             Request::Txn(txn) => {
                 let succeeded = txn.compare.iter().all(|compare| comparison_holds(keys, compare));

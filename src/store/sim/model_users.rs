@@ -114,10 +114,8 @@ impl Users {
                     return Ok(());
                 }
                 self.account(&grant.user)?.roles.insert(grant.role.clone());
-                require(
-                    grant.role == ROOT || self.roles.contains_key(&grant.role),
-                    Error::RoleNotFound,
-                )?;
+                let is_known = grant.role == ROOT || self.roles.contains_key(&grant.role);
+                require(is_known, Error::RoleNotFound)?;
             }
             AuthChange::RevokeRole(grant) => {
                 let is_root = grant.user == ROOT && grant.role == ROOT;
@@ -138,10 +136,8 @@ impl Users {
             }
             AuthChange::GrantPermission(grant) => {
                 let given = grant.permission.ok_or(Error::PermissionNotGiven)?;
-                require(
-                    covers(&given.key, &given.key, &given.range_end),
-                    Error::InvalidAuthChange,
-                )?;
+                let is_valid_range = covers(&given.key, &given.key, &given.range_end);
+                require(is_valid_range, Error::InvalidAuthChange)?;
                 self.role(&grant.role)?.insert((given.key, given.range_end), given.kind);
             }
             AuthChange::RevokePermission(revocation) => {
@@ -193,10 +189,8 @@ impl Users {
             return Ok(None);
         }
         if caller.password_id != 0 {
-            require(
-                self.password_id(&caller.user) == Some(caller.password_id),
-                Error::InvalidToken,
-            )?;
+            let is_current = self.password_id(&caller.user) == Some(caller.password_id);
+            require(is_current, Error::InvalidToken)?;
         }
         if caller.revision != 0 {
             require(caller.revision > self.changes, Error::OldAuthRevision)?;

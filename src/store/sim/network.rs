@@ -328,11 +328,8 @@ impl Cluster {
         let Some(process) = self.process_id(host) else { return };
         for other in self.running() {
             self.disconnect_after(other, process, delay.min(TCP_TIMEOUT));
-            self.report_incoming_connection(
-                host,
-                other,
-                delay.min(TCP_TIMEOUT) + self.distance(host, other),
-            );
+            let after = delay.min(TCP_TIMEOUT) + self.distance(host, other);
+            self.report_incoming_connection(host, other, after);
         }
     }
 
@@ -446,13 +443,9 @@ impl Cluster {
         let index = snapshot.state.index;
         let to = self.process(host).links[rank.rank()].host;
         let path = to.map_or(Path::IDEAL, |to| self.path(host, to));
-        let end = self.now
-            + self.sending_time(bytes.len(), path)
-            + self.random_time_up_to_double(if is_slow {
-                STALE_AFTER
-            } else {
-                Micros(self.setup.latency.0 * 8)
-            });
+        let delay = if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) };
+        let end =
+            self.now + self.sending_time(bytes.len(), path) + self.random_time_up_to_double(delay);
         if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
             let frame = Frame::decode(&*frame).expect("a frame can be decoded");
             self.at_host(to, end, move |cluster| {

@@ -96,11 +96,8 @@ pub fn check(cluster: &mut Cluster) {
         let are_current = cluster.running().into_iter().all(|host| cluster.is_current(host));
         assert!(are_current, "a follower without watchers stays behind");
     }
-    let all = DeleteRangeRequest {
-        key: "topics/".into(),
-        range_end: "topics0".into(),
-        ..DeleteRangeRequest::default()
-    };
+    let (key, range_end) = ("topics/".into(), "topics0".into());
+    let all = DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() };
     let host = cluster.any_running().expect("the members run");
     cluster.call(host, write(Request::DeleteRange(all))).expect("a calm cluster serves");
 }

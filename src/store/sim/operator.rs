@@ -71,14 +71,9 @@ impl Cluster {
         } else if (members.current().count() as u64) < self.setup.members + self.random.below(3) {
             let id = self.random.below(u64::MAX);
             let is_learner = self.one_in(3);
-            self.ask(
-                host,
-                Call::Write(Write::AddMember(MemberInfo {
-                    id,
-                    is_learner,
-                    ..MemberInfo::default()
-                })),
-            );
+            let member = MemberInfo { id, is_learner, ..MemberInfo::default() };
+            let addition = Call::Write(Write::AddMember(member));
+            self.ask(host, addition);
         } else if may_leave {
             self.host_being_removed = Some(host);
             if self.configuration().voters.len() >= 3 && self.one_in(3) {

@@ -44,14 +44,8 @@ pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
 impl Cluster {
     pub fn open(&mut self, host: usize) -> Result<(Disk<SharedFiles>, RecoveredState), StoreError> {
         let Host { files, rank, first_incarnation, id, .. } = &self.hosts[host];
-        Disk::open(
-            files.clone(),
-            &value_files(files),
-            *rank,
-            *first_incarnation,
-            &self.hosts[0].initial_members,
-            *id,
-        )
+        let members = &self.hosts[0].initial_members;
+        Disk::open(files.clone(), &value_files(files), *rank, *first_incarnation, members, *id)
     }
 
     pub fn start(&mut self, host: usize) {
@@ -72,12 +66,10 @@ impl Cluster {
         let seed = self.random.below(u64::MAX);
         self.refused_until.retain(|(_, to), _| *to != host);
         self.hosts[host].starts += 1;
+        let index = recovered.raft_state.log.last_index();
         self.hosts[host].process = Some(Process {
             incarnation: recovered.incarnation,
-            synced_log_end: LogEnd {
-                term: recovered.raft_state.term,
-                index: recovered.raft_state.log.last_index(),
-            },
+            synced_log_end: LogEnd { term: recovered.raft_state.term, index },
             node: Node::new(self.hosts[host].rank, settings, seed, Micros(0), recovered),
             disk,
             watch_index: Default::default(),
@@ -467,10 +459,8 @@ impl Cluster {
             "a member serves before its admission"
         );
         let took = self.now.since(asked.at);
-        assert!(
-            took <= self.max_allowed_latency,
-            "request {id} takes {took} s in a healthy cluster"
-        );
+        let is_in_time = took <= self.max_allowed_latency;
+        assert!(is_in_time, "request {id} takes {took} s in a healthy cluster");
         self.last_reply = Some(answer);
         let error = answer.err().filter(|_| is_late);
         self.meter(host, |meters, _| meters.count(&asked.call, took, error, timeline.clone()));

@@ -27,17 +27,11 @@ pub fn check(cluster: &mut Cluster) {
     let host = cluster.any_running().expect("a member runs");
     cluster.call(host, put_of(VALUE_BYTES)).expect("a healthy member answers");
     let quota = cluster.node(host).state().size();
-    assert_eq!(
-        quota_decision(cluster, host, quota),
-        QuotaDecision::RaiseAlarm,
-        "a full store takes a put"
-    );
+    let decision = quota_decision(cluster, host, quota);
+    assert_eq!(decision, QuotaDecision::RaiseAlarm, "a full store takes a put");
     let all = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
     cluster.must_write(leader, Write::Keys(Request::DeleteRange(all).into()));
     cluster.must_compact(leader);
-    assert_eq!(
-        quota_decision(cluster, host, quota),
-        QuotaDecision::Accept,
-        "an empty store counts as full"
-    );
+    let decision = quota_decision(cluster, host, quota);
+    assert_eq!(decision, QuotaDecision::Accept, "an empty store counts as full");
 }

@@ -70,11 +70,9 @@ impl Cluster {
         if self.one_in(8) {
             return self.ask_as(host, Call::Write(Write::BeginOverdraft(())), Sender::Member);
         }
-        let limit = Limit {
-            prefix: self.key(),
-            max_bytes: 70 * self.random.below(5),
-            writes_per_second: 0,
-        };
+        let prefix = self.key();
+        let max_bytes = 70 * self.random.below(5);
+        let limit = Limit { prefix, max_bytes, writes_per_second: 0 };
         *self.counts.entry("limits changed").or_default() += 1;
         let sender = self.any_sender();
         self.ask_as(host, Call::Write(Write::Limit(limit)), sender);

@@ -63,10 +63,8 @@ fn slow_r85_a_serial_client_stops_waiting_when_the_others_have_left() {
     cluster.latency_stats = Default::default();
     cluster.write_for(leader, Writers::Serial(1), seconds(14));
     assert!(cluster.latency_stats.longest_queue < Micros(200));
-    assert_eq!(
-        cluster.first_limit_compliance().shortfall.unwrap().obstacle,
-        Obstacle::SerialWrites
-    );
+    let obstacle = cluster.first_limit_compliance().shortfall.unwrap().obstacle;
+    assert_eq!(obstacle, Obstacle::SerialWrites);
 }
 
 #[test]

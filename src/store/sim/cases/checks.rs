@@ -135,10 +135,8 @@ fn a_damaged_directory_may_count_as_outdated() {
 #[test]
 fn a_recovered_cluster_may_inherit_a_limit() {
     let (mut cluster, [only]) = started();
-    cluster.must_write(
-        only,
-        Write::Limit(Limit { prefix: "a".into(), max_bytes: 1, ..Limit::default() }),
-    );
+    let limit = Write::Limit(Limit { prefix: "a".into(), max_bytes: 1, ..Limit::default() });
+    cluster.must_write(only, limit);
     assert!(cluster.call(only, put_of(100)).is_err());
     cluster.back_up_and_restore(only);
     cluster.force_new_cluster(only);

@@ -48,10 +48,9 @@ fn a_timeline_names_the_stage_that_took_the_time() {
     assert_eq!(timeline(&mut cluster, one).bottleneck, Bottleneck::Leader);
     [one, other].iter().for_each(|host| cluster.hosts[*host].stalled_until = cluster.now + slow);
     let last = timeline(&mut cluster, leader);
-    assert!(
-        matches!(last.bottleneck, Bottleneck::Follower(_)) && last.consensus_time >= slow,
-        "{last:?}"
-    );
+    let blames_follower =
+        matches!(last.bottleneck, Bottleneck::Follower(_)) && last.consensus_time >= slow;
+    assert!(blames_follower, "{last:?}");
 
     cluster.hosts[leader].apply_stalled_until = cluster.now + seconds(1);
     cluster.ask(one, put_of(300_000));
@@ -75,10 +74,8 @@ fn each_end_of_a_leader_leaves_its_own_evidence() {
     };
     assert_eq!(evidence(|it, host| it.crash(host, false, seconds(4))), (None, true, false));
     assert_eq!(evidence(|it, host| it.crash(host, true, seconds(8))), (None, false, false));
-    assert_eq!(
-        evidence(|it, host| it.partition(&[host], seconds(4))).0,
-        Some(StepDownCause::CutOff)
-    );
+    let cut_off = evidence(|it, host| it.partition(&[host], seconds(4))).0;
+    assert_eq!(cut_off, Some(StepDownCause::CutOff));
     let paused = evidence(|cluster, host| {
         cluster.hosts[host].paused_until = cluster.now + seconds(4);
         cluster.run_for(seconds(4));

@@ -36,12 +36,8 @@ fn r57_a_crash_while_a_cluster_is_forced_loses_nothing() {
         let (mut disk, mut found) = cluster.open(survivor).unwrap();
         files.fail_after(changes);
         let whole = with_whole_log(found.state.clone(), found.raft_state.log.clone());
-        let is_done = start_from(
-            single_member_snapshot(whole, id, found.raft_state.term).unwrap(),
-            &mut disk,
-            &mut found,
-        )
-        .is_ok();
+        let forced = single_member_snapshot(whole, id, found.raft_state.term).unwrap();
+        let is_done = start_from(forced, &mut disk, &mut found).is_ok();
         assert!(is_done || changes < 29);
         cluster.crash(survivor, true, MOMENT);
         let (_, found) = cluster.open(survivor).unwrap();

@@ -24,11 +24,8 @@ fn r47_slow_disks_cause_no_election_unless_only_the_leaders_is_slow() {
         for host in [hosts[usize::from(has_successor)], hosts[2]] {
             let expected = if slow.len() == 1 { Ok(Reply::Written) } else { Err(Error::Timeout) };
             assert_eq!(cluster.call(host, put()), expected, "{slow:?}");
-            assert_eq!(
-                cluster.call(host, get()),
-                Ok(Reply::Read(ReadResult::Confirmed)),
-                "{slow:?}"
-            );
+            let confirmed = Ok(Reply::Read(ReadResult::Confirmed));
+            assert_eq!(cluster.call(host, get()), confirmed, "{slow:?}");
         }
         cluster.run_for(seconds(20));
         cluster.puts(hosts[0], 1);
@@ -82,10 +79,8 @@ fn r49_a_put_with_an_unknown_outcome_is_not_repeated() {
         cluster.retire(leader);
         cluster.last_reply = None;
         cluster.run_for(seconds(10));
-        assert_eq!(
-            (cluster.last_reply, cluster.revision_at(follower)),
-            (Some(answer), 3 + more as i64)
-        );
+        let outcome = (cluster.last_reply, cluster.revision_at(follower));
+        assert_eq!(outcome, (Some(answer), 3 + more as i64));
     }
 }
 

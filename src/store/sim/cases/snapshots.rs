@@ -92,10 +92,8 @@ fn r46_a_crash_at_any_point_of_an_installation_leaves_usable_files() {
         cluster.puts(old, 1);
         cluster.run_for(seconds(6));
         cluster.retire(old);
-        assert_eq!(
-            cluster.open(old).unwrap().1.raft_state.log.last_index(),
-            cluster.judge.commit()
-        );
+        let last_index = cluster.open(old).unwrap().1.raft_state.log.last_index();
+        assert_eq!(last_index, cluster.judge.commit());
     }
 }
 

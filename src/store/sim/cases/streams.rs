@@ -5,6 +5,7 @@ use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::node::Settings;
 use laconic_raft::tuning::Reads;
 use laconic_raft::{MemberSet, Micros};
+use strum::VariantArray;
 
 use super::script::{MOMENT, apart, seconds, short_log, started, started_with};
 use crate::case::scaled;
@@ -30,16 +31,7 @@ fn survives(condition: Condition) {
 #[test]
 #[ignore = "slow"]
 fn slow_each_condition_is_survived_with_further_seeds() {
-    let conditions = [
-        Condition::FarFollower,
-        Condition::SlowLinks,
-        Condition::StalledLeader,
-        Condition::StalledFollower,
-        Condition::SlowSnapshot,
-        Condition::SlowApply,
-        Condition::Transfer,
-    ];
-    for condition in conditions {
+    for &condition in Condition::VARIANTS {
         (1..4).for_each(|seed| survives_with_seed(condition, seed));
     }
 }

@@ -184,12 +184,8 @@ impl Cluster {
         for (rank, peer) in &mut state.members {
             peer.name = name_of((*rank).into());
         }
-        MemberHistory {
-            state,
-            latency_goal: LATENCY_GOAL,
-            now: EPOCH + self.now,
-            ..Default::default()
-        }
+        let now = EPOCH + self.now;
+        MemberHistory { state, latency_goal: LATENCY_GOAL, now, ..Default::default() }
     }
 
     /// What `laconic doctor` gets now.

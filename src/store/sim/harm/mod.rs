@@ -130,10 +130,7 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
         let shown = |value| {
             if measure.is_time() { format!("{} s", Micros(value)) } else { value.to_string() }
         };
-        panic!(
-            "{optimisation:?} harms the clients: {measure:?} is {} instead of {}",
-            shown(value_with),
-            shown(value_without)
-        );
+        let [with, without] = [value_with, value_without].map(shown);
+        panic!("{optimisation:?} harms the clients: {measure:?} is {with} instead of {without}");
     }
 }

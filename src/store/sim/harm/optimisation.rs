@@ -65,10 +65,8 @@ impl Measure {
 
     /// Whether this measure depends on the role of the member that the incident hits.
     pub const fn depends_on_incident(self) -> bool {
-        !matches!(
-            self,
-            Measure::Failed(_) | Measure::Elections | Measure::P99(_) | Measure::Median(..)
-        )
+        use Measure::{Elections, Failed, Median, P99};
+        !matches!(self, Failed(_) | Elections | P99(_) | Median(..))
     }
 
     /// How far chance alone can raise this measure above `value`.

@@ -93,11 +93,8 @@ fn settings(environment: &Environment, without: &[Optimisation]) -> Settings {
 /// A cluster in `environment` whose leader is host 0.
 fn start(environment: &Environment, variant: Variant<'_>) -> Cluster {
     let members = environment.syncs.len() as u64;
-    let setup = Setup {
-        sync: Micros(200),
-        page_bytes: 512,
-        ..Setup::calm(members, settings(environment, variant.without))
-    };
+    let calm = Setup::calm(members, settings(environment, variant.without));
+    let setup = Setup { sync: Micros(200), page_bytes: 512, ..calm };
     let mut cluster = Cluster::new(environment.seed ^ variant.delays << 48, setup);
     cluster.event_log = variant.has_story.then(|| format!("{environment:?}\n{variant:?}\n"));
     cluster.reports_refusals = !variant.without.contains(&Optimisation::QuickFailover);

@@ -141,12 +141,8 @@ impl Replay {
     /// A cluster whose leader and timers have settled.
     fn cluster(&self, seed: u64) -> Cluster {
         let scale = Scale::of(&self.load);
-        let setup = Setup {
-            latency: Micros(10),
-            sync: Micros(10),
-            page_bytes: 512,
-            ..Setup::calm(self.machines.len() as u64, scale.settings(&self.settings))
-        };
+        let calm = Setup::calm(self.machines.len() as u64, scale.settings(&self.settings));
+        let setup = Setup { latency: Micros(10), sync: Micros(10), page_bytes: 512, ..calm };
         let mut cluster = Cluster::new(seed, setup);
         cluster.max_events = u64::MAX;
         cluster.turn_length = self.turn;
