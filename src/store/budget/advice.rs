@@ -32,11 +32,8 @@ pub fn advised_profile(report: &Report) -> String {
     }
     set("batch_wait_ms", goals.batch_wait, Some(present.batch_wait));
     let before = report.settings.latency_goal;
-    set(
-        "latency_goal_ms",
-        report.replays.as_ref().map_or(before, |it| it.latency_goal),
-        Some(before),
-    );
+    let goal = report.replays.as_ref().map_or(before, |it| it.latency_goal);
+    set("latency_goal_ms", goal, Some(before));
 
     let tables = [json!(goals.budget), json!(report.settings.limits)];
     let limits = tables.iter().filter_map(|table| table.as_object()).flatten();

@@ -77,12 +77,10 @@ impl SlowestRequests {
 
         let notable = stages.iter().take(3).filter(|(time_us, _)| 10 * time_us >= all_us);
         let shares = notable.map(|(us, name)| format!("{} {name}", percent(part(*us, all_us))));
-        format!(
-            "The slowest {} (over {}) spent {}.",
-            counted(times.requests, "request", "requests"),
-            rough(self.above_us as f64),
-            Vec::from_iter(shares).join(", "),
-        )
+        let requests = counted(times.requests, "request", "requests");
+        let above = rough(self.above_us as f64);
+        let shares = Vec::from_iter(shares).join(", ");
+        format!("The slowest {requests} (over {above}) spent {shares}.")
     }
 }
 

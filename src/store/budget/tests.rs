@@ -147,22 +147,16 @@ fn clocks_are_aligned_from_the_fastest_messages() {
     let messages = [(1, 0, 100), (0, 1, 100), (0, 1, 900), (1, 2, 40), (2, 1, 40), (2, 1, 7_000)];
     for (number, (from, to, delay)) in (1..).zip(messages) {
         let mut record = |rank: u8, at: u64, fact| {
-            records.push(Record {
-                at: Micros(at + clocks[rank as usize]),
-                source: Member(rank),
-                fact,
-            });
+            let at = Micros(at + clocks[rank as usize]);
+            records.push(Record { at, source: Member(rank), fact });
         };
         let receiver = To::Member(Member(to));
         let disposition = Disposition::Accepted;
         let sent =
             Fact::Sent { to: receiver, number, kind, why, term, first: 0, entries: 0, bytes: 0 };
         record(from, number, sent);
-        record(
-            to,
-            number + delay,
-            Fact::Received { from: Member(from), number, kind, why, term, disposition },
-        );
+        let received = Fact::Received { from: Member(from), number, kind, why, term, disposition };
+        record(to, number + delay, received);
     }
     let guesses = BTreeMap::from_iter((0..4).map(|rank| (Member(rank), i64::from(rank))));
     assert_eq!(Vec::from_iter(offsets(&records, &guesses).into_values()), [0, -5_000_000, -70, 3]);

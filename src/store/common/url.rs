@@ -39,11 +39,8 @@ impl FromStr for Url {
             let uri: Uri = text.trim().parse().ok()?;
             let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
             let host = uri.host()?.trim_matches(['[', ']']).to_owned();
-            (uri.path() == "/").then_some(Url {
-                is_tls: scheme == "https",
-                host,
-                port: uri.port_u16()?,
-            })
+            let port = uri.port_u16()?;
+            (uri.path() == "/").then_some(Url { is_tls: scheme == "https", host, port })
         };
         parse().ok_or("must be http://HOST:PORT or https://HOST:PORT")
     }

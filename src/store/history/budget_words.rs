@@ -37,18 +37,12 @@ fn decision_words(decision: &BudgetDecision) -> String {
             format!("writes wait up to {}", shown(wait_us))
         }
         BudgetSetting::Batches { gap_us, wait_us } => {
-            format!(
-                "writes wait up to {}, if the last batch left within {}",
-                shown(wait_us),
-                shown(gap_us)
-            )
+            let [wait, gap] = [wait_us, gap_us].map(shown);
+            format!("writes wait up to {wait}, if the last batch left within {gap}")
         }
         BudgetSetting::Timers { heartbeat_us, failover_us } => {
-            format!(
-                "a heartbeat every {} allows a failover in {}",
-                shown(heartbeat_us),
-                shown(failover_us)
-            )
+            let [interval, failover] = [heartbeat_us, failover_us].map(shown);
+            format!("a heartbeat every {interval} allows a failover in {failover}")
         }
     };
     let LimitCompliance { resource, allowed, spent, .. } = decision.reason;

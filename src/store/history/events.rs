@@ -193,13 +193,8 @@ pub enum Event {
 impl Event {
     /// Whether the event also occurs in a healthy cluster, so that it need not be saved at once.
     pub(super) const fn is_routine(&self) -> bool {
-        matches!(
-            self,
-            Event::Acted { .. }
-                | Event::Deleted { .. }
-                | Event::StreamsCut { .. }
-                | Event::Budget { .. }
-        )
+        use Event::{Acted, Budget, Deleted, StreamsCut};
+        matches!(self, Acted { .. } | Deleted { .. } | StreamsCut { .. } | Budget { .. })
     }
 
     /// How many events of this kind a time slice keeps. The latest ones are kept.

@@ -127,10 +127,8 @@ fn saved(slices: impl Iterator<Item = Slice>) -> (u64, Vec<Slice>) {
             schedule.on_saved(records.len() as u64, Some(bytes.len() as u64));
         }
     }
-    (
-        written as u64 * 4_096,
-        file::decode(&bytes).slices.iter().map(CompressedSlice::unpack).collect(),
-    )
+    let kept = file::decode(&bytes).slices.iter().map(CompressedSlice::unpack).collect();
+    (written as u64 * 4_096, kept)
 }
 
 fn writing(mut slice: Slice, bytes: u64) -> Slice {
@@ -278,8 +276,6 @@ fn the_marker_of_a_start_shows_a_crash_until_the_first_slice_replaces_it() {
 
     assert_eq!(History::new(stored(&[&marker])).last_exit(), ExitKind::Crash);
     assert_eq!(stored(&[&marker, &slice(9, 10)]).len(), 2, "a later process keeps the marker");
-    assert_eq!(
-        Vec::from_iter(stored(&[&marker, &first]).iter().map(CompressedSlice::unpack)),
-        [first]
-    );
+    let unpacked = Vec::from_iter(stored(&[&marker, &first]).iter().map(CompressedSlice::unpack));
+    assert_eq!(unpacked, [first]);
 }

@@ -142,11 +142,8 @@ impl Pages<'_> {
     fn add_bytes(&self, operations: &mut BTreeMap<Operation, Tally>, read_us: u64) {
         let requests =
             |operation| operations.get(&operation).map_or(0, |tally: &Tally| tally.requests);
-        let writer = if requests(Operation::Txn) > requests(Operation::Put) {
-            Operation::Txn
-        } else {
-            Operation::Put
-        };
+        let has_more_txns = requests(Operation::Txn) > requests(Operation::Put);
+        let writer = if has_more_txns { Operation::Txn } else { Operation::Put };
         let writes = requests(writer);
         let has_ranges = requests(Operation::Range) > 0;
         if writes > 0 {

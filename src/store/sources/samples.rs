@@ -268,11 +268,8 @@ impl Samples {
         }
         let selectors =
             clusters.iter().take(5).map(|(targets, _)| selector_for(targets, &clusters));
-        Err(format!(
-            "the series are of {} clusters, so select one: {}",
-            clusters.len(),
-            Vec::from_iter(selectors).join(" or ")
-        ))
+        let choices = Vec::from_iter(selectors).join(" or ");
+        Err(format!("the series are of {} clusters, so select one: {choices}", clusters.len()))
     }
 }
 

@@ -46,11 +46,8 @@ impl Migration {
         let members = members(&mut client)?;
         check_list(&flags, &members, &mut report);
         check_alarms(&mut client, &mut report)?;
-        self.check_members(
-            &members,
-            status(&mut client)?.header.unwrap_or_default().revision,
-            &mut report,
-        )?;
+        let revision = status(&mut client)?.header.unwrap_or_default().revision;
+        self.check_members(&members, revision, &mut report)?;
         if let Err(failure) = self.try_restore(&flags, &mut client, &mut report) {
             report.problem(format!("the trial restore fails: {failure}"));
         }

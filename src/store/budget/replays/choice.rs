@@ -220,10 +220,8 @@ impl Chooser<'_> {
             None => format!("The heartbeat interval is {heartbeat}, and could be {interval}."),
         };
         if let Some(goal) = best.goals().failover.filter(|goal| *goal != stated) {
-            words += &format!(
-                " That needs --failover-goal={}ms, twice the present goal.",
-                goal.0 / 1_000
-            );
+            let goal_ms = goal.0 / 1_000;
+            words += &format!(" That needs --failover-goal={goal_ms}ms, twice the present goal.");
         }
         if let Some(failover) = self.replayer.figures(&best).failover_us {
             words += &format!(" A silent leader would be replaced within {}.", shown(failover));
@@ -350,11 +348,9 @@ impl Chooser<'_> {
             .cheapest_batch_wait(present, waits, stated + stated)
             .filter(|_| self.may_relax_goals);
         let wait_of = |trial: Option<&Arc<Trial>>| trial.map(|it| it.goals().batch_wait);
-        let (best, goal) = if wait_of(doubled) > wait_of(within_goal) {
-            (doubled?, stated + stated)
-        } else {
-            (within_goal?, stated)
-        };
+        let is_longer = wait_of(doubled) > wait_of(within_goal);
+        let (best, goal) =
+            if is_longer { (doubled?, stated + stated) } else { (within_goal?, stated) };
         let saved = present.syncs() - best.syncs() * best.at_pace_of(present);
         if saved < MIN_SAVED_SYNCS.max(MIN_SAVING_SHARE * present.syncs()) {
             return None;

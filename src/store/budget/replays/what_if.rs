@@ -148,10 +148,9 @@ fn resize(replay: &mut Replay, count: usize) {
     }
 
     let machine = typical(replay.machines.iter(), |it| &it.disk.syncs).expect("a voter remains");
-    let link = typical(replay.links.values(), |it| &it.round_trips).unwrap_or(MeasuredLink {
-        round_trips: LatencyDistribution::exactly(Micros(200)),
-        bandwidth: None,
-    });
+    let nearby = LatencyDistribution::exactly(Micros(200));
+    let unmeasured = MeasuredLink { round_trips: nearby, bandwidth: None };
+    let link = typical(replay.links.values(), |it| &it.round_trips).unwrap_or(unmeasured);
     for (number, place) in (1..).zip(replay.machines.len()..count) {
         replay.machines.push(Machine { name: format!("new{number}"), ..machine.clone() });
         replay.links.extend((0..place).map(|other| ((other, place), link.clone())));

@@ -146,10 +146,8 @@ impl Client {
     pub fn failure(&self, error: &Error) -> Failure {
         let text = error.to_string();
         if code_of(error) == Some(Code::Unimplemented) {
-            return Failure::environment(
-                &self.url,
-                format!("{text}; it is etcd or an earlier Laconic, so upgrade it"),
-            );
+            let cause = format!("{text}; it is etcd or an earlier Laconic, so upgrade it");
+            return Failure::environment(&self.url, cause);
         }
         if code_of(error) == Some(Code::InvalidArgument) && Origin::of(error) == Origin::Laconic {
             return Failure::input(&self.url, text);

@@ -160,10 +160,8 @@ mod tests {
     fn object(entries: &[(&str, i64)]) -> Bytes {
         let entry = |&(manager, seconds): &(&str, i64)| {
             let manager = Bytes::copy_from_slice(manager.as_bytes());
-            field(
-                17,
-                &ProtobufEntry { manager, time: Some(ProtobufTime { seconds }) }.encode_to_vec(),
-            )
+            let entry = ProtobufEntry { manager, time: Some(ProtobufTime { seconds }) };
+            field(17, &entry.encode_to_vec())
         };
         let metadata = [field(1, b"name"), entries.iter().flat_map(entry).collect()].concat();
         let object = [field(1, &metadata), field(2, b"secret")].concat();

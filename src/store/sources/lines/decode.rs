@@ -116,11 +116,8 @@ fn decode_json_line(text: &str) -> Option<DecodedLine<'_>> {
     let in_seconds = || Some(Micros((time.parse::<f64>().ok()?.min(1e11) * 1e6) as u64));
     let at = parse_time(&time).or_else(in_seconds);
     let caller = fields.text("caller");
-    Some(decode_structured(
-        prefix,
-        Line { at, level, message: fields.text("msg"), fields, sentence: None },
-        &caller,
-    ))
+    let line = Line { at, level, message: fields.text("msg"), fields, sentence: None };
+    Some(decode_structured(prefix, line, &caller))
 }
 
 /// A line of `--log-format=console`. A paste may have spaces in place of its tabs.
@@ -134,11 +131,8 @@ fn decode_console_line(text: &str) -> Option<DecodedLine<'_>> {
     let rest = rest.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let (message, object) = rest.split_at(rest.find("{\"").unwrap_or(rest.len()));
     let line = Line::plain(Some(parse_time(time)?), level, message.trim());
-    Some(decode_structured(
-        &head[..head.rfind(time)?],
-        Line { fields: Fields::parse(object), ..line },
-        &caller,
-    ))
+    let line = Line { fields: Fields::parse(object), ..line };
+    Some(decode_structured(&head[..head.rfind(time)?], line, &caller))
 }
 
 fn sentence(at: Option<Micros>, level: LogLevel, text: &str) -> Option<Line<'_>> {
@@ -177,11 +171,8 @@ fn text_of_raft(text: &str) -> Option<DecodedLine<'_>> {
     let stated =
         rest.split_once(": ").and_then(|(word, rest)| Some((level_of(word.trim())?, rest)));
     let (level, message) = stated.unwrap_or((LogLevel::Unstated, rest.trim()));
-    Some(DecodedLine {
-        prefix: Prefix(prefix),
-        line: Line::plain(Some(at), level, message),
-        is_of_etcd: true,
-    })
+    let line = Line::plain(Some(at), level, message);
+    Some(DecodedLine { prefix: Prefix(prefix), line, is_of_etcd: true })
 }
 
 /// A line without a time or a level: from Go's runtime, from etcd 3.4 under systemd, or not etcd's.

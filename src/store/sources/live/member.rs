@@ -168,17 +168,15 @@ impl SampledMember {
             let silence = std::mem::take(&mut self.leaderless_time);
             if let Some((from, _)) = self.leader.replace((to, term)).filter(|(_, it)| *it < term) {
                 let at = slice.period.from + Micros(each * place - each / 2);
+                let was_announced = round.has_leader_transfer;
                 let change = LeaderChange {
                     term,
                     from,
                     to,
                     at,
                     silence,
-                    has_closed: false,
-                    has_lost_majority: false,
-                    was_announced: round.has_leader_transfer,
-                    own_cause: None,
-                    longest_wait: Micros(0),
+                    was_announced,
+                    ..LeaderChange::default()
                 };
                 slice.events.push((at, Event::LeaderChanged { change }));
             }
@@ -216,11 +214,8 @@ impl SampledMember {
         let has_proposals =
             holds("etcd_server_is_leader") && holds("etcd_server_proposals_pending");
         let is_stalled = slice.syncs.count == 0 && is_mute && (is_asked || has_proposals);
-        let syncing = condition_duration(
-            &mut self.syncing_since,
-            is_stalled && !is_defragmenting,
-            slice.period,
-        );
+        let is_syncing = is_stalled && !is_defragmenting;
+        let syncing = condition_duration(&mut self.syncing_since, is_syncing, slice.period);
         slice.syncs.longest_us = slice.syncs.longest_us.max(syncing);
 
         let slow_watchers = "etcd_debugging_mvcc_slow_watcher_total";

@@ -150,10 +150,8 @@ fn parse_rejected_connection(line: &Line) -> Option<LogEvent> {
         .filter(|it| it.is_about_certificates() || *it == ErrorCause::WrongScheme)?;
     let who = printable(host_without_port(&line.fields.text("remote-addr")).as_bytes());
     let (kind, operation) = (ErrorKind::Tls, Operation::Connect);
-    Some(LogEvent::FailedRequest(
-        Failures { kind, text, who, operation, ..Failures::default() }.into(),
-        0,
-    ))
+    let failures = Failures { kind, text, who, operation, ..Failures::default() }.into();
+    Some(LogEvent::FailedRequest(failures, 0))
 }
 
 /// A line of the Raft library, whose facts are in its message.
@@ -315,15 +313,8 @@ impl LogEvent {
 
     /// Whether the event is only meaningful if the member that has logged it is known.
     pub const fn needs_writer(&self) -> bool {
-        matches!(
-            self,
-            LogEvent::Start { .. }
-                | LogEvent::Setting(_)
-                | LogEvent::FirstStart
-                | LogEvent::Ready
-                | LogEvent::Healthy
-                | LogEvent::Stop
-        )
+        use LogEvent::{FirstStart, Healthy, Ready, Setting, Start, Stop};
+        matches!(self, Start { .. } | Setting(_) | FirstStart | Ready | Healthy | Stop)
     }
 
     /// The other member that the event names.

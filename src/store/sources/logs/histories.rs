@@ -154,11 +154,8 @@ pub fn add_histories(
         let changed_at;
         (setup.timers, changed_at) = past::timers(&records);
         etcd.timers_changed_at = etcd.timers_changed_at.max(changed_at);
-        etcd.silences.extend(past::silences(
-            rank,
-            &records,
-            current.len().saturating_sub(1) as u64,
-        ));
+        let others = current.len().saturating_sub(1) as u64;
+        etcd.silences.extend(past::silences(rank, &records, others));
 
         let (slices, proof) = Replay::run(id, records, &mut members, &mut etcd);
         let Some(now) = slices.last().map(|last| last.period.until) else { continue };

@@ -95,12 +95,8 @@ impl Message {
             _ => line.level,
         };
         let peer = PEER_FIELDS.iter().find_map(|name| line.fields.id(name));
-        Some(Message {
-            row,
-            level,
-            quote: sanitize_for_display(line.sentence.unwrap_or(&text)),
-            peer: peer.filter(|_| level < LogLevel::Fatal),
-        })
+        let quote = sanitize_for_display(line.sentence.unwrap_or(&text));
+        Some(Message { row, level, quote, peer: peer.filter(|_| level < LogLevel::Fatal) })
     }
 
     /// Whether the message's row has this `kind` of trouble.

@@ -317,18 +317,9 @@ impl Replay<'_> {
         let witness = Witness { at, rank: self.rank, former: from, asked_at, has_left };
         self.members.elections.entry(term).or_default().push(witness);
 
-        let change = LeaderChange {
-            term,
-            from,
-            to,
-            at,
-            silence,
-            has_closed: false,
-            has_lost_majority: false,
-            was_announced: asked_at.is_some() || has_left,
-            own_cause: None,
-            longest_wait: Micros(0),
-        };
+        let was_announced = asked_at.is_some() || has_left;
+        let change =
+            LeaderChange { term, from, to, at, silence, was_announced, ..LeaderChange::default() };
         Some(Event::LeaderChanged { change })
     }
 
@@ -513,10 +504,8 @@ impl Replay<'_> {
                 event = self.on_member_change(at, &record.entry);
             }
             LogEvent::SnapshotSent(id) => {
-                event = Some(Event::SnapshotSent {
-                    to: self.members.rank_of(id),
-                    failure: String::new(),
-                });
+                let to = self.members.rank_of(id);
+                event = Some(Event::SnapshotSent { to, failure: String::new() });
             }
             LogEvent::AdminAction(act) => event = Some(acted(act)),
             LogEvent::Defragmented { .. } => event = Some(acted(AdminAction::Defragmentation)),

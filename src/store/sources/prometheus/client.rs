@@ -57,11 +57,9 @@ fn parse_url(text: &str) -> Option<(Url, String, Option<&str>)> {
 
     let has_port = uri.authority()?.as_str() != uri.host()?;
     let usual_port = [("http", 80), ("https", 443)].into_iter().find(|it| it.0 == scheme)?.1;
-    let url = Url {
-        is_tls: scheme == "https",
-        host: uri.host()?.trim_matches(['[', ']']).to_owned(),
-        port: if has_port { uri.port_u16()? } else { usual_port },
-    };
+    let host = uri.host()?.trim_matches(['[', ']']).to_owned();
+    let port = if has_port { uri.port_u16()? } else { usual_port };
+    let url = Url { is_tls: scheme == "https", host, port };
     let prefix = uri.path().trim_end_matches('/').trim_end_matches("/api/v1").to_owned();
     uri.query().is_none().then_some((url, prefix, login))
 }
