@@ -106,10 +106,8 @@ impl Measure {
 
     /// Whether it is a 99th percentile.
     pub const fn is_p99(self) -> bool {
-        matches!(
-            self,
-            Measure::P99LatencyUs | Measure::ExactP99LatencyUs | Measure::LossP99LatencyUs
-        )
+        use Measure::{ExactP99LatencyUs, LossP99LatencyUs, P99LatencyUs};
+        matches!(self, P99LatencyUs | ExactP99LatencyUs | LossP99LatencyUs)
     }
 
     /// A value with its unit.

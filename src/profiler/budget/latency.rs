@@ -205,13 +205,8 @@ impl TracedRequest<'_> {
             ));
         }
         for (hop, took) in trace.way().iter().zip(&stages.hops) {
-            lines.push(format!(
-                "{} to {} ({}): {}.",
-                hop.from,
-                hop.to,
-                hop.sending.why.words(),
-                told(*took)
-            ));
+            let why = hop.sending.why.words();
+            lines.push(format!("{} to {} ({why}): {}.", hop.from, hop.to, told(*took)));
         }
         if stages.quorum_wait > 0 {
             lines.push(format!("The rest of the quorum took {}.", told(stages.quorum_wait)));

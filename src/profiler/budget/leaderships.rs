@@ -107,11 +107,8 @@ pub struct PutArrival {
 impl Leaderships {
     /// For `replicas` replicas that all live.
     pub fn new(replicas: usize) -> Leaderships {
-        Leaderships {
-            replicas,
-            reach: vec![(Micros(0), MemberSet::all(replicas), MemberSet::EMPTY)],
-            ..Leaderships::default()
-        }
+        let reach = vec![(Micros(0), MemberSet::all(replicas), MemberSet::EMPTY)];
+        Leaderships { replicas, reach, ..Leaderships::default() }
     }
 
     /// Processes a record of a replica.

@@ -36,12 +36,8 @@ pub struct MessageCount {
 impl MessageCount {
     fn sum(kind: &str, cause: String, rows: &[MessageCount]) -> MessageCount {
         let messages = rows.iter().map(|row| row.messages).sum();
-        MessageCount {
-            kind: kind.into(),
-            cause,
-            messages,
-            bytes: rows.iter().map(|it| it.bytes).sum(),
-        }
+        let bytes = rows.iter().map(|it| it.bytes).sum();
+        MessageCount { kind: kind.into(), cause, messages, bytes }
     }
 }
 

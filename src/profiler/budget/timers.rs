@@ -130,11 +130,9 @@ impl Timers<'_> {
         mend!(self, election_timeout_min_us, is_long, usual);
 
         let timeout = self.new.election_timeout_min_us;
-        let room = if self.new.inquiries > 0 {
-            timeout.saturating_sub(self.new.resend_timeout_us.saturating_mul(2)).max(timeout / 3)
-        } else {
-            timeout / 2
-        };
+        let two_resends = self.new.resend_timeout_us.saturating_mul(2);
+        let with_inquiries = timeout.saturating_sub(two_resends).max(timeout / 3);
+        let room = if self.new.inquiries > 0 { with_inquiries } else { timeout / 2 };
         let usual = self.with_timeout(base.heartbeat_interval_us);
         mend!(self, heartbeat_interval_us, timeout < self.least_timeout(), usual.min(room));
 
@@ -195,14 +193,10 @@ mod tests {
     #[test]
     fn only_a_timer_that_would_break_a_rule_moves_and_it_keeps_its_proportion() {
         assert_eq!(moved("textbook", &[("heartbeat_interval_us", "100ms")]), [""; 0]);
-        assert_eq!(
-            moved("textbook", &[("heartbeat_interval_us", "0.5 s")]),
-            ["election_timeout_max_us 3000000", "election_timeout_min_us 1500000"]
-        );
-        assert_eq!(
-            moved("textbook", &[("election_timeout_min_us", "90ms")]),
-            ["heartbeat_interval_us 30000", "resend_timeout_us 10000"]
-        );
+        let expected = ["election_timeout_max_us 3000000", "election_timeout_min_us 1500000"];
+        assert_eq!(moved("textbook", &[("heartbeat_interval_us", "0.5 s")]), expected);
+        let expected = ["heartbeat_interval_us 30000", "resend_timeout_us 10000"];
+        assert_eq!(moved("textbook", &[("election_timeout_min_us", "90ms")]), expected);
     }
 
     #[test]

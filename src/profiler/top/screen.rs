@@ -94,22 +94,15 @@ fn headline(view: &View, is_wide: bool) -> Paragraph<'_> {
         }
         (None, None) => ("no leader".to_owned(), strong.fg(Color::Red)),
     };
-    let per_commit = format!(
-        "messages/commit {} (minimum {})",
-        fixed(view.messages_per_commit, 6, 2),
-        fixed(view.floor, 5, 2)
-    );
-    let rates = format!(
-        "{} commits/s {} reads/s",
-        fixed(Some(view.commit_rate), 8, 1),
-        fixed(Some(view.read_rate), 8, 1)
-    );
+    let minimum = fixed(view.floor, 5, 2);
+    let per_commit = fixed(view.messages_per_commit, 6, 2);
+    let per_commit = format!("messages/commit {per_commit} (minimum {minimum})");
+    let commits = fixed(Some(view.commit_rate), 8, 1);
+    let rates = format!("{commits} commits/s {} reads/s", fixed(Some(view.read_rate), 8, 1));
     let latency = view.latency;
-    let latency = format!(
-        "latency p50 {} p99 {}",
-        milliseconds(latency.map(|latency| latency.p50_seconds)),
-        milliseconds(latency.map(|latency| latency.p99_seconds))
-    );
+    let p50 = milliseconds(latency.map(|latency| latency.p50_seconds));
+    let p99 = milliseconds(latency.map(|latency| latency.p99_seconds));
+    let latency = format!("latency p50 {p50} p99 {p99}");
     let leads = Span::styled(leads, style);
     if is_wide {
         let first = Line::from(vec![Span::raw(count), leads]);
@@ -165,14 +158,9 @@ fn replica_line(row: &Row, now_seconds: f64, names: usize, is_wide: bool) -> Lin
         let lease = status.lease_until_us;
         let lease = lease.map(|until| until.saturating_sub(status.uptime_us) as f64 / 1e6);
         let lease = lease.map_or(format!("{:>9}", "-"), |lease| format!("{lease:>7.2} s"));
-        format!(
-            "{name}  {role:<13}{:>7}{:>10}{:>9}{lease}{}{}",
-            status.term,
-            status.commit,
-            row.behind,
-            fixed(Some(row.sent_rate), 11, 1),
-            fixed(Some(row.received_rate), 11, 1)
-        )
+        let (term, commit, behind) = (status.term, status.commit, row.behind);
+        let [sent, received] = [row.sent_rate, row.received_rate].map(|it| fixed(Some(it), 11, 1));
+        format!("{name}  {role:<13}{term:>7}{commit:>10}{behind:>9}{lease}{sent}{received}")
     } else {
         format!("{name}  {role:<13}{:>9}{:>8}", status.commit, row.behind)
     };
@@ -188,10 +176,8 @@ fn draw_messages(frame: &mut Frame<'_>, view: &View, area: Rect) {
         let eighths = if most > 0.0 { (rate / most * room as f64 * 8.0) as usize } else { 0 };
         let bar = "\u{2588}".repeat(eighths / 8) + EIGHTHS[eighths % 8];
         let cause = cause.replace('_', " ");
-        Line::from(vec![
-            Span::raw(format!("{cause:<11}{} ", fixed(Some(*rate), 8, 1))),
-            Span::styled(bar, Style::new().fg(Color::Cyan)),
-        ])
+        let label = Span::raw(format!("{cause:<11}{} ", fixed(Some(*rate), 8, 1)));
+        Line::from(vec![label, Span::styled(bar, Style::new().fg(Color::Cyan))])
     });
     let lines: Vec<Line<'_>> = lines.collect();
     frame.render_widget(Paragraph::new(lines).block(block), area);

@@ -155,11 +155,8 @@ fn legend(frontier: &Frontier) -> Vec<(Symbol, String, String)> {
         _ => "",
     };
     for (place, curve) in frontier.curves.iter().enumerate() {
-        add(
-            Symbol::Line,
-            &format!("stroke-{}", colour(place)),
-            format!("{}{others}{}", curve.title, remark(curve)),
-        );
+        let label = format!("{}{others}{}", curve.title, remark(curve));
+        add(Symbol::Line, &format!("stroke-{}", colour(place)), label);
     }
     if let Some((minimum, premise)) = frontier.minimum {
         let words = format!("the minimum {premise}: {}", frontier.cost.format(minimum));
@@ -235,10 +232,8 @@ impl Plot<'_> {
         }
 
         let tick = |price: f64| (self.x(price), self.price.format(price));
-        panel.ticks_below(
-            ABOVE + HEIGHT,
-            &Vec::from_iter(ticks(self.across, 5).into_iter().map(tick)),
-        );
+        let labels = Vec::from_iter(ticks(self.across, 5).into_iter().map(tick));
+        panel.ticks_below(ABOVE + HEIGHT, &labels);
         let axis = format!("{} →", self.price.title());
         panel.write(right, ABOVE + HEIGHT + 34.0, &axis, "end fill-quiet");
         if let [(_, only)] = Vec::from_iter(curves_with(self.frontier, self.price))[..] {

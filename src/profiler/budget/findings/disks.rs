@@ -30,18 +30,14 @@ pub fn slow_disk(run: &RunData) -> Finding {
         return Finding::too_little(least);
     };
     let others = typical[typical.len() / 2].2;
-    let summary = format!(
-        "Half of the syncs of {slowest} took {} or longer, where others take {}.",
-        time(took.0 as f64),
-        time(others.0 as f64)
-    );
+    let [slow, usual] = [took, others].map(|sync| time(sync.0 as f64));
+    let summary =
+        format!("Half of the syncs of {slowest} took {slow} or longer, where others take {usual}.");
     if took < Micros(SLOW * others.0).max(SLOW_FROM) {
         return Finding::nothing(summary);
     }
-    Finding::advised(
-        summary,
-        "Give it a disk as fast as the others, or one that nothing else writes to.",
-    )
+    let advice = "Give it a disk as fast as the others, or one that nothing else writes to.";
+    Finding::advised(summary, advice)
 }
 
 /// Finds followers that synced batch after batch, where a linger would have made fewer batches.
@@ -73,10 +69,9 @@ pub fn waits_for_disks(run: &RunData) -> Finding {
         return Finding::too_little("No put was answered.");
     };
     let (took_us, synced_us) = (puts.total.p50_us as f64, synced.time.p50_us as f64);
+    let [took, synced] = [took_us, synced_us].map(time);
     let summary = format!(
-        "Half of the puts took {} or longer, and half waited {} or longer for syncs.",
-        time(took_us),
-        time(synced_us)
+        "Half of the puts took {took} or longer, and half waited {synced} or longer for syncs."
     );
     if synced_us < SIGNIFICANT_SHARE * took_us {
         return Finding::nothing(summary);

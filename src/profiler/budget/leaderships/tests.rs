@@ -96,10 +96,8 @@ fn of_a_long_leadership_the_latest_entries_and_batches_are_remembered() {
         event(&mut led, at(index) + 1, 0, Event::BatchSent { first: index, last: index });
     }
     let found = |index| led.entry(1, index).map(|entry| entry.appended_at.0);
-    assert_eq!(
-        [11, 12, 500, ALL + 1].map(found),
-        [None, Some(120), Some(5_000), Some(at(ALL + 1))]
-    );
+    let expected = [None, Some(120), Some(5_000), Some(at(ALL + 1))];
+    assert_eq!([11, 12, 500, ALL + 1].map(found), expected);
     // The same of batches: what is sent again for a forgotten one is counted for none.
     let (to, why) = (To::Member(Member(1)), Why::Own(Cause::Resend));
     let (number, kind, term, entries, bytes) = (1, Kind::Append, 1, 1, 90);

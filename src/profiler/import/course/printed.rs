@@ -60,10 +60,8 @@ mod tests {
         let syntax = "0000:   File \"./4730kvstore\", line 3\n0000:     def f(:\n\
                       0000:           ^\n\
                       0000: SyntaxError: invalid syntax\n";
-        assert_eq!(
-            last_error(syntax, "0000").unwrap(),
-            "SyntaxError: invalid syntax (4730kvstore, line 3)"
-        );
+        let error = last_error(syntax, "0000").unwrap();
+        assert_eq!(error, "SyntaxError: invalid syntax (4730kvstore, line 3)");
         let go = "0000: panic: runtime error: index out of range [3] with length 3\n0000: \n\
                   0000: goroutine 1 [running]:\n0000: main.main()\n";
         assert!(last_error(go, "0000").unwrap().starts_with("panic: runtime error"));

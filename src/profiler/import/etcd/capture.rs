@@ -177,12 +177,8 @@ impl<R: BufRead> Capture<R> {
                 let at_us = ((time * 1_000_000 / u128::from(units)) as u64)
                     .saturating_add_signed(offset_us);
                 let data = &packet.data[..packet.caplen as usize];
-                return Ok(Some(Packet {
-                    at_us,
-                    link,
-                    data,
-                    is_cut: packet.caplen < packet.origlen,
-                }));
+                let is_cut = packet.caplen < packet.origlen;
+                return Ok(Some(Packet { at_us, link, data, is_cut }));
             }
         }
         Ok(None)
@@ -233,10 +229,8 @@ impl Interface {
     fn of(block: &InterfaceDescriptionBlock<'_>, is_big: bool) -> Interface {
         let binary = || 1 << (block.if_tsresol & 0x7f).min(63);
         let seconds = if is_big { block.if_tsoffset.swap_bytes() } else { block.if_tsoffset };
-        Interface {
-            link: block.linktype.0 as u32,
-            units: block.ts_resolution().unwrap_or_else(binary),
-            offset_us: seconds.saturating_mul(1_000_000),
-        }
+        let units = block.ts_resolution().unwrap_or_else(binary);
+        let offset_us = seconds.saturating_mul(1_000_000);
+        Interface { link: block.linktype.0 as u32, units, offset_us }
     }
 }

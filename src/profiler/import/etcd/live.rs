@@ -85,12 +85,8 @@ impl Following {
     fn new(members: Members) -> Following {
         let replicas = members.count();
         let translator = Translator::in_term(replicas, members.began_in);
-        Following {
-            members,
-            translator,
-            requests: Requests::new(replicas),
-            importer: Importer::new(replicas, Timing::CAPTURED, false),
-        }
+        let importer = Importer::new(replicas, Timing::CAPTURED, false);
+        Following { members, translator, requests: Requests::new(replicas), importer }
     }
 
     fn take_in(&mut self, sighting: &Sighting, records: &mut impl Sink) -> Vec<ClientRequest> {

@@ -129,11 +129,8 @@ impl Survey {
         }
         let members = (message.from, message.to);
         let (sender, receiver) = sighting.way;
-        let ends = self.streams.entry(sighting.stream).or_insert(Ends {
-            members,
-            way: sighting.way,
-            is_known: false,
-        });
+        let unknown = Ends { members, way: sighting.way, is_known: false };
+        let ends = self.streams.entry(sighting.stream).or_insert(unknown);
         if members == (0, 0) || (ends.members == members && ends.is_known) {
             return;
         }
@@ -144,11 +141,9 @@ impl Survey {
         self.members.extend([members.0, members.1]);
         self.pairs.insert((members.0.min(members.1), members.0.max(members.1)));
         // A stream flows from the listener to the dialler. A single message goes to the listener.
-        let (listener, at, dialler, from) = if sighting.found.is_alone {
-            (members.1, receiver, members.0, sender)
-        } else {
-            (members.0, sender, members.1, receiver)
-        };
+        let [first, second] = [(members.0, sender), (members.1, receiver)];
+        let ((listener, at), (dialler, from)) =
+            if sighting.found.is_alone { (second, first) } else { (first, second) };
         self.addresses.insert(listener, at);
         self.listeners.insert(at, listener);
         self.dialling.insert((from.ip(), dialler));

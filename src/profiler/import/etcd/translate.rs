@@ -105,11 +105,8 @@ impl Translator {
                 let link = &mut self.links[place(from, to)];
                 let newest = &mut self.newest[from.rank()];
                 message.why = link.why(&message, newest).map(Why::Own).or(message.why);
-                push_bounded(
-                    &mut link.open,
-                    (self.number, message.through().unwrap_or_default()),
-                    MAX_OPEN,
-                );
+                let sent = (self.number, message.through().unwrap_or_default());
+                push_bounded(&mut link.open, sent, MAX_OPEN);
             }
             kind::APPEND_REPLY => {
                 let link = &mut self.links[place(to, from)];

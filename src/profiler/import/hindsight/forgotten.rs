@@ -18,12 +18,9 @@ pub(super) fn finding(leaderships: &[Leadership]) -> Option<Symptom> {
              confirmed last. A majority may have counted on that entry, so a put that was answered \
              ok can be lost."
     );
-    let example = format!(
-        "{} confirmed entry {} at {} and lacked it at {}.",
-        example.by,
-        example.index,
-        seconds(example.confirmed_at),
-        seconds(example.refused_at)
-    );
+    let (by, index) = (example.by, example.index);
+    let [confirmed, refused] = [example.confirmed_at, example.refused_at].map(seconds);
+    let example =
+        format!("{by} confirmed entry {index} at {confirmed} and lacked it at {refused}.");
     Some(symptom(SymptomKind::ForgottenEntries, what, &[example], change))
 }

@@ -155,18 +155,12 @@ mod tests {
         let counts =
             [json!(null), json!([]), json!([1, 2]), json!({"key": 1}), json!({"3": 1, "4": 1})];
         assert_eq!(counts.map(|value| entries(&value)), [0, 0, 2, 1, 2]);
-        assert_eq!(
-            (entries(&json!("[1,2,3]")), entries(&json!("k")), entries(&json!(""))),
-            (3, 1, 0)
-        );
-        assert_eq!(
-            (whole(&json!("12")), whole(&json!(3.0)), whole(&json!(3.5))),
-            (Some(12), Some(3), None)
-        );
+        let counts = (entries(&json!("[1,2,3]")), entries(&json!("k")), entries(&json!("")));
+        assert_eq!(counts, (3, 1, 0));
+        let numbers = (whole(&json!("12")), whole(&json!(3.0)), whole(&json!(3.5)));
+        assert_eq!(numbers, (Some(12), Some(3), None));
         let truths = [json!("True"), json!("no"), json!(0), json!(null), json!("maybe")];
-        assert_eq!(
-            truths.map(|value| truth(&value)),
-            [Some(true), Some(false), Some(false), Some(false), None]
-        );
+        let expected = [Some(true), Some(false), Some(false), Some(false), None];
+        assert_eq!(truths.map(|value| truth(&value)), expected);
     }
 }

@@ -206,10 +206,8 @@ mod tests {
         assert_eq!((&*found.description.from, &*found.description.to), ("a", "1f"));
         assert_eq!((&line[found.place.1..], found.goes_on), (" id=3", false));
         let append = read(line);
-        assert_eq!(
-            (append.kind, append.term, append.index),
-            (Some(Kind::Append), Some(6), Some(49))
-        );
+        let fields = (append.kind, append.term, append.index);
+        assert_eq!(fields, (Some(Kind::Append), Some(6), Some(49)));
         assert_eq!((append.entries, append.commit), (Some(2), Some(48)));
         let refusal = read("3->1 MsgAppResp Term:6 Log:0/49 Rejected (Hint: 40) Commit:7");
         assert_eq!((refusal.kind, refusal.yes), (Some(Kind::AppendReply), Some(false)));
@@ -230,10 +228,8 @@ mod tests {
         assert_eq!(list("2/2 EntryNormal [61] put, 2/3 EntryConfChangeV2 v4] x").0, 2);
         assert_eq!(list("\n  2/2 EntryNormal \"]\"\n  2/3 EntryNormal\n]").0, 2);
         assert_eq!(list(""), (0, None));
-        assert!(
-            is_entry("  2/2 EntryNormal \"put\"")
-                && is_entry("h demo[8]:   12/345 EntryConfChange")
-        );
+        assert!(is_entry("  2/2 EntryNormal \"put\""));
+        assert!(is_entry("h demo[8]:   12/345 EntryConfChange"));
         assert!(!is_entry("]") && !is_entry("an Entry") && !is_entry("é/2 EntryNormal"));
     }
 

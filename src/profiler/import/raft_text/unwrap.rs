@@ -147,10 +147,8 @@ mod tests {
             let found = unwrap(&line, |line| line.find("->")).unwrap();
             assert!(found.text.trim_start_matches("DEBUG ").trim_end() == text, "{found:?}");
             let around = found.around.concat();
-            assert!(
-                found.around.is_empty() || around.contains('1') && around.contains('7'),
-                "{line}"
-            );
+            let has_both = around.contains('1') && around.contains('7');
+            assert!(found.around.is_empty() || has_both, "{line}");
         }
         assert_eq!(unwrap("a \"b", |line| line.find("->")), None);
         for odd in ["\"->", "\"\\", "\"->\\u12", "\"->\\", "é\"é->\\uzzzzé", "\u{1b}[", "\\u003e->"]

@@ -161,10 +161,8 @@ impl Trouble {
             && !std::mem::take(&mut self.has_fault)
         {
             self.needless.note(|| {
-                format!(
-                    "At {} {leader} was elected, although {before} led and was alive.",
-                    seconds(at)
-                )
+                let at = seconds(at);
+                format!("At {at} {leader} was elected, although {before} led and was alive.")
             });
         }
         self.leader = Some(leader);
@@ -216,10 +214,8 @@ impl Trouble {
             && next != named
         {
             self.circles.note(|| {
-                format!(
-                    "At {} {by} sent a client to {named}, which had sent one to {next}.",
-                    seconds(at)
-                )
+                let at = seconds(at);
+                format!("At {at} {by} sent a client to {named}, which had sent one to {next}.")
             });
         }
     }
@@ -287,10 +283,8 @@ impl Trouble {
         let (by, change) = if followers * 2 > all {
             ("followers that knew the leader", "Redirect them to the leader instead.")
         } else {
-            (
-                "replicas that knew no leader",
-                "Keep such requests until there is a leader, then redirect them to it.",
-            )
+            let advice = "Keep such requests until there is a leader, then redirect them to it.";
+            ("replicas that knew no leader", advice)
         };
         let what = format!("{all} requests were answered fail, most of them by {by}.");
         (all > 2)

@@ -166,10 +166,8 @@ impl Waste {
         if let Some(before) = again.filter(|_| cause == Cause::Resend && message.is_received()) {
             self.hasty.note(|| {
                 let after = ago(before);
-                format!(
-                    "At {} {from} sent {to} entries that it had sent {after} before.",
-                    seconds(at)
-                )
+                let at = seconds(at);
+                format!("At {at} {from} sent {to} entries that it had sent {after} before.")
             });
         }
         self.link(from, to).entries_at = Some(at);

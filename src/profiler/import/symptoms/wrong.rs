@@ -122,10 +122,8 @@ impl Wrong {
     pub fn finish(self) -> Vec<Symptom> {
         let mut found = Vec::new();
         if self.old.times > 0 {
-            let what = format!(
-                "{} returned a value that had been overwritten.",
-                counted(self.old.times, "get", "gets")
-            );
+            let gets = counted(self.old.times, "get", "gets");
+            let what = format!("{gets} returned a value that had been overwritten.");
             let change = "Answer a put only when a majority has its entry; vote only for a \
                           candidate whose log is at least as up to date; answer gets only as a \
                           leader that has applied all that is committed.";

@@ -330,12 +330,9 @@ impl<'a> FailureContext<'a> {
     /// Describes the cluster as it is now, at the failure.
     fn describe(&self, kind: &'static str) -> Postmortem {
         let end_us = self.cluster.end_us(self.failed).unwrap_or(self.failed_at_us);
-        let failure = Failure {
-            replica: self.cluster.name(self.failed),
-            at_us: self.failed_at_us.saturating_sub(self.cluster.start_us()),
-            kind,
-            silent_for_us: self.failed_at_us - end_us,
-        };
+        let replica = self.cluster.name(self.failed);
+        let at_us = self.failed_at_us.saturating_sub(self.cluster.start_us());
+        let failure = Failure { replica, at_us, kind, silent_for_us: self.failed_at_us - end_us };
         let mut leaders: Vec<Leader> = self
             .states
             .iter()

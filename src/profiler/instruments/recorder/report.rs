@@ -19,11 +19,8 @@ impl Display for Postmortem {
         match &self.next_leader {
             Some(next) => {
                 let since = Relative(next.since_us.unwrap_or(0));
-                writeln!(
-                    f,
-                    "\nReplica {} led next, in term {}, elected {since}.",
-                    next.replica, next.term
-                )
+                let (replica, term) = (&next.replica, next.term);
+                writeln!(f, "\nReplica {replica} led next, in term {term}, elected {since}.")
             }
             None => writeln!(f, "\nNo replica is known to have become leader after that."),
         }

@@ -29,13 +29,8 @@ pub struct Arrows {
 impl Arrows {
     /// The number of messages that the simulator counted.
     pub fn counted(&self) -> u64 {
-        self.taken_in
-            + self.not_taken_in
-            + self.dropped
-            + self.cut_off
-            + self.dead
-            + self.blocked
-            + self.against_the_clock
+        let lost = self.dropped + self.cut_off + self.dead + self.blocked;
+        self.taken_in + self.not_taken_in + lost + self.against_the_clock
     }
     /// The counter of the messages with this fate.
     pub(super) fn of(&mut self, fate: Fate) -> &mut u64 {

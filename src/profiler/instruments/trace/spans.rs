@@ -55,11 +55,8 @@ fn closed(events: impl Iterator<Item = Event>, offset_ns: i64) -> impl Iterator<
         }
         "E" => {
             let begun = open.pop()?;
-            Some(ClosedSpan {
-                time: at(&begun)?..at(&event)?,
-                name: begun.name,
-                fields: begun.args,
-            })
+            let time = at(&begun)?..at(&event)?;
+            Some(ClosedSpan { time, name: begun.name, fields: begun.args })
         }
         _ => None,
     })

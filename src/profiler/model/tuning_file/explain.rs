@@ -121,12 +121,8 @@ fn lay_over(values: &mut Vec<ExplainedSetting>, table: &DeTable<'_>, text: &str,
         let written = text.get(value.span()).unwrap_or_default().to_owned();
         let rest = text.get(value.span().end..).and_then(|rest| rest.lines().next());
         let reason = rest.and_then(|rest| rest.split_once('#')).map_or("", |(_, reason)| reason);
-        let setting = ExplainedSetting {
-            name,
-            value: written,
-            reason: reason.trim().to_owned(),
-            from: from.to_owned(),
-        };
+        let reason = reason.trim().to_owned();
+        let setting = ExplainedSetting { name, value: written, reason, from: from.to_owned() };
         match values.iter_mut().find(|other| other.name == setting.name) {
             Some(other) => *other = setting,
             None => values.push(setting),

@@ -103,10 +103,8 @@ fn a_base_that_is_none_is_refused_and_a_fault_is_told_of_the_file_that_has_it() 
     write("b.toml", "linger_us = 0\n").unwrap();
     let error = load();
     assert!(error.contains("a.toml:1: missing field `"), "{error}");
-    assert!(
-        error.ends_with("; with base = \"course\" you only need the values that differ"),
-        "{error}"
-    );
+    let advice = "; with base = \"course\" you only need the values that differ";
+    assert!(error.ends_with(advice), "{error}");
 }
 
 #[test]
