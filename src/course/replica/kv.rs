@@ -106,12 +106,8 @@ impl Put {
     /// The put that `bytes` encode.
     fn of(command: &Command<'_>, bytes: &Arc<[u8]>) -> Put {
         let (key, value) = (command.key(), command.value());
-        let mut put = Put {
-            command: bytes.clone(),
-            key_bytes: key.len() as u32,
-            value_bytes: value.len() as u32,
-            unescaped: None,
-        };
+        let (key_bytes, value_bytes) = (key.len() as u32, value.len() as u32);
+        let mut put = Put { command: bytes.clone(), key_bytes, value_bytes, unescaped: None };
 
         // Escapes make the command's bytes differ from the texts, which then need a copy.
         if put.texts() != Some((key.as_bytes(), value.as_bytes())) {

@@ -182,39 +182,24 @@ fn check_history(
 
 fn check_early(fold: &RunFold) -> Check {
     let first = fold.early.first().map(|early| {
-        format!(
-            "request {:016x} at {} s by rank {}, held by {} others; {} in all",
-            early.request,
-            early.at,
-            early.by.0,
-            early.holders,
-            fold.early.len()
-        )
+        let (request, at, rank, holders) = (early.request, early.at, early.by.0, early.holders);
+        let put = format!("request {request:016x} at {at} s by rank {rank}");
+        format!("{put}, held by {holders} others; {} in all", fold.early.len())
     });
-    Check {
-        name: "each put's ok came after f others had recorded it",
-        passed: first.is_none(),
-        detail: first.unwrap_or_else(|| format!("{} puts", fold.committed_puts)),
-    }
+    let name = "each put's ok came after f others had recorded it";
+    let passed = first.is_none();
+    let detail = first.unwrap_or_else(|| format!("{} puts", fold.committed_puts));
+    Check { name, passed, detail }
 }
 
 fn check_accounting(balances: &[Balance]) -> Check {
     let uneven = balances.iter().enumerate().find(|(_, balance)| !balance.is_even());
-    let detail = uneven.map(|(rank, b)| {
-        format!(
-            "replica {} sent {}, but {} were counted, {} unread, {} lost",
-            Member(rank as u8),
-            b.sent,
-            b.counted,
-            b.unread,
-            b.lost
-        )
+    let detail = uneven.map(|(rank, Balance { sent, counted, unread, lost })| {
+        let found = format!("{counted} were counted, {unread} unread, {lost} lost");
+        format!("replica {} sent {sent}, but {found}", Member(rank as u8))
     });
-    Check {
-        name: "the books balance",
-        passed: uneven.is_none(),
-        detail: detail.unwrap_or_else(|| "sent = counted + unread + lost".into()),
-    }
+    let detail = detail.unwrap_or_else(|| "sent = counted + unread + lost".into());
+    Check { name: "the books balance", passed: uneven.is_none(), detail }
 }
 
 fn messages(

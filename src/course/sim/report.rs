@@ -26,11 +26,8 @@ impl Display for RunReport<'_> {
         write_stories(f, "Remarks", run.remarks.iter().cloned())?;
         write_stories(f, "Not linearizable", run.faults.iter().cloned())?;
         write_stories(f, "Unanswered", run.conclusion.unanswered.iter().map(describe_unanswered))?;
-        write_stories(
-            f,
-            "Answered twice",
-            run.conclusion.duplicates.iter().map(describe_duplicate),
-        )?;
+        let duplicates = run.conclusion.duplicates.iter().map(describe_duplicate);
+        write_stories(f, "Answered twice", duplicates)?;
         let setup = &run.setup;
         let (by, of) =
             if setup.foreign { ("type", "program") } else { ("type and cause", "profile") };
@@ -119,19 +116,12 @@ fn write_table(f: &mut Formatter<'_>, messages: &Messages, foreign: bool) -> fmt
     writeln!(f, "  = {read} counted by the simulator")?;
     writeln!(f, "  + {unread} unread in closed sockets + {lost} lost by the kernel")?;
     let Messages { committed_puts, batches, elections, resend_timeouts, .. } = messages;
-    writeln!(
-        f,
-        "  {} in {}, {} messages per batch to its quorum",
-        counted(*committed_puts, "put", "puts"),
-        counted(*batches, "batch", "batches"),
-        per(messages.batch_messages, *batches),
-    )?;
-    writeln!(
-        f,
-        "  {} won, {}",
-        counted(*elections, "election", "elections"),
-        counted(*resend_timeouts, "resend timeout", "resend timeouts"),
-    )
+    let puts = counted(*committed_puts, "put", "puts");
+    let per_batch = per(messages.batch_messages, *batches);
+    let batches = counted(*batches, "batch", "batches");
+    writeln!(f, "  {puts} in {batches}, {per_batch} messages per batch to its quorum")?;
+    let timeouts = counted(*resend_timeouts, "resend timeout", "resend timeouts");
+    writeln!(f, "  {} won, {timeouts}", counted(*elections, "election", "elections"))
 }
 
 fn write_lines<const COLUMNS: usize>(

@@ -201,11 +201,7 @@ impl ComparedRow {
         let Quantiles { p10, median, p90 } = self.values;
         let value = |value| self.objective.told(value);
         let change = self.change_percent.map_or_else(String::new, |c| format!(", {c:+.1} %"));
-        SpreadRow {
-            name: self.profile.clone(),
-            values: self.values,
-            value: value(median),
-            more: format!("({} to {}){change}", value(p10), value(p90)),
-        }
+        let more = format!("({} to {}){change}", value(p10), value(p90));
+        SpreadRow { name: self.profile.clone(), values: self.values, value: value(median), more }
     }
 }

@@ -92,22 +92,15 @@ impl Experiment {
 
     /// How a run of this experiment is done.
     pub fn options(&self, tuning: &Tuning, seed: u64, records: Keep) -> VirtualOptions {
-        VirtualOptions {
-            precise: self.precise,
-            records,
-            ..VirtualOptions::new(seed, tuning.clone())
-        }
+        let usual = VirtualOptions::new(seed, tuning.clone());
+        VirtualOptions { precise: self.precise, records, ..usual }
     }
 
     /// The outcome of a `run` of this scenario, whose profile has no name, and the run's records.
     pub fn judge(&self, run: VirtualRun) -> (RunOutcome, Vec<Record>) {
         let (evidence, records) = RunMeasurements::of_virtual(run);
-        let setup = Setup {
-            engine: "virtual",
-            timing: if self.precise { "precise" } else { "course" },
-            profile: String::new(),
-            foreign: false,
-        };
+        let timing = if self.precise { "precise" } else { "course" };
+        let setup = Setup { engine: "virtual", timing, profile: String::new(), foreign: false };
         (judge(&self.scenario, setup, evidence), records)
     }
 }

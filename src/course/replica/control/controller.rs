@@ -271,11 +271,9 @@ fn link_of(raft: &Raft) -> Link {
         trips.extend(follower.round_trip);
         losses.push(follower.loss_ppm);
     }
-    Link {
-        loss_ppm: middle(losses).unwrap_or(0),
-        loss_at_most_ppm: raft.loss_at_most_ppm().unwrap_or(0),
-        round_trip: middle(trips),
-    }
+    let loss_ppm = middle(losses).unwrap_or(0);
+    let loss_at_most_ppm = raft.loss_at_most_ppm().unwrap_or(0);
+    Link { loss_ppm, loss_at_most_ppm, round_trip: middle(trips) }
 }
 
 /// The middle one in order of size; of an even number, the larger of two.

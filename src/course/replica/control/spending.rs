@@ -203,6 +203,9 @@ mod tests {
     #[test]
     fn messages_are_counted_by_receiver_and_those_of_chains_by_hop() {
         let one = To::Member(Member(1));
+        let (why, disposition) = (Why::Ack(Cause::Replicate), Disposition::Accepted);
+        let (from, kind) = (Member(1), Kind::AppendReply);
+        let ack = Fact::Received { from, number: 1, kind, why, term: 1, disposition };
         let counted = [
             (sent(one, Kind::Append, Cause::Replicate), 3),
             (sent(one, Kind::Append, Cause::Heartbeat), 3),
@@ -211,17 +214,7 @@ mod tests {
             (sent(To::Everyone, Kind::PreVote, Cause::Campaign), 6),
             (sent(one, Kind::Vote, Cause::Heartbeat), 1),
             (record(Fact::Woken), 0),
-            (
-                record(Fact::Received {
-                    from: Member(1),
-                    number: 1,
-                    kind: Kind::AppendReply,
-                    why: Why::Ack(Cause::Replicate),
-                    term: 1,
-                    disposition: Disposition::Accepted,
-                }),
-                1,
-            ),
+            (record(ack), 1),
         ];
         for (record, messages) in counted {
             let mut spending = Spending::new(7, Micros(0));

@@ -42,12 +42,9 @@ impl Replica {
 
     /// A datagram of this replica, which names the leader as far as it knows.
     pub(super) fn datagram(&self, destination: Address, payload: Payload) -> Datagram {
-        Datagram {
-            source: self.members.address(self.members.me()),
-            destination,
-            leader: self.members.leader_address(self.raft.leader()),
-            payload,
-        }
+        let source = self.members.address(self.members.me());
+        let leader = self.members.leader_address(self.raft.leader());
+        Datagram { source, destination, leader, payload }
     }
 
     /// The index up to which puts are known to be answered, given the commit index `heard`. This

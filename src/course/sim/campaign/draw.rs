@@ -196,11 +196,8 @@ fn clock_jumps(random: &mut RandomStream, replicas: usize) -> Vec<Fault> {
     let one = |random: &mut RandomStream| {
         let by = Micros(among(random, &[1_000, 100_000, 1_000_000, 60_000_000, 3_600_000_000]));
         let at = Micros(random.below(FAULTS_END.0));
-        Fault {
-            kind: FaultKind::ClockJump { whom: whom(random, replicas), by },
-            at,
-            lasts: Micros(1),
-        }
+        let kind = FaultKind::ClockJump { whom: whom(random, replicas), by };
+        Fault { kind, at, lasts: Micros(1) }
     };
     (0..1 + random.below(4)).map(|_| one(random)).collect()
 }

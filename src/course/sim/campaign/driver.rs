@@ -47,12 +47,8 @@ fn try_run(case: &Case, run: &Case, options: &Options) -> Result<Coverage, Viola
     }
     let mut marks = collector.marks;
     run.replicas.iter().for_each(|replica| marks.join(replica.raft().marks()));
-    Ok(Coverage {
-        marks,
-        stale_reads,
-        requests: run.conclusion.history.len() as u64,
-        messages: run.conclusion.counts.messages,
-    })
+    let requests = run.conclusion.history.len() as u64;
+    Ok(Coverage { marks, stale_reads, requests, messages: run.conclusion.counts.messages })
 }
 
 impl Subject for Options {

@@ -8,6 +8,7 @@ use laconic_records::{Record, SIMULATOR, changed_settings};
 
 use super::case::{Case, Options};
 use super::judge::Violation;
+use crate::scenario::Scenario;
 use crate::virtual_time::Keep;
 
 /// The most records to print. A run that never recovers has very many.
@@ -45,16 +46,10 @@ fn head(case: &Case, violation: &Violation, options: &Options) -> String {
     };
     line(violation.to_string());
     line(format!("found by: laconic campaign --seed {}", case.seed));
-    line(format!(
-        "{} replicas; {} requests within {} s from {} s on, {} together; {} s more; seed {}",
-        scenario.replicas,
-        scenario.requests,
-        scenario.lifetime,
-        scenario.start_wait,
-        scenario.burst,
-        scenario.end_wait,
-        case.run_seed
-    ));
+    let Scenario { replicas, requests, lifetime, start_wait, burst, end_wait, .. } = scenario;
+    let load =
+        format!("{requests} requests within {lifetime} s from {start_wait} s on, {burst} together");
+    line(format!("{replicas} replicas; {load}; {end_wait} s more; seed {}", case.run_seed));
     line(format!(
         "keys: {}; values up to {} bytes; gets: {}; pace: {}; precise: {}; clocks: {:?} ppm",
         if scenario.shared_keys { "shared" } else { "a client's own" },

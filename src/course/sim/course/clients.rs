@@ -261,12 +261,9 @@ impl Clients {
                 if self.overlaps || value == expected {
                     return Ok(());
                 }
-                Err(Incorrect::WrongValue {
-                    mid: operation.mid.clone(),
-                    key: operation.key.clone(),
-                    expected: expected.clone(),
-                    found: excerpt(value),
-                })
+                let (mid, key) = (operation.mid.clone(), operation.key.clone());
+                let expected = expected.clone();
+                Err(Incorrect::WrongValue { mid, key, expected, found: excerpt(value) })
             }
         }
     }

@@ -73,13 +73,8 @@ impl<'a> Register<'a> {
             };
             let next_number = numbers.len() as ValueNumber;
             let value = *numbers.entry(text).or_insert(next_number);
-            let step = Step {
-                operation,
-                is_put,
-                value,
-                invoked_at: operation.invoked_at,
-                answered_at: Micros::NEVER,
-            };
+            let invoked_at = operation.invoked_at;
+            let step = Step { operation, is_put, value, invoked_at, answered_at: Micros::NEVER };
             match operation.answered {
                 Some((answered_at, AnswerKind::Ok)) => {
                     register.required.push(Step { answered_at, ..step });

@@ -223,10 +223,8 @@ mod tests {
         assert_eq!(port(&path, kept), 0, "there is no file yet");
         write(&path, directory.path(), "short", 4).unwrap();
         drop(closed);
-        assert_eq!(
-            [kept, busy, nameless, Member(3)].map(|one| port(&path, one)),
-            [free.port(), 0, 0, 0]
-        );
+        let ports = [kept, busy, nameless, Member(3)].map(|one| port(&path, one));
+        assert_eq!(ports, [free.port(), 0, 0, 0]);
         assert_eq!(reserve(&path, "short", kept).unwrap().local_addr().unwrap(), free);
         std::fs::write(&path, "[{\"labels\": 7}, nonsense").unwrap();
         assert_eq!(port(&path, kept), 0);

@@ -349,12 +349,8 @@ impl<'a> Engine<'a> {
 
     fn request(&mut self, to: Member, request: &Request) {
         let Request { client, leader, mid, operation } = request.clone();
-        let datagram = Datagram {
-            source: client,
-            destination: address_of(to),
-            leader,
-            payload: Payload::Request { mid, operation },
-        };
+        let payload = Payload::Request { mid, operation };
+        let datagram = Datagram { source: client, destination: address_of(to), leader, payload };
         let mut bytes = Vec::new();
         encode(&self.clients, &datagram, &mut bytes);
         let sent = self.send(to, &bytes);

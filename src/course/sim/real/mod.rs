@@ -96,11 +96,8 @@ pub fn run(scenario: &Scenario, options: &RealOptions) -> Result<RealRun, RealEr
     let mut fold = RunFold::new(scenario.replicas);
     records.iter().for_each(|record| fold.record(record));
     let accounts = finished.accounts.into_iter();
-    let balances = if options.foreign {
-        Vec::new()
-    } else {
-        accounts.zip(&fold.sent_by).map(|(account, sent)| Balance::close(account, *sent)).collect()
-    };
+    let closed = accounts.zip(&fold.sent_by).map(|(account, sent)| Balance::close(account, *sent));
+    let balances = if options.foreign { Vec::new() } else { closed.collect() };
     Ok(RealRun {
         conclusion: finished.conclusion,
         fold,

@@ -175,11 +175,8 @@ impl Node {
         let idle = at.since(self.active_at);
         let request = matches!(self.inbox.front(), Some((_, (Arrival::Request(_), _))));
         let cold = idle > COLD_AFTER;
-        let wake = if request && cold {
-            &options.delays.request_wake_us
-        } else {
-            options.delays.replica_wake_us.after(idle)
-        };
+        let usual = options.delays.replica_wake_us.after(idle);
+        let wake = if request && cold { &options.delays.request_wake_us } else { usual };
         let wake = wake.draw(&mut self.random);
         if !(cold && self.paced) {
             return wake;
@@ -392,12 +389,9 @@ impl Node {
     /// A client's request as a datagram to this replica.
     fn datagram_of(&self, request: Request) -> Datagram {
         let members = self.replica.members();
-        Datagram {
-            source: request.client,
-            destination: members.address(members.me()),
-            leader: request.leader,
-            payload: Payload::Request { mid: request.mid, operation: request.operation },
-        }
+        let destination = members.address(members.me());
+        let payload = Payload::Request { mid: request.mid, operation: request.operation };
+        Datagram { source: request.client, destination, leader: request.leader, payload }
     }
 
     /// The same arrival after it was encoded and decoded.
@@ -430,7 +424,6 @@ impl Node {
 mod tests {
     use super::*;
     use crate::delays::Delays;
-    use crate::virtual_time::Keep;
     use laconic_replica::interface::Operation;
 
     fn turn(node: &mut Node, options: &VirtualOptions) {
@@ -444,23 +437,15 @@ mod tests {
     fn r27_a_virtual_replica_answers_as_soon_as_the_simulator_has_read() {
         let tuning: Tuning =
             toml::from_str(include_str!("../../../../profiles/course.toml")).unwrap();
-        let options = VirtualOptions {
-            seed: 1,
-            // All but the first are refused, when there is room for that.
-            tuning: Tuning { waiting_most_requests: 1, ..tuning },
-            precise: true,
-            through_codec: false,
-            delays: Delays::none(),
-            records: Keep::Nothing,
-        };
+        // All but the first are refused, when there is room for that.
+        let usual = VirtualOptions::new(1, Tuning { waiting_most_requests: 1, ..tuning });
+        let options = VirtualOptions { precise: true, delays: Delays::none(), ..usual };
         let mut node = Node::new(0, 3, &options, 0, false, None);
         for number in 0..250 {
-            let request = Request {
-                client: Address(0x20),
-                leader: Address::UNKNOWN,
-                mid: number.to_string().into(),
-                operation: Operation::Get { key: "key".into() },
-            };
+            let mid = number.to_string().into();
+            let operation = Operation::Get { key: "key".into() };
+            let request =
+                Request { client: Address(0x20), leader: Address::UNKNOWN, mid, operation };
             node.deliver(Micros(1), Arrival::Request(request), None, 100, &options);
         }
         turn(&mut node, &options);

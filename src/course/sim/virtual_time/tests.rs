@@ -7,7 +7,6 @@ use laconic_replica::wire::fit_appends;
 
 use super::*;
 use crate::course::Over;
-use crate::delays::Delays;
 use crate::scenario::{Fault, FaultKind, FaultTarget, Found};
 
 /// A run of `scenarios/disks.json` with these faults alone.
@@ -15,14 +14,8 @@ fn run_with(faults: Vec<Fault>, seed: u64) -> VirtualRun {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../scenarios/disks.json");
     let mut scenario = Scenario::load(file).unwrap();
     scenario.network.faults = faults;
-    let options = VirtualOptions {
-        seed,
-        tuning: toml::from_str(include_str!("../../../../profiles/course.toml")).unwrap(),
-        precise: true,
-        through_codec: false,
-        delays: Delays::embedded(),
-        records: Keep::Nothing,
-    };
+    let tuning = toml::from_str(include_str!("../../../../profiles/course.toml")).unwrap();
+    let options = VirtualOptions { precise: true, ..VirtualOptions::new(seed, tuning) };
     let run = run(&scenario, &options).unwrap();
     assert_eq!(run.broken, None, "seed {seed}");
     run
@@ -125,8 +118,7 @@ fn a_write_to_a_slow_disk_takes_longer() {
 }
 
 fn run_of(scenario: &Scenario, tuning: Tuning, records: Keep) -> VirtualRun {
-    let (precise, through_codec, delays) = (false, false, Delays::embedded());
-    let options = VirtualOptions { seed: 1, tuning, precise, through_codec, delays, records };
+    let options = VirtualOptions { records, ..VirtualOptions::new(1, tuning) };
     run(scenario, &options).unwrap()
 }
 

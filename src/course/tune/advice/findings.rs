@@ -36,11 +36,10 @@ pub fn propose_findings(report: &mut BudgetReport, base: &Tuning) {
         && let Some(longer) = changed(base, |tuning| scale_timers(tuning, factor as f64))
     {
         let title = "The election timeout is too short for the round trip";
-        let summary = format!(
-            "A round trip takes {}, and the election timeout can end after {}.",
-            time(round_trip_us as f64),
-            time(base.election_timeout_min_us as f64)
-        );
+        let trip = time(round_trip_us as f64);
+        let timeout = time(base.election_timeout_min_us as f64);
+        let summary =
+            format!("A round trip takes {trip}, and the election timeout can end after {timeout}.");
         propose("short_timeout", title, summary, longer);
     }
 

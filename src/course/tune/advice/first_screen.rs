@@ -114,10 +114,8 @@ fn verdict(choice: Option<&Choice>, waterfall: Option<&Waterfall>) -> (String, T
             waterfall.and_then(|it| Some(1.0 - it.end.as_ref()?.messages() / it.start.messages()));
         let gain =
             saved.map(|it| format!(", with {} fewer messages than textbook Raft", percent(it)));
-        return (
-            format!("The run is on the frontier{}: change nothing.", gain.unwrap_or_default()),
-            Tone::Good,
-        );
+        let gain = gain.unwrap_or_default();
+        return (format!("The run is on the frontier{gain}: change nothing."), Tone::Good);
     };
 
     let (state, tone) = if choice.saving <= 0.0 {

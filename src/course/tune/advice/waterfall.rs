@@ -131,11 +131,8 @@ fn fold_small(steps: Vec<Step>, way: &[Pulled], start: f64) -> Vec<Step> {
 
     let small = || steps.iter().zip(way).filter(|(step, _)| is_small(step));
     let settings: usize = small().map(|(_, pulled)| pulled.changes.len()).sum();
-    let others = Step {
-        name: OTHERS.to_owned(),
-        detail: format!("{settings} settings"),
-        change: small().map(|(step, _)| step.change).sum(),
-        cause: "others",
-    };
+    let detail = format!("{settings} settings");
+    let change = small().map(|(step, _)| step.change).sum();
+    let others = Step { name: OTHERS.to_owned(), detail, change, cause: "others" };
     steps.iter().filter(|step| !is_small(step)).cloned().chain([others]).collect()
 }

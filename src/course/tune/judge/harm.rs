@@ -113,11 +113,8 @@ fn a_failover_that_has_no_figure_must_not_get_rarer_or_slower() {
 #[test]
 fn a_short_run_needs_a_wider_margin_below_a_limit_on_its_p99() {
     let run = |answers, slow_share| {
-        [Arc::new(Sample {
-            waits: vec![Default::default(); answers],
-            slow_share,
-            ..Sample::default()
-        })]
+        let waits = vec![Default::default(); answers];
+        [Arc::new(Sample { waits, slow_share, ..Sample::default() })]
     };
     assert_eq!(harm(&run(500, 0.0), &run(500, 0.000_8)), None);
     assert_eq!(harm(&run(140, 0.0), &run(140, 0.000_8)), Some(Harm::NearLimit(P99_LIMIT.into())));

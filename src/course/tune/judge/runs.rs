@@ -213,13 +213,8 @@ impl Judge {
 
         self.reruns.get(&keys, |place| {
             let (Key { scenario, seed, .. }, each) = (keys[place], scenarios.len() * count);
-            Sample::of(
-                &self.subjects[scenario],
-                &self.limits,
-                variant,
-                &tunings[place / each],
-                seed,
-            )
+            let tuning = &tunings[place / each];
+            Sample::of(&self.subjects[scenario], &self.limits, variant, tuning, seed)
         })
     }
 

@@ -54,7 +54,7 @@ fn a_chain_is_chosen_where_it_delays_less_than_a_message_costs_with_a_quarter_of
 
 #[test]
 fn a_chain_whose_members_wait_for_slow_disks_is_given_up() {
-    let mut controller = Controller::new(&adaptive(), 5, Micros(0)).unwrap();
+    let mut controller = controller(&adaptive());
     let mut choose = |took_us| {
         let fact = Fact::Stored { entries: 1, bytes: 200, took: Micros(took_us) };
         let record = Record { at: Micros(0), source: Member(0), fact };
@@ -72,8 +72,7 @@ fn a_chain_whose_members_wait_for_slow_disks_is_given_up() {
 fn one_more_than_a_quorum_gets_a_batch_where_much_is_lost_but_never_in_a_chain() {
     let spares = |quorum_spares, round_trip_us, loss_ppm| {
         let mut tuning = Tuning { fan_out: FanOut::Thrifty, quorum_spares, ..adaptive() };
-        let mut controller = Controller::new(&tuning, 5, Micros(0)).unwrap();
-        controller.choose_fan_out(&mut tuning, link(round_trip_us, loss_ppm));
+        controller(&tuning).choose_fan_out(&mut tuning, link(round_trip_us, loss_ppm));
         tuning.quorum_spares
     };
     assert_eq!(spares(0, 10_000, MAX_BARE_LOSS_PPM), 0);
@@ -297,10 +296,7 @@ fn no_links_lead_to_settings_that_break_a_rule() {
 #[test]
 fn a_timeout_at_most_doubles_or_halves_at_once() {
     let before = heartbeats_after(|_| {}, 1_300_000, true).election_timeout_min_us;
-    let timeout_us = |target_us| {
-        let after = heartbeats_after(|_| {}, target_us, true);
-        after.election_timeout_max_us
-    };
+    let timeout_us = |target_us| heartbeats_after(|_| {}, target_us, true).election_timeout_max_us;
     let [halved, doubled] = [timeout_us(100_000), timeout_us(60_000_000)];
     assert!((before * 45 / 100..=before / 2).contains(&halved), "{halved} of {before}");
     assert!((before * 19 / 10..=before * 2).contains(&doubled), "{doubled} of {before}");

@@ -113,10 +113,9 @@ impl Run {
 
     /// A message from the socket of `from` that claims to come from `source`.
     fn forged(&mut self, from: u8, source: &str, to: &str, leader: &str) -> Vec<Effect> {
-        self.read(
-            from,
-            &format!(r#"{{"src":"{source}","dst":"{to}","leader":"{leader}","type":"append"}}"#),
-        )
+        let text =
+            format!(r#"{{"src":"{source}","dst":"{to}","leader":"{leader}","type":"append"}}"#);
+        self.read(from, &text)
     }
 
     /// Fires what is due before `milliseconds`.

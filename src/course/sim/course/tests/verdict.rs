@@ -122,10 +122,8 @@ fn a_get_that_became_a_put_counts_as_a_generated_get() {
     let drawn_puts = 16 - ungenerated_gets;
     assert!((1..16).contains(&drawn_puts));
     assert_eq!(detail("puts were answered"), format!("16 unanswered, at most 0.5 of {drawn_puts}"));
-    assert_eq!(
-        detail("gets were answered"),
-        format!("0 unanswered, at most 0.5 of {ungenerated_gets}")
-    );
+    let expected = format!("0 unanswered, at most 0.5 of {ungenerated_gets}");
+    assert_eq!(detail("gets were answered"), expected);
 }
 
 #[test]
@@ -292,15 +290,10 @@ fn every_kind_of_incorrect_message_shares_the_incorrect_line() {
 fn tiers_are_shown_only_if_all_checks_passed() {
     let mut conclusion = good(30, |_| {}).conclude();
     assert!(Summary(&conclusion).to_string().contains("Tiers:"));
-    assert_eq!(
-        OneLine(&conclusion).to_string(),
-        "PASS  tiers: messages 0, failures 0, duplicates 0, latency 0"
-    );
-    conclusion.checks.push(Check {
-        name: "the history is linearizable",
-        passed: false,
-        detail: "key K".to_owned(),
-    });
+    let line = OneLine(&conclusion).to_string();
+    assert_eq!(line, "PASS  tiers: messages 0, failures 0, duplicates 0, latency 0");
+    let name = "the history is linearizable";
+    conclusion.checks.push(Check { name, passed: false, detail: "key K".to_owned() });
     assert!(!Summary(&conclusion).to_string().contains("Tiers:"));
     assert_eq!(OneLine(&conclusion).to_string(), "FAIL  a client read a wrong value (key K)");
 }
