@@ -72,10 +72,8 @@ fn seconds<T>(work: impl FnOnce() -> T) -> (f64, T) {
 fn keep(directory: &Path, name: &str) {
     let scenario = Scenario::load(name).expect("an embedded scenario");
     let profile = tuning_file::load("course").expect("an embedded profile");
-    let options = VirtualOptions {
-        records: Keep::Folder(directory.to_owned()),
-        ..VirtualOptions::new(1, profile.tuning.clone())
-    };
+    let records = Keep::Folder(directory.to_owned());
+    let options = VirtualOptions { records, ..VirtualOptions::new(1, profile.tuning.clone()) };
     let (evidence, _) = RunMeasurements::of_virtual(run(&scenario, &options).expect("a run"));
     let setup =
         Setup { engine: "virtual", timing: "course", profile: "course".into(), foreign: false };

@@ -88,11 +88,8 @@ impl Cluster {
             let others: Vec<Address> = (0..MEMBERS).filter(|id| *id != rank).map(Address).collect();
             let members = Membership::new(Address(rank), &others).expect("a cluster");
             let sink = || MetricsSink::new(&members, tuning, &Limits::default());
-            let header = BoxHeader {
-                source: Member(rank as u8),
-                replicas: MEMBERS as u8,
-                clock_start_us: 0,
-            };
+            let replicas = MEMBERS as u8;
+            let header = BoxHeader { source: Member(rank as u8), replicas, clock_start_us: 0 };
             let black_box =
                 || BlackBox::create(&directory.join(format!("{rank}.box")), header).expect("a box");
             let instruments = Instruments {

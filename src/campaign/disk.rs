@@ -113,10 +113,8 @@ impl Disk {
     /// How many of `bytes` fit on the disk, and an error if not all do.
     fn room(&mut self, bytes: usize) -> (usize, io::Result<()>) {
         if self.is_full && bytes > 0 {
-            return (
-                self.random.below(bytes as u64) as usize,
-                Err(io::ErrorKind::StorageFull.into()),
-            );
+            let written = self.random.below(bytes as u64) as usize;
+            return (written, Err(io::ErrorKind::StorageFull.into()));
         }
         (bytes, Ok(()))
     }

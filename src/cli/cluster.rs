@@ -109,10 +109,8 @@ fn first_port(arguments: &ClusterArguments) -> Result<u16, Failure> {
     let stored = fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
     let port = arguments.port.or(stored).unwrap_or(2379);
     if let Some(stored) = stored.filter(|stored| *stored != port) {
-        return Err(Failure::input(format!(
-            "{}: this cluster uses --port {stored}",
-            arguments.directory.display()
-        )));
+        let directory = arguments.directory.display();
+        return Err(Failure::input(format!("{directory}: this cluster uses --port {stored}")));
     }
     let hint = if stored.is_none() { "; choose others with --port" } else { "" };
     for address in (0..2 * MEMBERS).map(|offset| address(port.saturating_add(offset))) {

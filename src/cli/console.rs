@@ -78,11 +78,8 @@ mod served {
 
     /// Serves the page until the program is ended.
     pub fn run(arguments: &ConsoleArguments) -> Result<ExitStatus, Failure> {
-        let source = console_source(
-            &arguments.endpoints,
-            &arguments.metrics.metrics_urls,
-            &arguments.paths,
-        )?;
+        let metrics_urls = &arguments.metrics.metrics_urls;
+        let source = console_source(&arguments.endpoints, metrics_urls, &arguments.paths)?;
         let (listener, address) = listen(arguments.port)?;
         let console = Console::new(source, address).map_err(Failure::environment)?;
         print(&format!("{} (Ctrl-C ends it)\n", console.link()))?;

@@ -99,11 +99,9 @@ mod served {
             }
             if arguments.remove || bytes.or(writes).is_some() {
                 let kept = limits.pop().filter(|_| !arguments.remove).unwrap_or_default().limit;
-                let limit = Limit {
-                    prefix,
-                    max_bytes: bytes.unwrap_or(kept.max_bytes),
-                    writes_per_second: writes.unwrap_or(kept.writes_per_second),
-                };
+                let max_bytes = bytes.unwrap_or(kept.max_bytes);
+                let writes_per_second = writes.unwrap_or(kept.writes_per_second);
+                let limit = Limit { prefix, max_bytes, writes_per_second };
                 LimitsResponse { limits } = client.call("/laconic.Limits/Set", &limit)?;
             }
         }

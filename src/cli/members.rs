@@ -48,10 +48,8 @@ pub struct HandOverArguments {
 /// # Errors
 /// If no replica runs there, or it cannot be done.
 pub fn run(arguments: &MembersArguments) -> Result<ExitStatus, Failure> {
-    send_order(
-        &arguments.data,
-        arguments.remove.map_or(AdminCommand::Members, AdminCommand::Remove),
-    )
+    let command = arguments.remove.map_or(AdminCommand::Members, AdminCommand::Remove);
+    send_order(&arguments.data, command)
 }
 
 /// Runs `laconic hand-over`.

@@ -62,10 +62,8 @@ pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {
     let series = Series::new(has_several(arguments), arguments.repeat, arguments.json);
     let status = series.run(&engine, jobs)?;
     if let Some(out) = arguments.out.as_ref().filter(|_| !arguments.json) {
-        print(&format!(
-            "Written: {}, {directories} directories (next: laconic budget DIR)\n",
-            out.display()
-        ))?;
+        let out = out.display();
+        print(&format!("Written: {out}, {directories} directories (next: laconic budget DIR)\n"))?;
     }
     Ok(status)
 }
@@ -211,11 +209,8 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
         let first = arguments.seed.or(scenario.seed).unwrap_or(drawn);
         for seed in (0..arguments.repeat).map(|place| first.wrapping_add(place)) {
             let directory = |out: &PathBuf| {
-                if several {
-                    out.join(format!("{}-seed-{seed}", scenario.name))
-                } else {
-                    out.clone()
-                }
+                let own = out.join(format!("{}-seed-{seed}", scenario.name));
+                if several { own } else { out.clone() }
             };
             let out = arguments.out.as_ref().map(directory);
             jobs.push(Job { scenario: scenario.clone(), seed, out });

@@ -192,10 +192,7 @@ pub fn experiment_of(
     seeds: u64,
 ) -> Result<Experiment, Failure> {
     facts.tuning.check().map_err(|violation| Failure::input_at(directory, violation))?;
-    Ok(Experiment {
-        scenario,
-        tuning: facts.tuning.clone(),
-        precise: facts.timing == "precise",
-        seeds: (0..seeds).map(|place| facts.seed.wrapping_add(place)).collect(),
-    })
+    let seeds = (0..seeds).map(|place| facts.seed.wrapping_add(place)).collect();
+    let precise = facts.timing == "precise";
+    Ok(Experiment { scenario, tuning: facts.tuning.clone(), precise, seeds })
 }

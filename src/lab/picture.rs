@@ -323,9 +323,7 @@ mod tests {
             let fact = laconic_records::Fact::State(event);
             animation.follow(&Record { at: Micros(5), source, fact });
         }
-        assert_eq!(
-            json!(animation)["states"][1],
-            json!([[0, 0, 0, 0, 0, null], [5, 0, 2, 0, 7, null]])
-        );
+        let expected = json!([[0, 0, 0, 0, 0, null], [5, 0, 2, 0, 7, null]]);
+        assert_eq!(json!(animation)["states"][1], expected);
     }
 }

@@ -214,10 +214,8 @@ mod tests {
     fn a_link_is_a_run_and_its_command_does_the_same() {
         let told = |link: &str| Settings::parse(link).unwrap().command();
         assert_eq!(told(""), "laconic sim simple-2 --seed 1");
-        assert_eq!(
-            told("scenario=crash-3&seed=7&profile=quiet&precise=true"),
-            "laconic sim crash-3 --seed 7 --precise --profile quiet"
-        );
+        let command = told("scenario=crash-3&seed=7&profile=quiet&precise=true");
+        assert_eq!(command, "laconic sim crash-3 --seed 7 --precise --profile quiet");
         let own = "replicas=7&network.one_way_ms=20&set.linger_us=2_000";
         assert_eq!(told(own), "laconic sim lab.json --seed 1 --profile lab.toml");
         let settings = Settings::parse(own).unwrap();

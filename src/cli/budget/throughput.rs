@@ -32,11 +32,8 @@ impl Throughput {
     }
 
     pub fn paragraph(self) -> Block {
-        Block::Paragraph(format!(
-            "Throughput: {} answers a second, for {}.",
-            self.rate(),
-            self.clients()
-        ))
+        let clients = self.clients();
+        Block::Paragraph(format!("Throughput: {} answers a second, for {clients}.", self.rate()))
     }
 
     pub fn big_figure(self) -> BigFigure {

@@ -102,12 +102,8 @@ impl Sweep {
             let others =
                 others.map(|(name, value)| format!(", {name} = {}", setting_value(name, value)));
             let title = format!("{setting}{}", String::from_iter(others));
-            Curve {
-                setting: setting.to_owned(),
-                title,
-                prices: prices.clone(),
-                points: own.to_vec(),
-            }
+            let setting = setting.to_owned();
+            Curve { setting, title, prices: prices.clone(), points: own.to_vec() }
         };
         Ok(Frontier {
             cost: figures.map_or(Measure::Messages, |figures| figures[0]),

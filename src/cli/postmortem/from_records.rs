@@ -114,16 +114,10 @@ pub(super) fn collect(directory: &Path, files: RunFiles) -> Result<Recovered, Fa
         // Nothing is known of a program's state before its first message.
         let from_the_start = !around.is_cut && !files.foreign;
         let header = BoxHeader { source, replicas: files.replicas as u8, clock_start_us: 0 };
-        recovered.boxes.push((
-            source.to_string(),
-            ReadBox {
-                header,
-                first_number: if from_the_start { 1 } else { 2 },
-                records: around.records(),
-                torn: false,
-                damaged_slots: 0,
-            },
-        ));
+        let first_number = if from_the_start { 1 } else { 2 };
+        let records = around.records();
+        let read = ReadBox { header, first_number, records, torn: false, damaged_slots: 0 };
+        recovered.boxes.push((source.to_string(), read));
     }
     Ok(recovered)
 }

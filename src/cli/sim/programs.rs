@@ -74,10 +74,8 @@ pub fn run(arguments: &SimArguments, jobs: &[Job]) -> Result<ExitStatus, Failure
     if let Some(out) = &arguments.out
         && written(keep(out, &table, &pages), &mut unwritten).is_some()
     {
-        print(&format!(
-            "Written: {}, with table.csv and table.md\n",
-            out.join("index.html").display()
-        ))?;
+        let page = out.join("index.html");
+        print(&format!("Written: {}, with table.csv and table.md\n", page.display()))?;
     }
     if let Some(failure) = unwritten {
         return Err(failure);
