@@ -297,10 +297,8 @@ fn every_setting_and_tool_changes_the_run() {
     for dial in list(&seen, "dials") {
         let is_refused = dial["refused"].as_str().is_some_and(|line| !line.is_empty());
         assert!(dial["wanted"] == dial["shown"] || is_refused, "{dial}");
-        assert!(
-            dial["address"].as_str().unwrap().contains(dial["name"].as_str().unwrap()),
-            "{dial}"
-        );
+        let [address, name] = ["address", "name"].map(|key| dial[key].as_str().unwrap());
+        assert!(address.contains(name), "{dial}");
     }
     let turned = list(&seen, "dials").iter().filter(|dial| dial["refused"].is_null()).count();
     assert!(turned * 10 > 7 * list(&seen, "dials").len(), "{turned}");

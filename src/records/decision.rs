@@ -201,12 +201,8 @@ mod tests {
             for setting in Setting::ALL {
                 let value =
                     values.get(setting.name()).unwrap_or_else(|| panic!("{}", setting.name()));
-                assert_eq!(
-                    setting.of_number(setting.to_number(value)),
-                    *value,
-                    "{name} {}",
-                    setting.name()
-                );
+                let restored = setting.of_number(setting.to_number(value));
+                assert_eq!(restored, *value, "{name} {}", setting.name());
                 assert_eq!(setting.name().parse(), Ok(setting));
             }
         }

@@ -239,11 +239,8 @@ fn a_cut_ends_an_idle_time() {
     for second in 0..9 {
         for (later, majority) in [(0, majority), (1, MemberSet::EMPTY)] {
             let at = Micros(second * 1_000_000 + later);
-            kept.records.push(Record {
-                at,
-                source: SIMULATOR,
-                fact: Fact::Partitioned { majority },
-            });
+            let fact = Fact::Partitioned { majority };
+            kept.records.push(Record { at, source: SIMULATOR, fact });
         }
     }
     assert_eq!(idle(&kept).value, None, "a second is too short");

@@ -28,11 +28,8 @@ fn check_costs_of_batches(sizes: &[u64]) {
             let report = analysed(&scenario, &tuning, true, 1).report;
             assert_eq!(report.run.batches, 300);
             let measured = charged(&report, "replicate") as f64 / report.run.batches as f64;
-            assert_within_one_percent(
-                measured,
-                computed as f64,
-                &format!("{fan_out:?} {replicas}"),
-            );
+            let case = format!("{fan_out:?} {replicas}");
+            assert_within_one_percent(measured, computed as f64, &case);
         }
     }
 }

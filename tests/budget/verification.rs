@@ -82,12 +82,9 @@ fn slow_commit_messages_and_chains_save_what_is_expected() {
 #[test]
 fn an_empty_finding_expects_no_saving() {
     for profile in ["course", "quiet", "textbook", "eager"] {
-        let experiment = Experiment {
-            scenario: scenario("simple-2"),
-            tuning: tuning(profile),
-            precise: false,
-            seeds: vec![1],
-        };
+        let scenario = scenario("simple-2");
+        let experiment =
+            Experiment { scenario, tuning: tuning(profile), precise: false, seeds: vec![1] };
         let report = experiment.run(&experiment.tuning, 1).unwrap().report;
         for finding in &report.findings {
             if finding.verdict != FindingVerdict::Found {
@@ -169,10 +166,8 @@ fn a_saving_that_makes_the_run_fail_is_no_advice() {
     assert!(linger.changes.is_empty() && linger.expected_saving == 0.0);
     let changed = Tuning { linger_us: 1_000, chain_most_entries: 0, ..tuning("course") };
     let rerun = analysed(&scenario("simple-2"), &changed, false, 1);
-    assert_eq!(
-        laconic_tune::failed_checks(&rerun.outcome),
-        ["enough messages for a replicated store"]
-    );
+    let failed = laconic_tune::failed_checks(&rerun.outcome);
+    assert_eq!(failed, ["enough messages for a replicated store"]);
     let report = analysed(&scenario("simple-2"), &tuning("textbook"), false, 1).report;
     assert!(report.findings.iter().all(|finding| !finding.too_quiet));
 }

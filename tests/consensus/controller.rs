@@ -285,11 +285,8 @@ fn a_controller_that_is_turned_off_stops_at_every_replica_even_at_one_that_is_do
     let kind = FaultKind::Restart { whom, found: Found::Kept, told: false };
     scenario.network.faults.push(Fault { kind, at: ms(1_000), lasts: ms(2_000) });
     let retuning = Retuning { at: scenario.start_wait + ms(2_000), tuning: textbook() };
-    let options = VirtualOptions {
-        precise: true,
-        records: Keep::Memory,
-        ..VirtualOptions::new(1, adaptive(textbook()))
-    };
+    let usual = VirtualOptions::new(1, adaptive(textbook()));
+    let options = VirtualOptions { precise: true, records: Keep::Memory, ..usual };
 
     let run = run_observed(&scenario, &options, Some(&retuning), &mut ()).expect("no files");
     assert_eq!(run.outages.len(), 1);

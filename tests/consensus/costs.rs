@@ -95,10 +95,9 @@ fn a_batch_that_several_wait_for_is_answered_sooner_for_more_messages() {
         assert!(puts.into_iter().all(|put| cluster.is_ok(put)));
         cluster.messages(mark)
     };
-    assert_eq!(
-        [cost(1, 1, 0, false), cost(1, 2, 0, false), cost(2, 2, 0, false), cost(0, 2, 0, false)],
-        [3, 4, 3, 3]
-    );
+    let costs =
+        [cost(1, 1, 0, false), cost(1, 2, 0, false), cost(2, 2, 0, false), cost(0, 2, 0, false)];
+    assert_eq!(costs, [3, 4, 3, 3]);
     assert_eq!(cost(1, 2, 2, false), 4 + 3, "the second batch meets the first");
     assert_eq!(cost(1, 2, 0, true), 3, "where a message was lost");
 }
@@ -282,11 +281,8 @@ fn a_batch_goes_by_its_age_its_size_what_its_entries_have_waited_or_a_pause() {
         let mark = cluster.records.len();
         cluster.put_many(leader, 44, ms(1));
         cluster.run_for(ms(20));
-        assert_eq!(
-            cluster.caused(mark, Cause::Replicate),
-            44_usize.div_ceil(entries) * 2,
-            "{entries}"
-        );
+        let sent = cluster.caused(mark, Cause::Replicate);
+        assert_eq!(sent, 44_usize.div_ceil(entries) * 2, "{entries}");
     }
 }
 

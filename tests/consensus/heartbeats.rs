@@ -139,10 +139,8 @@ fn the_controller_meets_the_target_with_fewer_heartbeats_than_its_rivals() {
             dynatune(count, loss),
         ];
         let text = behaviours.map(|cell| {
-            format!(
-                "{:6.2} / {:4.2} / {:6.1}",
-                cell.messages_per_second, cell.detection, cell.wrong_elections_per_day
-            )
+            let (rate, wrong) = (cell.messages_per_second, cell.wrong_elections_per_day);
+            format!("{rate:6.2} / {:4.2} / {wrong:6.1}", cell.detection)
         });
         let (percent, trip) = (loss * 100.0, one_way.0 as f64 / 500.0);
         println!("  {count}  {percent:3.0} %  {trip:7.1} ms   {}", text.join("  "));

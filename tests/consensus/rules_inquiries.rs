@@ -422,10 +422,8 @@ fn r30_a_watch_is_not_handed_to_one_that_may_not_know() {
         solo.wait(ms(1));
     }
     let other = appends(&solo.wait(ms(200)));
-    assert!(
-        other.iter().any(|append| append.route.first() != Some(watcher)),
-        "another is to watch"
-    );
+    let has_new_watcher = other.iter().any(|append| append.route.first() != Some(watcher));
+    assert!(has_new_watcher, "another is to watch");
     let last = solo.raft().log().last();
     let asks = PreVote { term: solo.raft().term() + 1, last, cause: Cause::Inquiry, question: 1 };
     let told = appends(&solo.hear(watcher.0, Message::PreVote(asks))).remove(0);
@@ -458,12 +456,9 @@ fn r30_a_replaced_watcher_continues_until_its_successor_confirms() {
     let beat = relief.expect("another is to watch");
     let (watcher, other) = (watcher.expect("a watcher"), beat.route.first().expect("a receiver"));
     let mut answer = |from: Member, message| appends(&solo.hear(from.0, message)).remove(0);
-    let asks = Message::PreVote(PreVote {
-        term: beat.term + 1,
-        last: beat.previous,
-        cause: Cause::Inquiry,
-        question: 1,
-    });
+    let request =
+        PreVote { term: beat.term + 1, last: beat.previous, cause: Cause::Inquiry, question: 1 };
+    let asks = Message::PreVote(request);
     assert!(!told(&answer(watcher, asks.clone())), "the other may not know yet");
     assert!(!told(&answer(other, asks.clone())), "it is to watch");
     solo.hear(other.0, accepted(&beat, beat.through()));

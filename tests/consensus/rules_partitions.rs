@@ -143,11 +143,8 @@ fn r28_a_repeated_candidate_asks_its_leader_once_and_the_others_less_often() {
     assert_eq!(again[..4], [ask, stand, stand, stand]);
     assert_ne!(again.get(4), Some(&Cause::Retry));
     solo.hear(1, heard(2, (1, 1), &[1]));
-    assert_eq!(
-        pre_vote_causes(&solo.wait(ms(2_400)))[..3],
-        first[..3],
-        "it was heard, so all begins anew"
-    );
+    let causes = pre_vote_causes(&solo.wait(ms(2_400)));
+    assert_eq!(causes[..3], first[..3], "it was heard, so all begins anew");
 }
 
 /// Else two candidates each ask the same dead member first, and each other too late, for ever.
@@ -179,11 +176,8 @@ fn r25_after_a_late_yes_the_others_are_asked_again() {
     assert_eq!(solo.role(), RoleName::PreCandidate);
     assert_eq!(solo.raft().status().term, 1);
     solo.hear(2, pre_vote_reply(1, 2, true));
-    assert_eq!(
-        pre_vote_causes(&solo.wait(ms(20))),
-        [Cause::Retry; 3],
-        "all but the one that said yes"
-    );
+    let causes = pre_vote_causes(&solo.wait(ms(20)));
+    assert_eq!(causes, [Cause::Retry; 3], "all but the one that said yes");
     solo.hear(2, pre_vote_reply(1, 2, true));
     assert_eq!(pre_vote_causes(&solo.wait(ms(20))), [], "a copy of the yes is no news");
     solo.hear(3, pre_vote_reply(1, 2, true));

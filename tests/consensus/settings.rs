@@ -94,10 +94,8 @@ fn a_promise_that_is_too_long_is_told_with_its_bound() {
         tuning.check().expect_err("too long").to_string()
     };
     let asking = words(&course());
-    assert!(
-        asking.starts_with("promise_us: must be at most election_timeout_min_us = "),
-        "{asking}"
-    );
+    let start = "promise_us: must be at most election_timeout_min_us = ";
+    assert!(asking.starts_with(start), "{asking}");
     let plain = words(&textbook());
     let start = "promise_us: must be at most election_timeout_min_us - heartbeat_interval_us = ";
     assert!(plain.starts_with(start), "{plain}");

@@ -38,11 +38,8 @@ fn any_position() -> impl Strategy<Value = Position> {
 fn any_entry() -> impl Strategy<Value = Entry> {
     let text = ".{0,20}";
     (any::<u64>(), any::<bool>(), text, text, text).prop_map(|(term, empty, mid, key, value)| {
-        let command = if empty {
-            Arc::default()
-        } else {
-            Command::put(Address(0x1D), &mid, &key, &value).encode()
-        };
+        let put = Command::put(Address(0x1D), &mid, &key, &value);
+        let command = if empty { Arc::default() } else { put.encode() };
         Entry { term, command }
     })
 }
@@ -235,10 +232,8 @@ fn garbage_is_told_apart() {
     assert_eq!(decode("hello"), Garbage::Malformed);
     assert_eq!(decode("[1]"), Garbage::Malformed);
     assert_eq!(decode(r#"{"src":"0000"}"#), Garbage::MissingKey);
-    assert_eq!(
-        decode(r#"{"src":"00","dst":"0000","leader":"FFFF","type":"get"}"#),
-        Garbage::Malformed
-    );
+    let decoded = decode(r#"{"src":"00","dst":"0000","leader":"FFFF","type":"get"}"#);
+    assert_eq!(decoded, Garbage::Malformed);
     assert_eq!(decode(&format!(r#"{head}"get","MID":"m"}}"#)), Garbage::MissingKey);
     assert_eq!(decode(&format!(r#"{head}"gossip","n":1}}"#)), Garbage::UnknownType);
     assert_eq!(decode(&format!(r#"{head}"vote","n":1,"term":"x"}}"#)), Garbage::Malformed);

@@ -82,10 +82,8 @@ fn infer(lines: &[Line], replicas: usize, matrix: &mut Matrix) -> u64 {
 }
 
 fn lines_of(scenario: &Scenario, profile: &str, seed: u64) -> Vec<Line> {
-    let options = VirtualOptions {
-        records: Keep::Memory,
-        ..VirtualOptions::new(seed, tuning_file::load(profile).unwrap().tuning)
-    };
+    let tuning = tuning_file::load(profile).unwrap().tuning;
+    let options = VirtualOptions { records: Keep::Memory, ..VirtualOptions::new(seed, tuning) };
     let (_, mut records) = RunMeasurements::of_virtual(run(scenario, &options).unwrap());
     records.sort_by_key(|record| (record.at, record.source));
     observe(scenario.replicas, records)

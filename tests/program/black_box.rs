@@ -223,13 +223,8 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
     assert_eq!((at(0).0, at(0).1), (&entry(index), &json!([IDS[holder]])));
     assert_eq!((&at(0).2["by"], &at(0).2["outcome"]), (&json!(IDS[holder]), &json!("ok")));
     assert_eq!(brief[1][..2], ["put", "0015"]);
-    assert_eq!(
-        (at(1).0, at(1).2),
-        (
-            &entry(index + 1),
-            &json!({"fate": "overwritten", "by_term": found["next_leader"]["term"]})
-        )
-    );
+    let later = json!({"fate": "overwritten", "by_term": found["next_leader"]["term"]});
+    assert_eq!((at(1).0, at(1).2), (&entry(index + 1), &later));
     assert_eq!(brief[2], ["get", "0016", "reading", "lost"]);
 
     let text = postmortem(cluster.directory.path(), false).out;
@@ -324,10 +319,8 @@ fn slow_a_kept_real_run_has_boxes_that_agree_with_its_records_and_outlive_sigkil
     assert_eq!((output.status, output.err.as_str()), (0, ""));
     let found = output.json();
     let failure = &found["failure"];
-    assert_eq!(
-        (&failure["replica"], &failure["kind"]),
-        (&json!(format!("{leader:04X}")), &json!("ended"))
-    );
+    let expected = (&json!(format!("{leader:04X}")), &json!("ended"));
+    assert_eq!((&failure["replica"], &failure["kind"]), expected);
     let appended = killed.records.iter().rev().find_map(|record| match record.fact {
         Fact::State(Event::Appended { last, term, .. }) => Some((last, term)),
         _ => None,

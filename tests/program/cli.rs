@@ -14,11 +14,8 @@ const WIDTH: usize = 80;
 
 /// The text of the scenario `simple-1`, with more `keys`.
 fn simple_1_with(keys: &str) -> String {
-    include_str!("../../scenarios/simple-1.json").replacen(
-        "\"tests\"",
-        &format!("{keys}, \"tests\""),
-        1,
-    )
+    let with_keys = format!("{keys}, \"tests\"");
+    include_str!("../../scenarios/simple-1.json").replacen("\"tests\"", &with_keys, 1)
 }
 
 /// Runs the program, but reads only the first line that it prints.

@@ -143,10 +143,8 @@ fn another_program_has_a_report_and_a_trace() {
     let told = workdir.run(
         "sim short.json --seed 1 --real --replica ./any --report x.html --trace x.json --out run",
     );
-    assert!(
-        told.out.contains("Messages per commit") && told.out.contains("Written: run"),
-        "{told:?}"
-    );
+    assert!(told.out.contains("Messages per commit"), "{told:?}");
+    assert!(told.out.contains("Written: run"), "{told:?}");
     assert!(workdir.read("x.html").contains("Confidence in the causes"));
     assert!(workdir.read("x.json").contains("replicate"));
     let lexicon = workdir.run("lexicon suggest run").out;

@@ -602,10 +602,8 @@ fn check_real_run(flags: &str) {
     assert_eq!(ends.get("arrived before it was sent (clock skew)"), None, "{ends:?}");
     for rank in 0..5 {
         let distances = kept.trace.distances(rank);
-        assert!(
-            !distances.is_empty() && distances.iter().all(|ns| *ns <= 100_000),
-            "{distances:?}"
-        );
+        let are_close = !distances.is_empty() && distances.iter().all(|ns| *ns <= 100_000);
+        assert!(are_close, "{distances:?}");
     }
     let followed = kept.trace.follow_puts(2, 1);
     assert!(followed.puts >= 20 && followed.back == followed.puts, "{followed:?}");

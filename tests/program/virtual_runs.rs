@@ -423,11 +423,8 @@ fn slow_where_the_clients_dice_fail_a_run_an_instant_answer_fails_it_too() {
 #[test]
 fn r28_a_leader_that_stood_still_sends_its_clients_on_at_once() {
     let mut scenario = scenario("simple-2");
-    let stands_still = Fault {
-        kind: FaultKind::Pause { whom: FaultTarget::Leader },
-        at: Micros::from_seconds(10),
-        lasts: Micros::from_seconds(3),
-    };
+    let kind = FaultKind::Pause { whom: FaultTarget::Leader };
+    let stands_still = Fault { kind, at: Micros::from_seconds(10), lasts: Micros::from_seconds(3) };
     let wakes_at = scenario.start_wait + stands_still.at + stands_still.lasts;
     scenario.network.faults = vec![stands_still];
     for profile in ["course", "fast", "adaptive"] {

@@ -92,10 +92,8 @@ fn the_page_on_scenarios_has_every_key_and_every_event() {
         assert!(page.contains(&format!("`{benchmark}`")), "{benchmark}");
     }
     for event in EventKind::VARIANTS {
-        assert!(
-            page.contains(&format!("`{event}`")),
-            "{event} is not in docs/reference/scenarios.md"
-        );
+        let is_documented = page.contains(&format!("`{event}`"));
+        assert!(is_documented, "{event} is not in docs/reference/scenarios.md");
     }
 }
 

@@ -76,10 +76,8 @@ fn a_missing_file_or_heading_is_noticed() {
     let readme = root().join("README.md");
     assert!(exists(&readme, "#laconic") && exists(&readme, "CONTRIBUTING.md#checks"));
     assert!(!exists(&readme, "#nowhere") && !exists(&readme, "NOWHERE.md"));
-    assert_eq!(
-        anchors("# 6a. `Raft`'s log\n```\n# a comment\n```"),
-        ["6a-rafts-log".into()].into()
-    );
+    let found = anchors("# 6a. `Raft`'s log\n```\n# a comment\n```");
+    assert_eq!(found, ["6a-rafts-log".into()].into());
     assert_eq!(named_pages("See ../docs/tutorial.md#install."), ["docs/tutorial.md#install"]);
 }
 

@@ -59,11 +59,7 @@ fn the_histories_of_three_members_have_the_same_diagnosis() {
             unpack(&of(commit, &format!("doctor/{name}")), &directory);
             directory.display().to_string()
         });
-        assert_same_diagnosis(
-            commit,
-            &directories.each_ref().map(String::as_str),
-            "doctor/history.json",
-            &TROUBLES,
-        );
+        let paths = directories.each_ref().map(String::as_str);
+        assert_same_diagnosis(commit, &paths, "doctor/history.json", &TROUBLES);
     }
 }

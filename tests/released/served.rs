@@ -21,10 +21,8 @@ const COMPACTED: i64 = 10;
 fn keys_at(client: &Client, revision: i64) -> Vec<String> {
     let lines = client.all(revision).kvs.into_iter().map(|kv| {
         let (key, value) = (kv.key.escape_ascii(), kv.value.escape_ascii());
-        format!(
-            "{key}={value} {} {} {} {}",
-            kv.create_revision, kv.mod_revision, kv.version, kv.lease
-        )
+        let (created, modified) = (kv.create_revision, kv.mod_revision);
+        format!("{key}={value} {created} {modified} {} {}", kv.version, kv.lease)
     });
     lines.collect()
 }

@@ -145,10 +145,8 @@ mod tests {
         // The second comes when the first has gone. With the third nobody waits any more.
         assert_eq!(due(rule, &[5_000, 5_400, 5_450, 5_460]), [5_100, 5_500, 5_450, 5_560]);
         // After a longer silence than the linger it is a new burst.
-        assert_eq!(
-            due(rule, &[5_000, 6_000, 7_001, 7_002, 7_003]),
-            [5_100, 6_100, 7_101, 7_102, 7_003]
-        );
+        let times = due(rule, &[5_000, 6_000, 7_001, 7_002, 7_003]);
+        assert_eq!(times, [5_100, 6_100, 7_101, 7_102, 7_003]);
     }
 
     #[test]

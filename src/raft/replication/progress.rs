@@ -344,12 +344,8 @@ mod tests {
     /// A follower that holds all up to `matched`, and owes an answer to round 7 from entry 1 on.
     fn awaited(matched: Index) -> Progress {
         let mut progress = Progress::new(1, Micros(0));
-        progress.record_sent(
-            RoundPosition { round: 7, hops: 1, hop_index: 0 },
-            1,
-            true,
-            Micros(10),
-        );
+        let position = RoundPosition { round: 7, hops: 1, hop_index: 0 };
+        progress.record_sent(position, 1, true, Micros(10));
         progress.matched = matched;
         progress
     }

@@ -377,10 +377,8 @@ mod tests {
     #[test]
     fn a_round_trip_is_sure_from_the_third_sample_on() {
         assert_eq!((sampled(&[]).smoothed(), sampled(&[]).has_enough_samples()), (None, false));
-        assert!(
-            !sampled(&[100, 100]).has_enough_samples()
-                && sampled(&[100, 100, 100]).has_enough_samples()
-        );
+        assert!(!sampled(&[100, 100]).has_enough_samples());
+        assert!(sampled(&[100, 100, 100]).has_enough_samples());
     }
 
     #[test]
@@ -414,9 +412,7 @@ mod tests {
         assert_eq!(loss.long_term_ppm, 1_000_000 - 1_000_000 / LONG_WINDOW_MESSAGES);
         let mut loss = Loss { sample_count: LONG_WINDOW_MESSAGES - 1, ..full };
         loss.record_delivered(1);
-        assert_eq!(
-            (loss.sample_count, loss.long_term_ppm),
-            (LONG_WINDOW_MESSAGES, 1_000_000 - 1_000_000 / LONG_WINDOW_MESSAGES)
-        );
+        let expected = (LONG_WINDOW_MESSAGES, 1_000_000 - 1_000_000 / LONG_WINDOW_MESSAGES);
+        assert_eq!((loss.sample_count, loss.long_term_ppm), expected);
     }
 }

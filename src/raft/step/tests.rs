@@ -228,11 +228,9 @@ fn a_quorum_is_lost_an_election_timeout_and_its_inquiries_after_something_waits(
     assert!(!leader.quorum_check.is_requested, "not yet");
     leader.maybe_check_quorum(&core, lost_at - half, lost_at);
     assert!(leader.quorum_check.is_requested, "half a timeout before");
-    (
-        leader.quorum_check.is_requested,
-        leader.needs_quorum_contact,
-        leader.needs_read_index_round,
-    ) = (false, false, false);
+    leader.quorum_check.is_requested = false;
+    leader.needs_quorum_contact = false;
+    leader.needs_read_index_round = false;
     leader.waiting_since = None;
     assert_eq!(leader.quorum_lost_at(&core), Micros::NEVER);
     (core.tuning.heartbeat_to, core.tuning.quiet) = (HeartbeatTo::Everyone, false);
@@ -271,12 +269,8 @@ fn a_suspect_is_spare_only_while_others_are_a_quorum() {
     let mut leader = leader(&mut core);
     let overdue = |leader: &Leader, core: &Core| leader.overdue_at(core, OTHER, false);
     assert_eq!(overdue(&leader, &core), None, "nothing is awaited");
-    leader.progress[1].record_sent(
-        RoundPosition { round: 2, hops: 1, hop_index: 0 },
-        1,
-        true,
-        ms(10),
-    );
+    let position = RoundPosition { round: 2, hops: 1, hop_index: 0 };
+    leader.progress[1].record_sent(position, 1, true, ms(10));
     assert_eq!(overdue(&leader, &core), Some(ms(13)));
     leader.progress[1].pending_reply.as_mut().unwrap().attempts = 40;
     let often = Micros(3_000 << 6);
@@ -376,12 +370,8 @@ fn in_the_quiet_the_silent_are_asked_for_five_probes_after_the_last_work() {
 fn where_much_is_lost_the_living_are_asked_steadily_and_suspects_are_not() {
     let mut core = core(Tuning { silence_is_loss_above_per_mille: 40, ..course() });
     let mut leader = leader(&mut core);
-    leader.progress[1].record_sent(
-        RoundPosition { round: 2, hops: 1, hop_index: 0 },
-        1,
-        true,
-        ms(10),
-    );
+    let position = RoundPosition { round: 2, hops: 1, hop_index: 0 };
+    leader.progress[1].record_sent(position, 1, true, ms(10));
     leader.progress[1].pending_reply.as_mut().unwrap().attempts = 2;
     let overdue = |leader: &Leader| leader.overdue_at(&core, OTHER, false);
     assert_eq!(overdue(&leader), Some(ms(10 + 4 * 3)), "two doublings");

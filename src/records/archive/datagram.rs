@@ -150,10 +150,8 @@ mod tests {
         std::fs::write(directory.path().join(FILE), lines.concat()).unwrap();
         let read = read(directory.path()).unwrap();
         assert_eq!(read.len(), 3);
-        assert_eq!(
-            (read[0].at, read[0].from, &read[0].to[..]),
-            (Micros(5), Some(Member(0)), &to[..])
-        );
+        let envelope = (read[0].at, read[0].from, &read[0].to[..]);
+        assert_eq!(envelope, (Micros(5), Some(Member(0)), &to[..]));
         assert_eq!((read[0].bytes, &read[0].body["type"]), (21, &Value::from("x")));
         assert!(read[1].body.is_null() && read[2].body.is_null() && read[2].to.is_empty());
         let error = super::read(Path::new("/no/such/run")).unwrap_err().to_string();

@@ -34,11 +34,9 @@ impl Fixed {
 
     /// A batch goes when its entries have waited as long as a batch costs (Dooly, Goldman, Scott).
     pub fn balance(price_us: u64) -> Fixed {
-        Fixed::new(LingerRule {
-            linger_us: 1_000_000,
-            waited_us: price_us,
-            ..LingerRule::default()
-        })
+        let rule =
+            LingerRule { linger_us: 1_000_000, waited_us: price_us, ..LingerRule::default() };
+        Fixed::new(rule)
     }
 }
 
@@ -274,10 +272,8 @@ mod tests {
             policy.on_flush(Micros(batch * 1_000_000 + 500));
         }
         assert!((9_950..=10_050).contains(&policy.interval_us), "{}", policy.interval_us);
-        assert_eq!(
-            policy.on_arrival(Micros(200_001_500)),
-            Micros(200_000_500 + policy.interval_us)
-        );
+        let expected = Micros(200_000_500 + policy.interval_us);
+        assert_eq!(policy.on_arrival(Micros(200_001_500)), expected);
     }
 
     #[test]

@@ -108,10 +108,7 @@ fn slow_the_advice_lets_a_leader_pause_about_as_long_as_before() {
     case.follow("textbook --set heartbeat-interval=100ms --set election-timeout=1s");
     let path = case.workdir.join("mine.toml");
     let tuning = laconic_model::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
-    assert!(
-        tuning.election_timeout_under_load().0 >= 750_000,
-        "{}",
-        case.workdir.read("mine.toml")
-    );
+    let profile = case.workdir.read("mine.toml");
+    assert!(tuning.election_timeout_under_load().0 >= 750_000, "{profile}");
     assert!(case.saving("textbook", "mine.toml") > 0.7);
 }

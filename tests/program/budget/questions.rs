@@ -38,10 +38,8 @@ fn closed_loop_clients_get_one_answer_each_for_a_round_trip() {
 fn the_difference_of_two_runs_has_their_throughput() {
     let case = Case::new("simple-2");
     let [one, two] = [1, 2].map(|clients| {
-        throughput(
-            &case,
-            &format!("--set clients={clients} --set network.one_way_ms=10 --out c{clients}"),
-        )
+        let flags = format!("--set clients={clients} --set network.one_way_ms=10 --out c{clients}");
+        throughput(&case, &flags)
     });
 
     let difference = case.json("budget diff c1 c2 --format json");
@@ -54,10 +52,8 @@ fn a_distant_replica_slows_a_quorum_only_if_the_quorum_needs_it() {
     let case = Case::new("simple-2");
     let with_links = |between: &str, and: &str| {
         let links = format!(r#"[{{"between":{between},"and":{and},"one_way_ms":20}}]"#);
-        throughput(
-            &case,
-            &format!("--profile textbook --set clients=1 --set network.links={links}"),
-        )
+        let flags = format!("--profile textbook --set clients=1 --set network.links={links}");
+        throughput(&case, &flags)
     };
 
     // The leader is distant in one of these three runs.

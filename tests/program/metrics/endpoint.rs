@@ -243,10 +243,8 @@ fn datagrams_that_cannot_be_used_are_counted_by_reason() {
         assert!(start.elapsed() < PATIENCE, "{counted:?}");
     };
     assert_eq!(counted.len(), 2, "{counted:?}");
-    assert!(
-        counted.contains(&("replica=\"0001\",reason=\"malformed\"".into(), 3.0)),
-        "{counted:?}"
-    );
+    let has_malformed = counted.contains(&("replica=\"0001\",reason=\"malformed\"".into(), 3.0));
+    assert!(has_malformed, "{counted:?}");
     replica.stop(Signal::TERM);
 }
 

@@ -179,11 +179,8 @@ fn prometheus_finds_all_replicas_and_ends_with_their_ledgers() {
     let directory = TempDir::new().unwrap();
     let discovery = directory.path().join("discovery.json");
     let prometheus = Prometheus::start(directory.path(), &[&discovery], &[]);
-    let options = RealOptions {
-        discovery: Some(discovery),
-        hold: Duration::from_secs(5),
-        ..options(directory.path())
-    };
+    let hold = Duration::from_secs(5);
+    let options = RealOptions { discovery: Some(discovery), hold, ..options(directory.path()) };
     let scenario = short_scenario();
     let (run, max_up) = std::thread::scope(|scope| {
         let runner = scope.spawn(|| run(&scenario, &options).unwrap());

@@ -104,11 +104,9 @@ fn slow_both_writers_tell_the_same_families_and_totals_and_these_are_the_ledgers
             for (series, value) in told {
                 let other = timed[&series];
                 // The last digits of a sum of seconds depend on the order of adding.
-                let same = if series.name.ends_with("_seconds_sum") {
-                    (other - value).abs() <= 1e-9 * value
-                } else {
-                    other == value
-                };
+                let is_sum = series.name.ends_with("_seconds_sum");
+                let same =
+                    if is_sum { (other - value).abs() <= 1e-9 * value } else { other == value };
                 assert!(same, "{name} {series:?} {other} {value}");
             }
         }

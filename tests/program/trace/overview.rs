@@ -134,11 +134,8 @@ fn check_batches(requests: usize) {
     };
     let committing = kept.trace.row("batches committing");
     let drawn: u64 = committing.iter().map(|slice| slice.args["batches"].as_u64().unwrap()).sum();
-    assert!(
-        drawn == batches.len() as u64 && batches.len() > requests / 5,
-        "{drawn} of {}",
-        batches.len()
-    );
+    let is_complete = drawn == batches.len() as u64 && batches.len() > requests / 5;
+    assert!(is_complete, "{drawn} of {}", batches.len());
     for slice in committing {
         let [first, last] = ["first", "last"].map(|key| slice.args[key].as_u64().unwrap());
         let commit = commits.iter().find(|commit| commit["through"].as_u64() >= Some(last));

@@ -263,11 +263,8 @@ fn r28_when_somebody_else_says_yes_to_a_repeated_candidacy_the_others_are_asked_
     let at = driven.now;
     assert_eq!(asked(&driven.next()), [Cause::Retry; 3]);
     assert_eq!(driven.now, at);
-    assert_eq!(
-        driven.raft.core.term_state.reachable.map(MemberSet::len),
-        Some(2),
-        "they are a quorum with it"
-    );
+    let reachable = driven.raft.core.term_state.reachable.map(MemberSet::len);
+    assert_eq!(reachable, Some(2), "they are a quorum with it");
 }
 
 /// The last leader has replied that it stepped down. Two members are dead, so its vote is needed.
@@ -354,10 +351,8 @@ fn r28_whom_it_has_said_yes_to_it_has_met_and_the_silent_leader_is_still_spared(
         let out = driven.receive(Member(from), pre_vote(2, (0, 0), Cause::Campaign));
         assert_eq!(answers(&out), [(from, 1, true)]);
     }
-    assert_eq!(
-        driven.raft.core.term_state.reachable,
-        Some([Member(2), Member(3)].into_iter().collect())
-    );
+    let expected = Some([Member(2), Member(3)].into_iter().collect());
+    assert_eq!(driven.raft.core.term_state.reachable, expected);
     let mut out = Vec::new();
     while !asked(&out).contains(&Cause::Campaign) {
         out = driven.next();

@@ -18,17 +18,11 @@ fn r30_a_leader_waits_for_a_quorum_while_anything_waits() {
     let now = Driven::leading(5, course()).now;
     assert_eq!(waits(&|_| ()), None);
     assert_eq!(waits(&|leading| leading.raft.core.commit = 0), Some(now), "an entry");
-    assert_eq!(
-        waits(&|leading| leading.leader().needs_quorum_contact = true),
-        Some(now),
-        "a client"
-    );
+    let for_client = waits(&|leading| leading.leader().needs_quorum_contact = true);
+    assert_eq!(for_client, Some(now), "a client");
     assert_eq!(waits(&|leading| leading.leader().reads.push_back((1, 9))), Some(now), "a read");
-    assert_eq!(
-        waits(&|leading| leading.leader().lease.record_quorum_request(9, Micros(5))),
-        Some(now),
-        "a round"
-    );
+    let for_round = waits(&|leading| leading.leader().lease.record_quorum_request(9, Micros(5)));
+    assert_eq!(for_round, Some(now), "a round");
 }
 
 #[test]
@@ -46,11 +40,8 @@ fn of_two_followers_one_can_be_slow() {
     let mut core = Raft::new(Member(0), 3, course(), 1, Micros(0)).core;
     let mut leader = Leader::new(&core, Micros(0));
     for rank in [1, 2] {
-        leader.progress[rank].record_ack(
-            &SentRound { number: 1, ..Default::default() },
-            0,
-            Micros(0),
-        );
+        let round = SentRound { number: 1, ..Default::default() };
+        leader.progress[rank].record_ack(&round, 0, Micros(0));
     }
     sample(&mut core, Member(1), 3, ms(10));
     assert_eq!(leader.responsive_followers(&core).len(), 2, "of one nothing is known");

@@ -29,11 +29,8 @@ fn r30_watchers_are_on_duty_if_each_was_told_so_and_owes_no_late_answer() {
             second.record_sent(RoundPosition { round: 9, hops: 1, hop_index: 0 }, 2, true, now);
             second.pending_reply.as_mut().unwrap().attempts = timeouts;
         }
-        assert_eq!(
-            leader.are_heartbeat_receivers_ready(),
-            expected,
-            "{told} {timeouts:?} {is_well}"
-        );
+        let are_ready = leader.are_heartbeat_receivers_ready();
+        assert_eq!(are_ready, expected, "{told} {timeouts:?} {is_well}");
     }
 }
 

@@ -211,10 +211,8 @@ fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
     };
     let told = delayed(665_000).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(told.contains("heartbeat-interval to 140 and election-timeout to 1400"), "{told}");
-    assert!(
-        told.contains("messages a second") && told.contains("a failover takes about"),
-        "{told}"
-    );
+    assert!(told.contains("messages a second"), "{told}");
+    assert!(told.contains("a failover takes about"), "{told}");
     assert!(!delayed(265_000).contains("--election-timeout="));
 }
 

@@ -120,10 +120,9 @@ fn a_cluster_is_watched_while_packets_come() {
     assert_eq!(sum("laconic_client_requests_total", Some("put")), 60);
     drop(input);
     let told: Vec<String> = lines.collect();
-    assert!(
-        told.len() >= 3 && told.iter().all(|line| line.contains("leads in term 2")),
-        "{told:?}"
-    );
+    let names_the_leader =
+        told.len() >= 3 && told.iter().all(|line| line.contains("leads in term 2"));
+    assert!(names_the_leader, "{told:?}");
     assert!(told.iter().any(|line| line.contains("rounds of reads (4.")), "{told:?}");
     assert!(child.wait().unwrap().success());
 }
