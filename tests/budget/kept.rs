@@ -356,14 +356,9 @@ fn records_of_other_runs_change_nothing() {
     let (at, own, other) = (Micros::from_seconds(4), Member(0), Member(3));
     let number = 1 << 30;
     let routed = |from, to| Fact::Routed { from, to, number, fate: Fate::Dropped, bytes: 9 };
-    let received = Fact::Received {
-        from: other,
-        number,
-        kind: Kind::Append,
-        why: Why::Own(Cause::Replicate),
-        term: 1,
-        disposition: Disposition::Accepted,
-    };
+    let (why, disposition) = (Why::Own(Cause::Replicate), Disposition::Accepted);
+    let received =
+        Fact::Received { from: other, number, kind: Kind::Append, why, term: 1, disposition };
     let foreign = [
         (SIMULATOR, routed(other, own)),
         (SIMULATOR, routed(own, other)),

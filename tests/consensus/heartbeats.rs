@@ -88,11 +88,8 @@ fn observed(count: u8, tuning: &Tuning, loss: f64, one_way: Micros, hours: u64) 
         detection += cluster.now.since(died).as_seconds() / DEATHS as f64;
     }
     let days = hours as f64 / 24.0;
-    Behaviour {
-        messages_per_second: messages as f64 / (hours * 3_600) as f64,
-        detection,
-        wrong_elections_per_day: wrong as f64 / days,
-    }
+    let messages_per_second = messages as f64 / (hours * 3_600) as f64;
+    Behaviour { messages_per_second, detection, wrong_elections_per_day: wrong as f64 / days }
 }
 
 /// `beats` heartbeats to each follower in the target. A follower that misses all of them starts an

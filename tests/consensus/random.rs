@@ -254,12 +254,8 @@ fn run(seed: u64) {
     println!("LACONIC_SEED={seed}: {count} replicas, {tuning:?}");
     let drifts: Vec<i64> = (0..count).map(|_| random.below(20_000) as i64 - 10_000).collect();
     let mut cluster = Cluster::drifting(count, seed, tuning, |member| drifts[member.rank()]);
-    let mut clients = Clients {
-        random: RandomStream::new(seed, "clients", 0),
-        open: Vec::new(),
-        asked: 0,
-        sent_astray: 0,
-    };
+    let choices = RandomStream::new(seed, "clients", 0);
+    let mut clients = Clients { random: choices, open: Vec::new(), asked: 0, sent_astray: 0 };
     stormy_phase(&mut cluster, &mut clients, random);
     cluster.check();
     calm_phase(&mut cluster, &mut clients);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use laconic_campaign::test_seeds;
-use laconic_raft::message::{Append, PreVote};
+use laconic_raft::message::{Append, PreVote, PreVoteReply};
 use laconic_raft::tuning::{HeartbeatTo, inquiries_take, inquiry_gap};
 use laconic_raft::{
     Cause, Disposition, Event, Kind, Member, Message, Micros, RoleName, To, Tuning, Why,
@@ -125,13 +125,8 @@ fn r28_a_former_leader_replies_that_it_stepped_down() {
     solo.put("k", "m1");
     let asked = solo.wait(Micros(0));
     assert_eq!(asked.len(), 1, "{asked:?}");
-    let no = laconic_raft::message::PreVoteReply {
-        term: 1,
-        campaign_term: 2,
-        granted: false,
-        cause: Cause::Inquiry,
-        leader: None,
-    };
+    let cause = Cause::Inquiry;
+    let no = PreVoteReply { term: 1, campaign_term: 2, granted: false, cause, leader: None };
     solo.hear(1, Message::PreVoteReply(no));
     solo.wait(Micros(0));
     assert_eq!(solo.role(), RoleName::PreCandidate);

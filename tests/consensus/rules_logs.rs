@@ -176,12 +176,9 @@ fn r14_the_last_hop_acknowledges_for_all() {
 #[test]
 fn r14_a_hop_that_refuses_tells_the_leader_and_relays_nothing() {
     let mut solo = follower(&[1]);
-    let gap = Append {
-        previous: laconic_raft::message::Position { term: 1, index: 7 },
-        route: Route::through(&[ME, Member(3)]).expect("distinct"),
-        accepted: MemberSet::only(Member(2)),
-        ..chained()
-    };
+    let previous = laconic_raft::message::Position { term: 1, index: 7 };
+    let route = Route::through(&[ME, Member(3)]).expect("distinct");
+    let gap = Append { previous, route, accepted: MemberSet::only(Member(2)), ..chained() };
     let out = solo.hear(2, Message::Append(gap));
     assert_eq!(out.len(), 1);
     assert_eq!(out[0].destination, Address(1), "the leader, not the hop before");

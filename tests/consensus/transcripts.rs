@@ -143,12 +143,8 @@ fn transcripts_of_a_read_by_a_round() {
 
 #[test]
 fn transcripts_of_one_acknowledgement_for_a_drain() {
-    let tuning = Tuning {
-        shared_acknowledgements: true,
-        batch_most_entries: 1,
-        fan_out: FanOut::Star,
-        ..fast()
-    };
+    let star = Tuning { fan_out: FanOut::Star, ..fast() };
+    let tuning = Tuning { shared_acknowledgements: true, batch_most_entries: 1, ..star };
     let (mut cluster, leader) = Cluster::elected(3, 1, tuning);
     let mut transcript = Transcript::of("shared_acknowledgement", &cluster);
     cluster.put(leader, "k", "v");

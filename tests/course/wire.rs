@@ -47,12 +47,8 @@ fn any_entry() -> impl Strategy<Value = Entry> {
 /// A datagram with these entries.
 fn append_of(entries: Vec<Entry>) -> Datagram {
     let append = Append { route: Route::EVERYONE, ..samples::append(entries.into()) };
-    Datagram {
-        source: Address(0),
-        destination: Address(1),
-        leader: Address(0),
-        payload: Payload::Peer { number: 0, message: Message::Append(append) },
-    }
+    let payload = Payload::Peer { number: 0, message: Message::Append(append) };
+    Datagram { source: Address(0), destination: Address(1), leader: Address(0), payload }
 }
 
 fn any_route() -> impl Strategy<Value = Route> {
@@ -167,12 +163,8 @@ fn any_datagram() -> impl Strategy<Value = Datagram> {
             }
             _ => Address(other),
         };
-        Datagram {
-            source: members.address(Member(source)),
-            destination: Address(to),
-            leader,
-            payload,
-        }
+        let source = members.address(Member(source));
+        Datagram { source, destination: Address(to), leader, payload }
     })
 }
 
