@@ -159,17 +159,20 @@ fn slow_a_replay_that_is_far_from_the_observation_still_predicts_the_change_of_l
 fn slow_a_replay_whose_tail_is_too_long_gives_no_narrow_range() {
     let mut all = with_true_counts(cluster([20, 20, 20], 0));
     all[0].latencies = [(1_024, WRITES - 10), (8_192, 10)].into();
-    let figures = predicted(&all, "load=1").figures;
+    let observed = report(&all).replays.unwrap().observed;
+    let noise = observed.p99_us.unwrap().since(observed.p50_us.unwrap());
+
+    let figures = predicted(&all, "round-trip=10ms").figures;
     let (median, [_, most]) = figures.p50_us.zip(figures.p99_range_us).unwrap();
-    assert!(most >= median + ms(7), "{figures:?}");
+    assert!(noise > ms(6) && most >= median + noise, "{figures:?}");
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_the_short_report_keeps_the_price_and_the_load() {
-    let mut report = asked(&with_waiting_clients(3), true);
-    report.problems = vec!["A member was not observed.".to_owned(); 3];
-    let text = laconic_util::terminal::text(&crate::document::brief(&report, &[]));
+    let report = asked(&with_waiting_clients(3), true);
+    let ending = [laconic_util::blocks::Block::List(vec!["A next step.".to_owned(); 18])];
+    let text = laconic_util::terminal::text(&crate::document::brief(&report, &ending));
     let words = Vec::from_iter(text.split_whitespace()).join(" ");
     assert!(!words.contains("The price, before and after"), "the table must not fit: {text}");
     assert!(words.contains("and a p99 of") && words.contains("The load is"), "{text}");
