@@ -16,6 +16,7 @@ use workdir::{Done, Guarded, PROGRAM, Workdir, node, printed, program, project};
 
 /// A lab that does not outlive its test.
 struct Lab {
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has /proc"))]
     child: Guarded,
     /// Its host and port.
     address: String,
