@@ -97,6 +97,13 @@ impl Frontend {
     }
 }
 
+fn setup_with_delays(members: u64, round_trip: Micros, sync: Micros) -> Setup {
+    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(members, settings) };
+    setup.set_delays(round_trip, sync);
+    setup
+}
+
 /// Ends some runs with a new cluster under a flood.
 pub fn check(cluster: &mut Cluster, seed: u64) {
     match seed % SEED_INTERVAL {
@@ -113,9 +120,7 @@ fn flood_slow_disks(cluster: &mut Cluster, seed: u64) {
     let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
     let sync = Micros::from_millis(pick(&[100, 250, 500]));
     let bytes = pick(&[500, 5_000, 50_000]);
-    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
-    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };
-    setup.set_delays(Micros(300), sync);
+    let setup = setup_with_delays(3, Micros(300), sync);
     let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
     cluster.event_log =
         old.event_log.map(|story| story + "A new cluster with slow disks is flooded.\n");
@@ -153,9 +158,9 @@ fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
     let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
     let members = pick(&[3, 3, 5]);
     let bytes = pick(&[500, 5_000, 50_000]);
-    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
-    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(members, settings) };
-    setup.set_delays(Micros(pick(&[300, 10_000, 60_000])), Micros(pick(&[1_000, 30_000])));
+    let round_trip = Micros(pick(&[300, 10_000, 60_000]));
+    let sync = Micros(pick(&[1_000, 30_000]));
+    let mut setup = setup_with_delays(members, round_trip, sync);
     // The links are the bottleneck. Their bandwidth is set to carry 300 or 600 units of admission
     // cost per second.
     setup.bandwidth = pick(&[300, 600]) * bytes / cost_of(bytes);
@@ -208,63 +213,50 @@ fn write_quietly(cluster: &mut Cluster, front: &mut Frontend, quiet: Flow) {
 }
 
 #[cfg(test)]
-fn check_floods_of_slow_links(count: u64) {
-    for number in 0..count {
+fn check_floods(count_name: &str, seeds: impl IntoIterator<Item = u64>) {
+    for seed in seeds {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
-        check(&mut cluster, number * SEED_INTERVAL + 7);
-        assert_eq!(cluster.count_of("floods"), 1);
+        check(&mut cluster, seed);
+        assert_eq!(cluster.count_of(count_name), 1);
     }
 }
 
 #[test]
 fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
-    check_floods_of_slow_links(1);
+    check_floods("floods", [7]);
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
-    check_floods_of_slow_links(laconic_campaign::test_seeds::count(20));
-}
-
-#[cfg(test)]
-fn check_floods_of_slow_disks(count: u64) {
-    for number in 0..count {
-        let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
-        check(&mut cluster, number * SEED_INTERVAL + 57);
-        assert_eq!(cluster.count_of("floods of slow disks"), 1);
-    }
+    let numbers = 0..laconic_campaign::test_seeds::count(20);
+    check_floods("floods", numbers.map(|number| number * SEED_INTERVAL + 7));
 }
 
 #[test]
 fn r87_abandoned_puts_leave_little_work_on_slow_disks() {
-    check_floods_of_slow_disks(1);
+    check_floods("floods of slow disks", [57]);
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_r87_abandoned_puts_leave_little_work_on_slow_disks() {
-    check_floods_of_slow_disks(laconic_campaign::test_seeds::count(20));
+    let numbers = 0..laconic_campaign::test_seeds::count(20);
+    check_floods("floods of slow disks", numbers.map(|number| number * SEED_INTERVAL + 57));
 }
 
 /// The members save snapshots just when a flood of large puts ends.
 #[test]
 #[ignore = "slow"]
 fn slow_r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
-    for seed in [24_857, 60_457, 77_957] {
-        let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
-        check(&mut cluster, seed);
-        assert_eq!(cluster.count_of("floods of slow disks"), 1);
-    }
+    check_floods("floods of slow disks", [24_857, 60_457, 77_957]);
 }
 
 #[test]
 fn r87_a_burst_of_small_puts_takes_few_syncs_on_a_slow_disk() {
     let sync = Micros::from_millis(500);
     for (members, host) in [(1, 0), (3, 0), (3, 1)] {
-        let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
-        let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(members, settings) };
-        setup.set_delays(Micros(300), sync);
+        let setup = setup_with_delays(members, Micros(300), sync);
         let mut cluster = Cluster::for_load(1, setup);
         let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(2));
         let mut front = Frontend { host, gate, admitted: BTreeMap::new() };
@@ -285,11 +277,8 @@ fn r87_a_burst_of_small_puts_takes_few_syncs_on_a_slow_disk() {
 
 #[test]
 fn r52_one_sync_carries_all_large_writes_that_wait() {
-    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
-    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };
     let sync = Micros::from_millis(100);
-    setup.set_delays(Micros(300), sync);
-    let mut cluster = Cluster::for_load(1, setup);
+    let mut cluster = Cluster::for_load(1, setup_with_delays(3, Micros(300), sync));
     let leader = cluster.leader().unwrap();
     (0..64).for_each(|_| cluster.ask(leader, put_of(64 << 10)));
     // With 16 appends for each sync, this took four syncs in a row or more.
@@ -299,9 +288,7 @@ fn r52_one_sync_carries_all_large_writes_that_wait() {
 /// A cluster with this `round_trip`, whose links carry 2.5 MB a second, and a follower's gate.
 #[cfg(test)]
 fn follower_behind_thin_links(round_trip: Micros) -> (Cluster, Frontend) {
-    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
-    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };
-    setup.set_delays(Micros(round_trip.0 / 2), Micros(1_000));
+    let mut setup = setup_with_delays(3, Micros(round_trip.0 / 2), Micros(1_000));
     setup.bandwidth = 2_500_000;
     let cluster = Cluster::for_load(1, setup);
     let host = (cluster.leader().unwrap() + 1) % 3;

@@ -14,6 +14,7 @@ use laconic_raft::Micros;
 use crate::judge::Call;
 
 /// The server's meters, history and schedule.
+#[derive(Default)]
 pub struct Meters {
     pub usage: Usage,
     pub syncs: WorkMeter,

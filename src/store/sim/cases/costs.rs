@@ -7,6 +7,7 @@ use laconic_mvcc::node::{Node, Settings};
 use laconic_raft::Micros;
 
 use super::script::{MOMENT, seconds, started};
+use crate::balance::Balance;
 use crate::cluster::{Cluster, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put};
@@ -62,15 +63,7 @@ fn with_the_default_goals_an_idle_cluster_sends_two_heartbeats_in_1_75_s_and_one
         let mut cluster = Cluster::new(seed, Setup::calm(3, settings));
         cluster.run_for(seconds(20));
         let leader = cluster.leader().unwrap();
-        let sent_by_leader = |cluster: &Cluster| -> u64 {
-            cluster
-                .node(leader)
-                .costs()
-                .sent_messages
-                .values()
-                .map(|traffic| traffic.messages)
-                .sum()
-        };
+        let sent_by_leader = |cluster: &Cluster| Balance::of(cluster.node(leader)).messages;
         let before = sent_by_leader(&cluster);
         let [messages, syncs] = cost(&mut cluster, |cluster| cluster.run_for(seconds(175)));
         let heartbeats = sent_by_leader(&cluster) - before;

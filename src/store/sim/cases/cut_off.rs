@@ -10,6 +10,7 @@ use crate::cluster::Cluster;
 use crate::judge::Call;
 use crate::workload::{put, put_of};
 
+/// Twenty such puts a second are 4 MB, which fills a follower's window in two seconds.
 const PUT_BYTES: u64 = 200_000;
 
 /// The follower that is cut off asks for pre-votes, so the other follower makes inquiries.
@@ -64,13 +65,8 @@ fn r72_only_requests_that_no_leader_can_have_are_sent_away() {
 }
 
 impl Cluster {
-    /// Puts 4 MB a second at `host` for `count` seconds, which fills a follower's window in two.
-    /// Returns whether the member `watched` was left behind at any time.
-    fn is_left_behind_under_load(&mut self, watched: usize, host: usize, count: u64) -> bool {
-        self.is_left_behind_under_puts(watched, host, count, PUT_BYTES)
-    }
-
-    /// The same with twenty puts a second of this many `bytes`.
+    /// Sends twenty puts a second of this many `bytes` to `host`, for `count` seconds. Returns
+    /// whether the member `watched` was left behind at any time.
     fn is_left_behind_under_puts(
         &mut self,
         watched: usize,
@@ -123,11 +119,11 @@ fn slow_r72_a_member_with_a_frozen_disk_is_left_behind_until_it_has_caught_up() 
 fn slow_r72_a_slow_disk_or_a_heavy_entry_leaves_no_member_behind() {
     let (mut cluster, [leader, slow, _]) = started();
     cluster.hosts[slow].sync_delay = seconds(2);
-    assert!(!cluster.is_left_behind_under_load(slow, leader, 6));
+    assert!(!cluster.is_left_behind_under_puts(slow, leader, 6, PUT_BYTES));
 
     let (mut cluster, [leader, busy, _]) = started();
     cluster.hosts[busy].apply_stalled_until = cluster.now + seconds(6);
-    assert!(!cluster.is_left_behind_under_load(busy, leader, 6));
+    assert!(!cluster.is_left_behind_under_puts(busy, leader, 6, PUT_BYTES));
 }
 
 #[test]
@@ -136,7 +132,7 @@ fn r72_no_member_is_left_behind_if_the_others_cannot_commit_either() {
     for host in [one, other] {
         cluster.hosts[host].stalled_until = cluster.now + seconds(8);
     }
-    assert!(!cluster.is_left_behind_under_load(one, leader, 6));
+    assert!(!cluster.is_left_behind_under_puts(one, leader, 6, PUT_BYTES));
     assert!(!cluster.is_left_behind(other));
 }
 

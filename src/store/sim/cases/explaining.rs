@@ -1,6 +1,6 @@
 //! The minimum, the timelines of requests, and the evidence about changes of leader.
 
-use laconic_mvcc::measure::{Bottleneck, CostLowerBound, StepDownCause};
+use laconic_mvcc::measure::{Bottleneck, StepDownCause};
 use laconic_raft::{MemberSet, Micros};
 
 use super::script::{seconds, started};
@@ -9,14 +9,10 @@ use crate::workload::{get, put, put_of};
 
 /// What `work` adds to the cluster's minimum of messages and syncs.
 fn minimum(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster)) -> [u64; 2] {
-    let sum = |cluster: &Cluster, of: fn(&CostLowerBound) -> u64| {
-        (0..3).map(|host| of(&cluster.node(host).costs().lower_bound)).sum::<u64>()
-    };
-    let both =
-        |cluster: &Cluster| [sum(cluster, CostLowerBound::messages), sum(cluster, |it| it.syncs)];
-    let before = both(cluster);
+    let before = cluster.balance();
     work(cluster);
-    [0, 1].map(|place| both(cluster)[place] - before[place])
+    let after = cluster.balance();
+    [after.min_messages - before.min_messages, after.min_syncs - before.min_syncs]
 }
 
 #[test]

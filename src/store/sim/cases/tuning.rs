@@ -5,7 +5,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 
-use super::cell::{Arrival, Cell, Spent};
+use super::cell::{Cell, Spent};
 use super::script::seconds;
 use crate::cluster::Cluster;
 use crate::workload::put;
@@ -22,7 +22,7 @@ fn controlled() -> Settings {
 }
 
 fn idle(round_trip: Micros, sync: Micros) -> Cell {
-    Cell { members: 3, round_trip, sync, arrivals: Vec::new(), span: seconds(120) }
+    Cell { round_trip, sync, arrivals: Vec::new(), span: seconds(120) }
 }
 
 /// Independent writes at the leader, `per_second` of them while `is_busy`.
@@ -32,9 +32,9 @@ fn writes(cell: &Cell, span: Micros, per_second: f64, is_busy: fn(u64) -> bool) 
     let arrivals = std::iter::from_fn(|| {
         let share = (random.below(1_000_000) + 1) as f64 / 1e6;
         at += Micros((-share.ln() / per_second * 1e6) as u64);
-        (at < span).then_some(Arrival { at, member: 0, write_bytes: Some(8) })
+        (at < span).then_some(at)
     });
-    let arrivals = arrivals.filter(|arrival| is_busy(arrival.at.0)).collect();
+    let arrivals = arrivals.filter(|arrival| is_busy(arrival.0)).collect();
     Cell { arrivals, span: span + seconds(1), ..cell.clone() }
 }
 
@@ -52,8 +52,8 @@ fn held(load: &Cell, wait: Micros) -> Cell {
     let mut held = load.clone();
     let mut until = Micros(0);
     for arrival in &mut held.arrivals {
-        until = if arrival.at > until { arrival.at + wait } else { until };
-        arrival.at = until;
+        until = if *arrival > until { *arrival + wait } else { until };
+        *arrival = until;
     }
     held
 }

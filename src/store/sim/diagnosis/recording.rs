@@ -42,15 +42,11 @@ impl Cluster {
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let meters = Meters {
             usage,
-            syncs: Default::default(),
-            apply_jobs: Default::default(),
             links: others.map(|other| (other, Default::default())).collect(),
-            pauses: Processor::default(),
             schedule: SaveSchedule::new(stored.intact_bytes.filter(|bytes| *bytes > 0)),
             history,
             sampled_at: self.now,
-            last_node_reading: NodeReading::default(),
-            is_ready: false,
+            ..Meters::default()
         };
         self.process(host).meters = Some(meters.into());
         self.tick(host, self.now);
