@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// A distribution: its quantiles at equal steps from the smallest to the largest, in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Vec<u64>", into = "Vec<u64>")]
+#[serde(try_from = "Vec<u64>")]
 pub struct Quantiles(Vec<u64>);
 
 /// The longest delay that a file may name.
@@ -26,12 +26,6 @@ impl TryFrom<Vec<u64>> for Quantiles {
             return Ok(Quantiles(values));
         }
         Err(format!("quantiles must be 2 or more rising numbers, each at most {}", LONGEST.0))
-    }
-}
-
-impl From<Quantiles> for Vec<u64> {
-    fn from(quantiles: Quantiles) -> Vec<u64> {
-        quantiles.0
     }
 }
 
@@ -108,7 +102,7 @@ pub struct Pace {
 
 /// The minimum, median and maximum time of a sync, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "[u64; 3]", into = "[u64; 3]")]
+#[serde(try_from = "[u64; 3]")]
 pub struct Syncs([u64; 3]);
 
 impl TryFrom<[u64; 3]> for Syncs {
@@ -118,12 +112,6 @@ impl TryFrom<[u64; 3]> for Syncs {
         let fits = times.is_sorted() && times[2] <= LONGEST.0;
         let rule = || format!("syncs must be 3 rising numbers, each at most {}", LONGEST.0);
         fits.then_some(Syncs(times)).ok_or_else(rule)
-    }
-}
-
-impl From<Syncs> for [u64; 3] {
-    fn from(syncs: Syncs) -> [u64; 3] {
-        syncs.0
     }
 }
 

@@ -126,8 +126,7 @@ pub(super) fn to_json(fault: &Fault) -> Value {
         FaultKind::SmallSocket { bytes, .. } => json!({ "bytes": bytes }),
         _ => json!({}),
     };
-    let mut kind = fault.kind;
-    match kind.whom() {
+    match fault.kind.target() {
         Some(FaultTarget::Leader) => written["replica"] = json!("leader"),
         Some(FaultTarget::Replica(member)) => written["replica"] = json!(member.0),
         None => {}

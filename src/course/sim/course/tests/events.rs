@@ -14,6 +14,13 @@ fn faults(seed: u64, kinds: &[EventKind]) -> Run {
     })
 }
 
+/// The same, after a message that names replica 3 as the leader.
+fn faults_with_leader_3(seed: u64, kinds: &[EventKind]) -> Run {
+    let mut run = faults(seed, kinds);
+    run.message(0, "0001", "0003");
+    run
+}
+
 /// The members that can reach `from`, itself left out.
 fn side_of(run: &mut Run, from: u8) -> Vec<u8> {
     let known = run.leader().map_or("FFFF".to_owned(), |leader| format!("{leader:04X}"));
@@ -36,8 +43,7 @@ fn sides(run: &mut Run) -> (Vec<u8>, Vec<u8>) {
 
 #[test]
 fn kill_leader_kills_the_replica_that_the_simulator_believes_leads() {
-    let mut run = faults(1, &[KillLeader]);
-    run.message(0, "0001", "0003");
+    let mut run = faults_with_leader_3(1, &[KillLeader]);
     assert_eq!(killed(&run.until(1_001)), [3]);
     assert_eq!((run.living(), run.leader()), (vec![0, 1, 2, 4], None));
     let conclusion = run.conclude();
@@ -71,8 +77,7 @@ fn kill_leader_makes_all_clients_forget_the_leader() {
 
 #[test]
 fn kill_leader_on_a_believed_leader_that_is_dead_kills_nothing_but_all_forget_it() {
-    let mut run = faults(1, &[KillLeader, KillLeader]);
-    run.message(0, "0001", "0003");
+    let mut run = faults_with_leader_3(1, &[KillLeader, KillLeader]);
     run.until(1_001);
     run.message(0, "0001", "0003");
     assert_eq!(killed(&run.until(2_001)), NOBODY);
@@ -83,8 +88,7 @@ fn kill_leader_on_a_believed_leader_that_is_dead_kills_nothing_but_all_forget_it
 fn kill_non_leader_kills_a_random_living_other() {
     let mut victims = [0; 5];
     for seed in 0..100 {
-        let mut run = faults(seed, &[KillNonLeader]);
-        run.message(0, "0001", "0003");
+        let mut run = faults_with_leader_3(seed, &[KillNonLeader]);
         victims[usize::from(killed(&run.until(1_001))[0])] += 1;
         assert_eq!(run.leader(), Some(3));
     }
@@ -99,8 +103,7 @@ fn kill_non_leader_with_the_leader_unknown_or_dead_takes_any_living_replica() {
     for seed in 0..100 {
         let mut run = faults(seed, &[KillNonLeader]);
         unknown[usize::from(killed(&run.until(1_001))[0])] += 1;
-        let mut run = faults(seed, &[KillLeader, KillNonLeader]);
-        run.message(0, "0001", "0003");
+        let mut run = faults_with_leader_3(seed, &[KillLeader, KillNonLeader]);
         run.until(1_001);
         run.message(0, "0001", "0003");
         dead[usize::from(killed(&run.until(2_001))[0])] += 1;
@@ -119,8 +122,7 @@ fn kill_non_leader_with_one_or_none_living_kills_nothing() {
 #[test]
 fn part_easy_puts_the_leader_on_the_side_of_a_bare_majority_and_nobody_forgets_it() {
     for seed in 0..50 {
-        let mut run = faults(seed, &[PartEasy]);
-        run.message(0, "0001", "0003");
+        let mut run = faults_with_leader_3(seed, &[PartEasy]);
         run.until(1_001);
         assert_eq!(run.leader(), Some(3));
         assert_eq!(side_of(&mut run, 3).len(), 2);
@@ -185,8 +187,7 @@ fn the_majority_of_an_even_number_is_more_than_half_of_all() {
 fn members_are_drawn_from_all_replicas_dead_ones_included() {
     let mut dead_in_majority = 0;
     for seed in 0..100 {
-        let mut run = faults(seed, &[KillLeader, PartEasy]);
-        run.message(0, "0001", "0003");
+        let mut run = faults_with_leader_3(seed, &[KillLeader, PartEasy]);
         run.until(1_001);
         run.message(0, "0001", "0002");
         run.until(2_001);
@@ -237,8 +238,7 @@ fn the_majority_side_is_told_while_the_partition_stands() {
 
 #[test]
 fn while_a_partition_stands_only_messages_of_the_majority_side_teach_who_leads() {
-    let mut run = faults(1, &[PartEasy]);
-    run.message(0, "0001", "0003");
+    let mut run = faults_with_leader_3(1, &[PartEasy]);
     run.until(1_001);
     let minority = (0..5).find(|&rank| side_of(&mut run, rank).len() == 1).expect("a minority");
     let id = format!("{minority:04X}");
@@ -257,8 +257,7 @@ fn partitions_cut_replica_to_replica_traffic_only() {
 
 #[test]
 fn cut_leader_cuts_the_believed_leader_off_and_nobody_forgets_it() {
-    let mut run = faults(1, &[CutLeader]);
-    run.message(0, "0001", "0003");
+    let mut run = faults_with_leader_3(1, &[CutLeader]);
     run.until(1_001);
     assert_eq!(run.leader(), Some(3));
     assert_eq!(side_of(&mut run, 3), NOBODY);
@@ -280,8 +279,7 @@ fn time_counts_from_the_end_of_start_wait() {
 
 #[test]
 fn an_event_comes_after_a_request_of_equal_time() {
-    let mut run = faults(1, &[KillLeader]);
-    run.message(0, "0001", "0003");
+    let mut run = faults_with_leader_3(1, &[KillLeader]);
     let effects = run.until(1_001);
     assert!(matches!(effects[..], [Effect::Send { .. }, Effect::Kill { .. }]), "{effects:?}");
 }
