@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use laconic_history::{ErrorCause, MemberHistory, Operation, ResourceKind};
+use laconic_history::{ErrorCause, MemberHistory, Operation};
 use laconic_raft::Micros;
 
 use super::gates;
@@ -44,8 +44,7 @@ struct LimitDifference {
 
 /// The value of `flag` at `member`, if it is known and a limit.
 fn limit_flag_value(context: &Context, member: &MemberHistory, flag: &str) -> Option<u64> {
-    let quota =
-        || Some(context.history_until_end(member).last()?.levels.get(&ResourceKind::Quota)?.limit);
+    let quota = || Some(context.quota_level(member)?.limit);
     let value = if flag == QUOTA_FLAG { quota() } else { member.flags.get(flag).copied() };
     value.filter(|value| *value > 0)
 }
@@ -110,9 +109,7 @@ impl LimitDifference {
 
     /// Whether the highest quota has room for the store, so that nothing else must change.
     fn fits_highest_quota(&self, context: &Context) -> bool {
-        let slices =
-            context.members().filter_map(|member| context.history_until_end(member).last());
-        let mut levels = slices.filter_map(|slice| slice.levels.get(&ResourceKind::Quota));
+        let mut levels = context.members().filter_map(|member| context.quota_level(member));
         levels.all(|level| !FULL_QUOTA.is_reached(level.value, self.highest))
     }
 

@@ -91,15 +91,9 @@ pub struct FigureProperties {
 }
 
 impl Figure {
-    pub(super) const fn properties(self) -> FigureProperties {
-        const fn of(
-            label: &'static str,
-            group: FigureGroup,
-            unit: Unit,
-            floor: f64,
-        ) -> FigureProperties {
-            FigureProperties { label, group, unit, noise_floor: floor }
-        }
+    pub(super) fn properties(self) -> FigureProperties {
+        let of =
+            |label, group, unit, noise_floor| FigureProperties { label, group, unit, noise_floor };
         use FigureGroup::{Levels, Load, Resources};
         use Unit::*;
         match self {

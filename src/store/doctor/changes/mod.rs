@@ -80,7 +80,7 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    const fn group(&self) -> FigureGroup {
+    fn group(&self) -> FigureGroup {
         self.figure.properties().group
     }
 

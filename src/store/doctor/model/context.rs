@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use laconic_history::counts::Peer;
 use laconic_history::names::is_local_url;
 use laconic_history::{
-    Etcd, Event, Evidence, ExitKind, Link, MemberHistory, Period, ResourceKind, Slice,
+    Etcd, Event, Evidence, ExitKind, Level, Link, MemberHistory, Period, ResourceKind, Slice,
 };
 use laconic_raft::Micros;
 
@@ -249,10 +249,14 @@ impl<'a> Context<'a> {
             .any(|joined| time + TIME_TO_JOIN > *joined && time < *joined + MAX_INCIDENT_GAP)
     }
 
+    /// How full the quota of `member` was at the end of the period.
+    pub fn quota_level(&self, member: &'a MemberHistory) -> Option<&'a Level> {
+        self.history_until_end(member).last()?.levels.get(&ResourceKind::Quota)
+    }
+
     /// The largest quota that a member had at the end of the period; 0 if none is known.
     pub fn largest_quota(&self) -> u64 {
-        let slices = self.members().filter_map(|member| self.history_until_end(member).last());
-        let levels = slices.filter_map(|slice| slice.levels.get(&ResourceKind::Quota));
+        let levels = self.members().filter_map(|member| self.quota_level(member));
         levels.map(|level| level.limit).max().unwrap_or(0)
     }
 

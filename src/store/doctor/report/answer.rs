@@ -1,7 +1,7 @@
 //! The verdict, the troubles and the changes as a document. What is wrong now fits one screen.
 
 use laconic_history::time_of_day;
-use laconic_util::blocks::{Block, heading};
+use laconic_util::blocks::{Block, heading, list};
 use laconic_util::terminal::text;
 use laconic_util::words::counted;
 
@@ -102,9 +102,7 @@ fn first_screen(verdict: &Verdict, current: &[Trouble], count: usize) -> Vec<Blo
     if rest.len() > MAX_HEADLINES {
         headlines.push(format!("and {} more", rest.len() - MAX_HEADLINES));
     }
-    if !headlines.is_empty() {
-        blocks.extend([heading("Also wrong now, with details below"), Block::List(headlines)]);
-    }
+    blocks.extend(list("Also wrong now, with details below", headlines));
     blocks
 }
 
@@ -145,9 +143,6 @@ pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
 }
 
 fn other_messages(all: &[MessageCount], is_full: bool) -> Vec<Block> {
-    if all.is_empty() {
-        return Vec::new();
-    }
     let line = |MessageCount { member, quote, count, period }: &MessageCount| {
         let (first, last) = (time_of_day(period.from), time_of_day(period.until));
         let when =
@@ -160,7 +155,7 @@ fn other_messages(all: &[MessageCount], is_full: bool) -> Vec<Block> {
     if all.len() > shown {
         lines.push(format!("--full shows {} more.", all.len() - shown));
     }
-    vec![heading("Other warnings and errors"), Block::List(lines)]
+    list("Other warnings and errors", lines)
 }
 
 /// The timeline of etcd's logs, and the contents of its snapshot. They are short unless `is_full`.
@@ -168,14 +163,10 @@ pub fn background(diagnosis: &Diagnosis, is_full: bool) -> Vec<Block> {
     let mut blocks = other_messages(&diagnosis.other_messages, is_full);
     let all = &diagnosis.timeline;
     let left_out = if is_full { 0 } else { all.len().saturating_sub(MAX_TIMELINE_EVENTS) };
-    if !all.is_empty() {
-        let earlier =
-            (left_out > 0).then(|| format!("--full also shows the {left_out} earlier ones."));
-        let line =
-            |moment: &TimelineEvent| format!("{}: {}", time_of_day(moment.at_us), moment.words);
-        let lines = earlier.into_iter().chain(all[left_out..].iter().map(line));
-        blocks.extend([heading("What happened"), Block::List(lines.collect())]);
-    }
+    let earlier = (left_out > 0).then(|| format!("--full also shows the {left_out} earlier ones."));
+    let line = |moment: &TimelineEvent| format!("{}: {}", time_of_day(moment.at_us), moment.words);
+    let lines = earlier.into_iter().chain(all[left_out..].iter().map(line));
+    blocks.extend(list("What happened", lines.collect()));
     blocks.extend(diagnosis.contents.iter().flat_map(|it| contents::document(it, is_full)));
     blocks
 }

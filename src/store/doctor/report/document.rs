@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use laconic_history::counts::part;
 use laconic_history::{Holder, PrefixLimit, ResourceKind};
-use laconic_util::blocks::{Block, heading, table};
+use laconic_util::blocks::{Block, heading, list, table};
 use laconic_util::words::{count, counted, number, percent, size};
 
 use crate::diagnosis::Diagnosis;
@@ -181,9 +181,7 @@ pub fn overview(diagnosis: &Diagnosis) -> Vec<Block> {
         blocks.push(heading("Levels"));
         blocks.push(table(&head, 2, levels.iter().map(|row| level_row(row)).collect()));
         let largest = Vec::from_iter(levels.into_iter().filter_map(describe_holders));
-        if !largest.is_empty() {
-            blocks.extend([heading("Largest holders"), Block::List(largest)]);
-        }
+        blocks.extend(list("Largest holders", largest));
     }
     blocks
 }

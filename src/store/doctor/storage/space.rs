@@ -59,10 +59,7 @@ fn full_disk<'a>(context: &Context<'a>, period: Period) -> Option<(&'a MemberHis
 /// A sentence on how much of the disk at `level` is used, and how much of that by the store of
 /// `member`.
 fn disk_words(context: &Context, member: &MemberHistory, level: &Level) -> String {
-    let quota = context
-        .history_until_end(member)
-        .last()
-        .and_then(|slice| slice.levels.get(&ResourceKind::Quota));
+    let quota = context.quota_level(member);
     let store = quota.map_or(0, |level| level.value);
     let others = if 4 * store < level.peak { " Other files fill it." } else { "" };
     format!(
@@ -236,8 +233,7 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     if !is_nearly_full && !lacks_room && forecast.is_none() {
         return None;
     }
-    let high = time_above(context.history_until_end(member), ResourceKind::Disk, FULL_DISK)
-        .unwrap_or(context.end());
+    let high = time_above(slices, ResourceKind::Disk, FULL_DISK).unwrap_or(context.end());
     let period = forecast
         .map_or(high.joined(context.end()), |(growth, _)| growth.period.joined(context.end()));
     let mut suspect = Suspect::warning(Kind::DiskFilling, member.state.name(), period);

@@ -5,6 +5,7 @@ use laconic_history::{
     AbsentMember, ErrorKind, Level, Link, Operation, Period, ResourceKind, Wait,
 };
 
+use super::members::remove;
 use super::world::*;
 use crate::Severity::*;
 use crate::*;
@@ -162,9 +163,7 @@ fn a_member_whose_connections_have_just_closed_is_not_called_frozen() {
 fn a_member_that_calls_from_another_address_is_not_missing() {
     let kind = |received_bytes: u64| {
         let mut world = World::new();
-        world.stop(2, LATE);
-        world.evidence.members.pop();
-        world.evidence.absent.push(AbsentMember { rank: 2, reason: "Connection refused".into() });
+        remove(&mut world, 2);
         let refused = Link { down_us: 1_000_000, refusals: 2, ..Link::default() };
         world.link(LATE, &Link { received_bytes, ..refused });
         world.trouble().kind

@@ -3,7 +3,7 @@
 
 use laconic_history::counts::{bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{Operation, PrefixLimit, ResourceKind, Slice, UsageRow};
+use laconic_history::{Operation, PrefixLimit, Slice, UsageRow};
 use laconic_util::words::{percent, size};
 
 use crate::model::advice::shell_quote;
@@ -66,9 +66,7 @@ fn bytes_stored_under(context: &Context, prefix: &str) -> (u64, u64) {
 
 /// The part of the quota that the other prefixes leave to `prefix`.
 fn quota_left_for(context: &Context, prefix: &str) -> Option<u64> {
-    let levels = context
-        .members()
-        .filter_map(|it| context.history_until_end(it).last()?.levels.get(&ResourceKind::Quota));
+    let levels = context.members().filter_map(|it| context.quota_level(it));
     let quota = levels.min_by_key(|level| level.limit)?;
     let (live, old) = bytes_stored_under(context, prefix);
     Some((quota.limit + live + old).saturating_sub(quota.value).min(quota.limit))
