@@ -143,14 +143,11 @@ impl LogExporter {
     }
 
     fn release(&mut self, now: Micros, lines: &mut Vec<Line>) {
-        while let Some(slot) = self.slots.pop_front() {
-            if let Slot::Open(message, ends) = &slot
-                && !ends.is_over()
-                && now.since(message.at) <= Ends::TIMEOUT
-            {
-                self.slots.push_front(slot);
-                return;
-            }
+        let is_ready = |slot: &mut Slot| match slot {
+            Slot::Open(message, ends) => ends.is_over() || now.since(message.at) > Ends::TIMEOUT,
+            Slot::Ready(_) => true,
+        };
+        while let Some(slot) = self.slots.pop_front_if(is_ready) {
             lines.push(self.close(slot));
         }
     }

@@ -1,47 +1,40 @@
 //! The findings of a check or a comparison.
 
-use std::fmt;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    Good,
-    Note,
-    Problem,
-}
+use std::fmt::{self, Display};
 
 /// The findings of a check or a comparison. They are displayed one per line.
 #[derive(Debug, Default)]
-pub struct Report(Vec<(Kind, String)>);
+pub struct Report {
+    lines: String,
+    problems: usize,
+}
 
 impl Report {
-    pub(super) fn good(&mut self, text: impl ToString) {
-        self.0.push((Kind::Good, text.to_string()));
+    fn add(&mut self, label: &str, text: impl Display) {
+        self.lines += &format!("{label:8} {text}\n");
     }
 
-    pub(super) fn note(&mut self, text: impl ToString) {
-        self.0.push((Kind::Note, text.to_string()));
+    pub(super) fn good(&mut self, text: impl Display) {
+        self.add("ok", text);
     }
 
-    pub(super) fn problem(&mut self, text: impl ToString) {
-        self.0.push((Kind::Problem, text.to_string()));
+    pub(super) fn note(&mut self, text: impl Display) {
+        self.add("note", text);
+    }
+
+    pub(super) fn problem(&mut self, text: impl Display) {
+        self.add("PROBLEM", text);
+        self.problems += 1;
     }
 
     /// The number of findings that must stop a migration.
     pub fn problems(&self) -> usize {
-        self.0.iter().filter(|(kind, _)| *kind == Kind::Problem).count()
+        self.problems
     }
 }
 
-impl fmt::Display for Report {
+impl Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (kind, text) in &self.0 {
-            let label = match kind {
-                Kind::Good => "ok",
-                Kind::Note => "note",
-                Kind::Problem => "PROBLEM",
-            };
-            writeln!(f, "{label:8} {text}")?;
-        }
-        Ok(())
+        f.write_str(&self.lines)
     }
 }

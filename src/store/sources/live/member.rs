@@ -32,6 +32,7 @@ pub struct Round {
 }
 
 /// A member that is being sampled.
+#[derive(Default)]
 pub struct SampledMember {
     pub rank: u8,
     pub peer: Peer,
@@ -72,21 +73,7 @@ impl SampledMember {
         probes: Option<Probes>,
         metrics_urls: Vec<Url>,
     ) -> SampledMember {
-        SampledMember {
-            rank,
-            peer,
-            probes,
-            metrics_urls,
-            metrics_failure: None,
-            page: None,
-            history: History::default(),
-            has_failed: false,
-            leader: None,
-            leaderless_time: Micros(0),
-            syncing_since: None,
-            defragmenting_since: None,
-            late_since: None,
-        }
+        SampledMember { rank, peer, probes, metrics_urls, ..SampledMember::default() }
     }
 
     pub fn status(&self) -> Option<StatusResponse> {

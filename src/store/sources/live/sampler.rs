@@ -59,8 +59,8 @@ struct State {
     had_leader_transfer: bool,
 }
 
-fn locked(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().expect("no holder of the lock panics")
+pub(super) fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().expect("no holder of the lock panics")
 }
 
 type Page = Result<(Url, Metrics), String>;

@@ -4,7 +4,7 @@
 //! begins at the present revision, asks for no previous values, has a connection of its own to a
 //! follower, and ends as soon as it is behind.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use laconic_common::Url;
 use laconic_common::client::connection::{Access, Error};
@@ -14,6 +14,7 @@ use laconic_mvcc::api::{Bytes, KeyValue, WatchCreateRequest, WatchRequest, Watch
 use prost::Message;
 use tokio::task::JoinSet;
 
+use super::sampler::locked;
 use crate::writers::Writers;
 
 /// The watch ends if it is this many revisions behind. A member buffers about a thousand events.
@@ -70,10 +71,6 @@ pub struct Watch {
     task: JoinSet<()>,
     /// The writes of all rounds so far.
     pub writes: WatchedWrites,
-}
-
-fn locked(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
-    seen.lock().expect("no holder of the lock panics")
 }
 
 async fn follow(
