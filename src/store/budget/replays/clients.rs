@@ -205,7 +205,8 @@ fn large_size(load: &Load) -> Option<u64> {
     mean.filter(|bytes| *bytes >= LARGE_WRITE_BYTES)
 }
 
-fn has_bursts(load: &Load) -> bool {
+/// Whether most requests of `load` arrive in bursts.
+pub fn has_bursts(load: &Load) -> bool {
     load.share_in_bursts() > 0.5
 }
 

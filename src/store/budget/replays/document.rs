@@ -110,6 +110,9 @@ impl WhatIf {
             number(figures.messages_per_second, 0),
             number(figures.syncs_per_second, 0),
         )];
+        if !self.survives_a_failure {
+            sentences.push("It would stop serving as soon as any member fails.".to_owned());
+        }
         sentences.extend(before.throughput_words(figures));
         let unmet = self.budget.iter().filter(|limit| limit.shortfall.is_some());
         sentences.extend(unmet.map(|limit| capital(&compliance_words(limit)) + "."));

@@ -3,9 +3,11 @@
 //! `observed` turns the observations into a replay, with the `clients` of their sample. `fit`
 //! adjusts that replay to them, and `measure` compares its `figures` with them.
 //! The `replayer` tries other settings, `choice` picks among them, and `curves` draws them.
-//! `what_if` tries another cluster. `answer` runs all of those, and `document` shows the results.
+//! `what_if` tries another cluster, and names the `blind_spots` of that replay. `answer` runs all
+//! of those, and `document` shows the results.
 
 mod answer;
+mod blind_spots;
 mod choice;
 mod clients;
 mod curves;

@@ -261,6 +261,24 @@ fn slow_a_batch_wait_that_costs_throughput_needs_its_price_accepted() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn slow_a_what_if_names_the_errors_and_the_risk_that_apply_to_it() {
+    let spots = |all: &[Observation], change| predicted(all, change).blind_spots.join(" ");
+    let lone = with_waiting_clients(1);
+    assert!(!spots(&lone, "load=1").contains("in step"));
+    assert!(spots(&lone, "load=3").contains("in step"));
+
+    // With syncs of 2 ms, early commits pay from a round trip of 7 ms on.
+    let changes = ["round-trip=3ms", "round-trip=7ms", "round-trip=20ms"];
+    let are_unsteady = changes.map(|change| spots(&lone, change).contains("only at times"));
+    assert_eq!(are_unsteady, [false, true, false]);
+
+    let stops =
+        |change| asked_about(&lone, change).replays.unwrap().gain(0).contains("stop serving");
+    assert_eq!(["members=2", "members=4"].map(stops), [true, false]);
+}
+
+#[test]
 fn without_senders_a_writer_whose_writes_never_overlap_is_assumed_to_wait() {
     let mut all = cluster([1, 1, 1], 0);
     let words = |all: &[Observation]| {

@@ -12,7 +12,7 @@ use laconic_util::times::{Unit, with_unit};
 use laconic_util::words::number;
 use serde::Serialize;
 
-use super::clients::sends_much_at_once;
+use super::blind_spots::blind_spots;
 use super::figures::{Figures, LinkBytes};
 use super::observed::with_goals;
 use super::replayer::Replayer;
@@ -264,6 +264,9 @@ pub struct WhatIf {
     /// Whether a link's bandwidth is only estimated.
     #[serde(skip)]
     pub has_estimated_bandwidth: bool,
+    /// Whether a majority remains if one member fails.
+    #[serde(skip)]
+    pub survives_a_failure: bool,
 }
 
 /// The links of `replay` whose traffic in `figures` exceeds their bandwidth.
@@ -291,18 +294,7 @@ impl WhatIf {
         let figures = replayer.accuracy.predicted(&replay, &result);
 
         let observed = &replayer.observed;
-        let mut spots = vec!["A replay has no CPU that could be saturated."];
-        if result.is_unsettled {
-            spots.push("The load is too heavy to replay until the leader has settled.");
-        }
-        if sends_much_at_once(&replay.load) {
-            spots.push(
-                "The p99 has only an estimate of how long TCP delays bursts and large values.",
-            );
-        }
-        if !observed.has_all_links {
-            spots.push("Some links were not measured, and are estimated from the leader's.");
-        }
+        let mut spots = blind_spots(observed, &replay, &result);
         for spot in changes.iter().filter_map(|change| change.edit.blind_spot()) {
             if !spots.contains(&spot) {
                 spots.push(spot);
@@ -329,6 +321,7 @@ impl WhatIf {
             changes: changes.iter().map(|change| change.text.clone()).collect(),
             overloaded_links: overloaded_links(&replay, &figures),
             has_estimated_bandwidth: estimate.is_some(),
+            survives_a_failure: replay.machines.len() >= 3,
             figures: Figures { failover_us: replay.failover(), ..figures },
             budget: result.compliance,
             blind_spots,

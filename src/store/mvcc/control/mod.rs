@@ -29,10 +29,10 @@ pub use budget_controller::BudgetController;
 pub(crate) use budget_controller::GoalBounds;
 pub use goals::Goals;
 pub(crate) use pacing::BatchRate;
-pub use placement::RequestKind;
 pub(crate) use placement::{
     LeaderPlacement, LeaderSearch, LoadShares, MAX_PADDING, PingSurvey, ProtocolOptions,
-    SearchStep, TransferOutcome, commit_time, is_early_commit_worthwhile,
+    SearchStep, TransferOutcome, commit_time,
 };
+pub use placement::{RequestKind, is_early_commit_worthwhile};
 pub(crate) use spares::SpareFollowers;
 pub use timers::{Delays, TimerController, TimerPlan};
