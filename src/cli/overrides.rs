@@ -173,7 +173,10 @@ pub fn check_distinct(given: &[(String, Value)]) -> Result<(), Failure> {
     for (place, (key, second)) in given.iter().enumerate() {
         if let Some((_, first)) = given[..place].iter().find(|(earlier, _)| earlier == key) {
             let both = format!("as {} and as {}", value(first), value(second));
-            return Err(Failure::input(format!("--set: {key} is given twice, {both}")));
+            // The user may have written either name.
+            let name = SharedSetting::called(key).map(SharedSetting::name).filter(|it| it != key);
+            let name = name.map_or(key.clone(), |name| format!("{name} ({key})"));
+            return Err(Failure::input(format!("--set: {name} is given twice, {both}")));
         }
     }
     Ok(())

@@ -49,7 +49,7 @@ fn a_value_that_would_be_lost_or_misread_is_refused() {
     let case = Case::new(SMALL);
     for (flags, words) in [
         ("--set drops=0.1 --set drops=0.2", "drops is given twice, as 0.1 and as 0.2"),
-        ("--set batch-wait=1ms --set linger_us=5", "linger_us is given twice"),
+        ("--set batch-wait=1ms --set linger_us=5", "batch-wait (linger_us) is given twice"),
         ("--set batch-wait=5", "must be a time with its unit"),
         ("--set lifetime=12.5s", "must be a time in whole seconds"),
         ("--set load=0", "load must be a factor"),
@@ -71,7 +71,8 @@ fn an_error_names_the_scenario_and_not_the_temporary_directory_of_its_run() {
 fn a_served_cluster_takes_the_keys_of_a_simulated_one_but_none_twice() {
     let case = Case::new(SMALL);
     let flags = "--endpoints 127.0.0.1:1 --set linger_us=2000 --set replicas=5 --set members=3";
-    case.workdir.run(&format!("budget {flags}")).assert_refused(2, &["replicas is given twice"]);
+    let done = case.workdir.run(&format!("budget {flags}"));
+    done.assert_refused(2, &["members (replicas) is given twice"]);
 }
 
 #[test]
