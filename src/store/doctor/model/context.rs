@@ -65,7 +65,12 @@ impl<'a> Context<'a> {
 
     /// Whether the period reaches to the moment at which the members were asked.
     pub fn is_now(&self) -> bool {
-        self.evidence.is_live && self.period.until + SECOND >= self.evidence.period().until
+        self.evidence.is_live && self.reaches_the_end()
+    }
+
+    /// Whether the period lasts until the evidence was taken.
+    pub fn reaches_the_end(&self) -> bool {
+        self.period.until + SECOND >= self.evidence.period().until
     }
 
     /// The sources of the evidence, if the cluster is etcd.

@@ -205,8 +205,10 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
     let is_due = is_nearly_full || !is_premature;
     // If other members have a larger quota, that setting is at fault before any writer.
     let is_common = level.limit >= context.largest_quota();
-    let is_the_writer =
-        |it: &&mut Suspect| is_common && is_writer(it, &suspect) && it.severity.is_some();
+    let is_the_writer = |it: &&mut Suspect| {
+        let times = Vec::from_iter(it.occurrences.iter().map(|it| it.period));
+        is_common && is_writer(it, &suspect) && it.severity.is_some() && is_ongoing(context, &times)
+    };
     if let Some((writer, (_, seconds))) = suspects.iter_mut().find(is_the_writer).zip(forecast) {
         writer.add_sentence(&format!("It fills the quota in about {}.", about(seconds)));
         if is_due {

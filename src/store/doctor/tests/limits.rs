@@ -32,6 +32,13 @@ fn filling() -> World {
     world
 }
 
+/// Limits the bytes under `/jobs/`.
+fn add_limit(world: &mut World, bytes: u64, max_bytes: u64) {
+    let prefix = "/jobs/".to_owned();
+    let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
+    world.evidence.members[0].prefix_limits.push(limit);
+}
+
 #[test]
 fn a_key_is_limited_only_if_no_other_key_begins_with_it() {
     assert_eq!(rewriting("job1", false).trouble().containment.unwrap()[2], "job1");
@@ -55,6 +62,24 @@ fn a_light_load_before_or_after_a_hot_key_is_no_part_of_it() {
     assert!(trouble.words.contains("40 times a second"), "{}", trouble.words);
     assert_eq!(trouble.periods, [Period::new(time(40), time(60))]);
     assert!(!trouble.is_ongoing);
+}
+
+#[test]
+fn the_second_in_which_a_limit_is_set_does_not_prolong_a_hot_key() {
+    let trouble = hot_key(|second| match second {
+        ..990 => 40,
+        990 => 15,
+        _ => 1,
+    });
+    assert!(!trouble.is_ongoing, "{}", trouble.words);
+}
+
+#[test]
+fn a_later_limit_does_not_hide_the_advice_for_an_earlier_period() {
+    let mut world = filling();
+    add_limit(&mut world, 30_000_000, 40_000_000);
+    let troubles = diagnose(&world.evidence, Period::new(time(0), time(90))).troubles;
+    assert_eq!(troubles[0].containment.as_ref().unwrap()[2], "/jobs/");
 }
 
 #[test]
@@ -101,9 +126,7 @@ fn the_forecast_blames_the_prefix_that_no_limit_holds() {
     let mut world = filling();
     let tally = Tally { commits: 10, bytes_written: 300_000, ..requests(10) };
     world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/mail/", tally));
-    let (prefix, bytes, max_bytes) = ("/jobs/".to_owned(), 30_000_000, 40_000_000);
-    let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
-    world.evidence.members[0].prefix_limits.push(limit);
+    add_limit(&mut world, 30_000_000, 40_000_000);
     assert_eq!(world.trouble().containment.unwrap()[2], "/mail/");
 }
 
@@ -120,9 +143,7 @@ fn the_advice_says_what_a_limit_would_not_stop() {
 #[test]
 fn a_limit_that_has_not_held_is_named() {
     let mut world = filling();
-    let (prefix, bytes, max_bytes) = ("/jobs/".to_owned(), 49_000_000, 10_000_000);
-    let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
-    world.evidence.members[0].prefix_limits.push(limit);
+    add_limit(&mut world, 49_000_000, 10_000_000);
     assert!(world.trouble().words.contains("holds 49 MB instead of 10 MB"));
 }
 
@@ -138,9 +159,7 @@ fn a_name_that_needs_quotes_gets_them() {
 fn there_is_no_forecast_for_writes_that_a_limit_will_stop() {
     let seconds_left = |max_bytes| {
         let mut world = filling();
-        let (prefix, bytes) = ("/jobs/".to_owned(), 49_500_000);
-        let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
-        world.evidence.members[0].prefix_limits.push(limit);
+        add_limit(&mut world, 49_500_000, max_bytes);
         let diagnosis = world.diagnose();
         let left = diagnosis.levels[0].full_in_seconds.map(f64::round);
         let is_filling = diagnosis.troubles.iter().any(|it| it.kind == Kind::QuotaFilling);

@@ -12,7 +12,7 @@ use laconic_util::words::{counted, percent, size};
 use super::suggested_limits;
 use super::suggested_limits::Target;
 use crate::model::baseline::is_new;
-use crate::model::context::Context;
+use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{byte_rate, client_name_or_default, largest, list, rate, time, under};
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
@@ -334,8 +334,15 @@ impl LoadPattern {
         let is_light = |rows| STEP_FACTOR * self.level(rows) <= self.level(heavy);
         let start = if is_light(&run[..start]) { start } else { 0 };
         let end = if is_light(&run[end..]) { end } else { run.len() };
-        [self.incidents(&run[..start]), vec![&run[start..end]], self.incidents(&run[end..])]
-            .concat()
+        let incident = &run[start..end];
+
+        // The slice of a step has a part of the heavy load, so it belongs to neither side.
+        let steps = span(incident.iter().map(|(period, _)| *period)).widened(SECOND, SECOND);
+        let before = &run[..run.partition_point(|(period, _)| period.from < steps.from)];
+        let after = &run[run.partition_point(|(period, _)| period.from < steps.until)..];
+        // A rest below the threshold would make the incident seem to go on.
+        let others = self.incidents(before).into_iter().chain(self.incidents(after));
+        others.filter(|rows| self.level(rows) >= 1.0).chain([incident]).collect()
     }
 
     /// Whether the load of `group` in `period` is new to the cluster.

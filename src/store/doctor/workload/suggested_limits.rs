@@ -141,8 +141,11 @@ pub fn advice_step(SuggestedLimit { arguments, share }: &SuggestedLimit) -> Stri
     )
 }
 
+/// The limits at the end of the period. Members know only the present ones, which may have been set
+/// because of an earlier period's incident.
 fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
-    context.evidence.authoritative_member().map_or(&[], |member| &member.prefix_limits)
+    let member = context.evidence.authoritative_member().filter(|_| context.reaches_the_end());
+    member.map_or(&[], |member| &member.prefix_limits)
 }
 
 /// The limits that have bytes left, but fewer than the store has `room`. A limit without any bytes
