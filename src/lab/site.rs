@@ -35,6 +35,8 @@ struct Lab {
     guard: Guard,
     /// Limits the number of concurrent runs.
     turns: Arc<Semaphore>,
+    /// A frontier uses all cores and cannot be stopped, so it must not take the slots of the runs.
+    frontier_turn: Arc<Semaphore>,
 }
 
 /// Serves the lab on `listener` until the process ends. With `kept`, it shows that saved run.
@@ -52,6 +54,7 @@ pub fn serve(listener: TcpListener, address: SocketAddr, kept: Option<Kept>) -> 
         kept: kept.transpose()?,
         guard: Guard::new("lab", address.port()),
         turns: Arc::new(Semaphore::new(rayon::current_num_threads())),
+        frontier_turn: Arc::new(Semaphore::new(1)),
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -70,48 +73,48 @@ impl Drop for CancelOnDrop {
     }
 }
 
+/// Waits for one of the `turns`, then runs `work` on a thread. Dropping the future cancels it.
+async fn work<T: Send + 'static>(
+    turns: &Arc<Semaphore>,
+    work: impl FnOnce(Wanted<'_>) -> T + Send + 'static,
+) -> Result<T, Refusal> {
+    let failed = |_| (StatusCode::INTERNAL_SERVER_ERROR, "the run failed".to_owned());
+    let wanted = Arc::new(AtomicBool::new(true));
+    let _cancel = CancelOnDrop(wanted.clone());
+    let turn = turns.clone().acquire_owned().await.map_err(|_| failed(()))?;
+    let done = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        work(&|| wanted.load(Ordering::Relaxed))
+    });
+    done.await.map_err(|_| failed(()))
+}
+
+/// Calls `make` with the link in the request's body, and responds with the result as JSON.
+async fn respond<T: Serialize + 'static>(
+    turns: &Arc<Semaphore>,
+    request: Request<Incoming>,
+    make: fn(&Settings, Wanted<'_>) -> Result<T, NoPicture>,
+) -> Result<Response<Full<Bytes>>, Refusal> {
+    let body = Limited::new(request.into_body(), MAX_LINK_BYTES).collect().await;
+    let line = || format!("a link has at most {MAX_LINK_BYTES} bytes");
+    let body = body.map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, line()))?.to_bytes();
+    let json = work(turns, move |wanted| {
+        let link = String::from_utf8_lossy(&body);
+        let made = Settings::parse(&link).map_err(NoPicture::from);
+        match made.and_then(|settings| make(&settings, wanted)) {
+            Ok(made) => serde_json::to_vec(&made).map_err(|error| error.to_string()),
+            Err(NoPicture::Refused(line)) => Err(line),
+            Err(NoPicture::Unwanted) => Err(String::new()),
+        }
+    });
+    let json = json.await?.unwrap_or_else(|line| refusal(&line).into_bytes());
+    Ok(response("application/json", json.into()))
+}
+
 impl Lab {
-    /// Waits for a free slot, then runs `work` on its own thread. Dropping the future cancels it.
-    async fn work<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(Wanted<'_>) -> T + Send + 'static,
-    ) -> Result<T, Refusal> {
-        let failed = |_| (StatusCode::INTERNAL_SERVER_ERROR, "the run failed".to_owned());
-        let wanted = Arc::new(AtomicBool::new(true));
-        let _cancel = CancelOnDrop(wanted.clone());
-        let turn = self.turns.clone().acquire_owned().await.map_err(|_| failed(()))?;
-        let done = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            work(&|| wanted.load(Ordering::Relaxed))
-        });
-        done.await.map_err(|_| failed(()))
-    }
-
-    /// Calls `make` with the link in the request's body, and responds with the result as JSON.
-    async fn respond<T: Serialize + 'static>(
-        &self,
-        request: Request<Incoming>,
-        make: fn(&Settings, Wanted<'_>) -> Result<T, NoPicture>,
-    ) -> Result<Response<Full<Bytes>>, Refusal> {
-        let body = Limited::new(request.into_body(), MAX_LINK_BYTES).collect().await;
-        let line = || format!("a link has at most {MAX_LINK_BYTES} bytes");
-        let body = body.map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, line()))?.to_bytes();
-        let json = self.work(move |wanted| {
-            let link = String::from_utf8_lossy(&body);
-            let made = Settings::parse(&link).map_err(NoPicture::from);
-            match made.and_then(|settings| make(&settings, wanted)) {
-                Ok(made) => serde_json::to_vec(&made).map_err(|error| error.to_string()),
-                Err(NoPicture::Refused(line)) => Err(line),
-                Err(NoPicture::Unwanted) => Err(String::new()),
-            }
-        });
-        let json = json.await?.unwrap_or_else(|line| refusal(&line).into_bytes());
-        Ok(response("application/json", json.into()))
-    }
-
     async fn exported(&self, what: &str, link: &str) -> Result<Response<Full<Bytes>>, Refusal> {
         let (what, link) = (what.to_owned(), link.to_owned());
-        let made = self.work(move |_| export(&Settings::parse(&link)?, &what)).await?;
+        let made = work(&self.turns, move |_| export(&Settings::parse(&link)?, &what)).await?;
         let made = made.map_err(|line| (StatusCode::BAD_REQUEST, line))?;
         let Exported { name, kind, content } = made.ok_or_else(unknown)?;
         let mut response = response(kind, content.into());
@@ -132,15 +135,17 @@ impl Lab {
             (&Method::GET, "/", _) => Ok(response(HTML, self.page.clone())),
             (&Method::GET, "/report", Some([_, page])) => Ok(response(HTML, page.clone())),
             (&Method::GET, "/report", None) => {
-                let page = self.work(move |_| report(&Settings::parse(&link)?)).await?;
+                let page = work(&self.turns, move |_| report(&Settings::parse(&link)?)).await?;
                 Ok(response(HTML, page.map_err(|line| (StatusCode::BAD_REQUEST, line))?.into()))
             }
             (&Method::POST, "/run", Some([json, _])) => {
                 Ok(response("application/json", json.clone()))
             }
-            (&Method::POST, "/run", None) => self.respond(request, picture).await,
-            (&Method::POST, "/frontier", None) => self.respond(request, frontier).await,
-            (&Method::POST, "/spread", None) => self.respond(request, spread).await,
+            (&Method::POST, "/run", None) => respond(&self.turns, request, picture).await,
+            (&Method::POST, "/frontier", None) => {
+                respond(&self.frontier_turn, request, frontier).await
+            }
+            (&Method::POST, "/spread", None) => respond(&self.turns, request, spread).await,
             (&Method::GET, path, None) => match path.strip_prefix("/export/") {
                 Some(what) => self.exported(what, &link).await,
                 None => Err(unknown()),

@@ -62,6 +62,42 @@ const checks = {
     assert.deepEqual(await page.evaluate(() => watch.run().cutOff(11_200_000)), []);
   },
 
+  async "the other servers of a reconnected one's side stay cut off"() {
+    await open("?lesson=two-leaders&step=2");
+    const ms = Math.ceil((await page.evaluate(() => watch.moment())) / 1000) + 10;
+    const cutOff = () => page.evaluate((at) => watch.run().cutOff(at), (ms + 5) * 1000);
+    const [rank, ...others] = await cutOff();
+    assert.ok(others.length > 0);
+    await act("Reconnect", rank, ms);
+    assert.deepEqual(await cutOff(), others);
+  },
+
+  async "a server of the compared run shows its own state, and offers no action"() {
+    await open("?scenario=simple-2&requests=50&against=requests%3D50");
+    await seek(8000);
+    await page.locator('.ring:last-child .node[data-rank="0"] .body').click();
+    await after(() => press("Crash"));
+    await seek(9000);
+    await page.locator('.ring:first-child .node[data-rank="0"] .body').click();
+    assert.doesNotMatch(await text("#details h3"), /crashed/);
+    assert.equal(await page.locator("#details button").count(), 0);
+  },
+
+  async "a fault from the timeline begins at the clock, also before the first request"() {
+    await open("?scenario=simple-2&requests=50");
+    await page.evaluate(() => watch.pause());
+    await seek(3000);
+    const before = await past(3000);
+    const add = page.getByLabel("add a fault");
+    await after(() => add.selectOption({ label: "crash leader" }));
+    assert.deepEqual(await past(3000), before);
+    const roles = await page.evaluate(() => {
+      const run = watch.run();
+      return run.ranks.map((rank) => run.state(rank, 3_200_000).role);
+    });
+    assert.ok(roles.includes("crashed"), `${roles}`);
+  },
+
   async "seeded actions hit their servers"() {
     let seed = 7;
     const below = (limit) => (seed = (seed * 48271) % 2147483647) % limit;

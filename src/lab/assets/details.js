@@ -16,6 +16,7 @@ const details = (() => {
       h("span", { class: "of-walls" }, "No message between servers crosses a red line. "),
       "Each arrow is a message. ",
       hasLog && "A server fills an entry's box once it knows that the entry is safe. ",
+      hasLog && "Not all servers need an entry for that, so some logs can be shorter. ",
       hasTerms && "An entry with t1 is from term 1. ",
       "Click an arrow or a server.",
     ];
@@ -24,8 +25,11 @@ const details = (() => {
     remember(nothing);
   }
 
-  function server(rank) {
-    const [run, at] = [watch.run(), watch.moment()];
+  /** `name` is the server's rank, after "before-" if it belongs to the compared run. */
+  function server(name) {
+    const isBefore = name.startsWith("before-");
+    const rank = Number(name.replace("before-", ""));
+    const [run, at] = [watch.runs().at(isBefore ? 0 : -1), watch.moment()];
     if (!run.ranks.includes(rank)) return;
     const offer = ([label, act]) => {
       const press = () => {
@@ -35,22 +39,24 @@ const details = (() => {
       };
       return fill(button(label, press), { disabled: !act }, []);
     };
+    const controls = () => [
+      h("div", { class: "controls" }, actionsFor(run, rank, at).map(offer)),
+      h(
+        "p",
+        { class: "quiet" },
+        "A crashed server stays down. An isolated one runs, but cannot reach the others.",
+      ),
+    ];
+    const fixed = "This run is only for comparison. You can act on the servers of the other run.";
     place.replaceChildren(
       h(
         "div",
         { class: "card" },
         h("h3", {}, `Server ${rank}: ${run.state(rank, at).role}`),
-        !catalogue.kept && [
-          h("div", { class: "controls" }, actionsFor(run, rank, at).map(offer)),
-          h(
-            "p",
-            { class: "quiet" },
-            "A crashed server stays down. An isolated one runs, but cannot reach the others.",
-          ),
-        ],
+        isBefore ? h("p", { class: "quiet" }, fixed) : !catalogue.kept && controls(),
       ),
     );
-    remember({ ...nothing, server: rank });
+    remember({ ...nothing, server: name });
   }
 
   /** `name` is the message's index, after "before-" if it belongs to the compared run. */
@@ -118,9 +124,9 @@ const details = (() => {
     const isBefore = target.closest("#space_time_before, .ring:not(:last-child)");
     const isInDiagram = target.closest("#diagrams");
     watch.pause();
-    if (chosen.rank != null) server(Number(chosen.rank));
-    else if (chosen.at != null)
-      message(`${isBefore ? "before-" : ""}${chosen.at}`, isInDiagram ? part("told") : place);
+    const prefix = isBefore ? "before-" : "";
+    if (chosen.rank != null) server(prefix + chosen.rank);
+    else if (chosen.at != null) message(prefix + chosen.at, isInDiagram ? part("told") : place);
     else if (!isBefore) request(Number(chosen.request));
     (isInDiagram ? part("told") : place).scrollIntoView({ block: "nearest" });
   }
@@ -155,7 +161,7 @@ const details = (() => {
     },
     /** Shows what a URL names. */
     restore(named) {
-      if (named.server != null) server(Number(named.server));
+      if (named.server != null) server(String(named.server));
       else if (named.message != null) message(named.message);
       else if (named.request != null) request(Number(named.request), watch.moment());
     },

@@ -56,11 +56,9 @@ function replay({ report, stage }, scenario) {
     );
   }
 
+  const partitions = report.events.filter(({ kind }) => ["partitioned", "healed"].includes(kind));
   /** The servers that one of the scenario's events has cut off at a moment. */
-  function partedAt(at) {
-    const isCut = ({ kind, at_us }) => at_us <= at && ["partitioned", "healed"].includes(kind);
-    return report.events.findLast(isCut)?.side ?? [];
-  }
+  const partedAt = (at) => partitions.findLast(({ at_us }) => at_us <= at)?.side ?? [];
 
   /** A request's end, the number of its messages, and a filter that keeps only its flights. */
   function trail(request) {
@@ -86,6 +84,8 @@ function replay({ report, stage }, scenario) {
     arrivals,
     faultsAt,
     partedAt,
+    /** When the partition of a moment ends or changes, if it ever does. */
+    partitionEndAfter: (at) => partitions.find(({ at_us }) => at_us > at)?.at_us,
     requests: stage.requests,
     ranks: [...Array(report.run.replicas).keys()],
     hasLeases: stage.leases.some((rows) => rows.some(([, lease]) => lease > 0)),

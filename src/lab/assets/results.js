@@ -155,6 +155,9 @@ const results = (() => {
     setText(part("run"), [command, ...remarks].join("\n"));
   }
 
+  part("report").addEventListener("click", () => {
+    part("report").target = `report ${document.documentElement.dataset.theme ?? ""}`;
+  });
   part("compare").addEventListener("click", () =>
     turn({ against: link.has("against") ? null : ownLink() }, true),
   );

@@ -5,6 +5,8 @@ const [RING_WIDTH, RING_RADIUS, CLIENTS_RADIUS] = [420, 142, 27];
 const [LOG_CELLS, CELL_WIDTH] = [4, 28];
 /** With more arrows than this, their labels would overlap. */
 const MAX_LABELS = 7;
+/** How far before a wall a lost message ends. */
+const WALL_GAP = 8;
 
 /** What a message says, in a word or two. */
 function labelOf({ kind, form, cause, first, entries }, showsLog) {
@@ -146,6 +148,21 @@ function ring(run, shows, title) {
     walls.replaceChildren(...gaps.map(wall));
   }
 
+  /** The share of the way between two servers at which the first wall stands, if there is one. */
+  function wallBetween(from, to, cut) {
+    if (cut.includes(from) === cut.includes(to)) return null;
+    const count = run.ranks.length;
+    const clockwise = (to - from + count) % count;
+    const [direction, steps] = 2 * clockwise <= count ? [1, clockwise] : [-1, count - clockwise];
+    const isAcross = (step) =>
+      cut.includes((from + direction * step + count) % count) !== cut.includes(from);
+    const wall = run.ranks.find(isAcross) - 0.5;
+
+    // A radius divides a chord in the ratio of the sines of its angles to the chord's ends.
+    const [near, far] = [wall, steps - wall].map((it) => Math.sin((2 * Math.PI * it) / count));
+    return near / (near + far);
+  }
+
   function describe([, , from, to, index]) {
     if (from !== CLIENTS && to !== CLIENTS) {
       const message = messageOf(run.report, index);
@@ -174,7 +191,10 @@ function ring(run, shows, title) {
     const [[x1, y1], [x2, y2]] = [place(from), place(to)];
     const degrees = (Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI;
     const [start, spare] = [from, to].map((end) => (end === CLIENTS ? CLIENTS_RADIUS : radius) + 3);
-    const length = (Math.hypot(x2 - x1, y2 - y1) - start - spare) * (isLost ? 0.75 : 1);
+    const distance = Math.hypot(x2 - x1, y2 - y1);
+    const whole = distance - start - spare;
+    const wall = isLost && wallBetween(from, to, run.cutOff(sent));
+    const length = wall ? wall * distance - start - WALL_GAP : whole * (isLost ? 0.75 : 1);
     const lines = [isReply ? "shaft dashed" : "shaft", "reach"].map((name) =>
       s("line", { class: name }),
     );

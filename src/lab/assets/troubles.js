@@ -14,8 +14,11 @@ function troublesOf(scenario) {
   );
 }
 
-const nameOf = ({ type }) =>
-  catalogue.troubles.find(([, known]) => known.type === type)?.[0] ?? words(type);
+function nameOf({ type, lasts }) {
+  if (type === "crash" && lasts === 0) return "restart";
+  if (type === "crash" && lasts >= catalogue.most_seconds) return "crash";
+  return catalogue.troubles.find(([, known]) => known.type === type)?.[0] ?? words(type);
+}
 
 /** The timeline. `momentOf` returns the player's moment, and `seek` moves it. */
 function timeline(momentOf, seek) {
@@ -54,15 +57,16 @@ function timeline(momentOf, seek) {
     const [, trouble] = catalogue.troubles[add.value];
     add.value = "";
     const list = trouble.lasts == null ? LISTS[0] : LISTS[1];
-    const troubles = listed(list);
-    const time = rounded(momentOf() / 1e6 - begin());
-    troubles.push({ ...trouble, time });
-    chosen = { list, place: troubles.length - 1 };
+    const lists = Object.fromEntries(LISTS.map((name) => [name, listed(name)]));
+    const time = scenarioTime(scenario, momentOf());
+    lists[list].push({ ...trouble, time });
+    chosen = { list, place: lists[list].length - 1 };
+
     // The end of a partition also reconnects the servers that were isolated.
-    const faults = listed(LISTS[1]);
+    const [events, faults] = Object.values(lists);
     const isolates = (it) => it.type === "split" && it.time <= time && time < it.time + it.lasts;
     const ending = trouble.type === "part_end" ? faults.filter(isolates) : [];
-    turn({ [LISTS[1]]: endedAt(time, faults, ending), [list]: troubles }, true);
+    replaceTroubles(scenario, time, events, endedAt(time, faults, ending));
   }
 
   function remove({ list, place }) {

@@ -87,4 +87,6 @@ document.getElementById("theme").addEventListener("click", () => {
   // A window keeps its name through reloads and links. A page in a file may have no storage.
   window.name = root.dataset.theme;
 });
-if (["light", "dark"].includes(window.name)) document.documentElement.dataset.theme = window.name;
+// A window that the lab has opened has a longer name, which ends with the lab's theme.
+const namedTheme = window.name.match(/(?:^| )(light|dark)$/)?.[1];
+if (namedTheme) document.documentElement.dataset.theme = namedTheme;
