@@ -2,6 +2,8 @@
 // server escapes every name.
 
 const REFRESH_MS = 2000;
+/** An update waits for frozen members. After this time, an old good verdict loses its colour. */
+const OVERDUE_MS = 700;
 /** The shortest window that zooming leads to, in seconds. */
 const MIN_WINDOW = 10;
 
@@ -90,6 +92,7 @@ class Console {
     this.request?.abort();
     const request = (this.request = new AbortController());
     this.showState();
+    const overdue = setTimeout(() => this.view.classList.add("overdue"), OVERDUE_MS);
     let failure = null;
     try {
       const response = await fetch(`view${location.search}`, { signal: request.signal });
@@ -100,7 +103,10 @@ class Console {
     } catch {
       if (request.signal.aborted) return;
       failure = "laconic console does not answer. Has it ended?";
+    } finally {
+      clearTimeout(overdue);
     }
+    this.view.classList.remove("overdue");
     this.showFailure(failure);
     this.showState();
     this.loadLater();
