@@ -2,8 +2,9 @@
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use laconic_util::lock::locked;
 use laconic_wal::{Files, Pages, ReadAt, Room, Volume};
 
 use crate::disk::Disk;
@@ -33,7 +34,7 @@ impl SharedFiles {
     /// The disk itself, for crashes and damage.
     pub fn disk(&self) -> MutexGuard<'_, Disk> {
         self.uses.fetch_add(1, Relaxed);
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.disk)
     }
 
     /// How many more changes succeed.

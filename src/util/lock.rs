@@ -1,7 +1,8 @@
-//! Locks a file or directory against other processes.
+//! Locks a file or directory against other processes, or a mutex against other threads.
 
 use std::fs::File;
 use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::fs::{FlockOperation, flock};
@@ -24,4 +25,10 @@ pub fn lock(file: &File) -> io::Result<()> {
             result => return Ok(result?),
         }
     }
+}
+
+/// Locks `mutex`, also if a thread has panicked while it held it. That panic is reported where it
+/// happened, and a second one here would only hide it.
+pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use laconic_advice::{Evaluator, Measure, Price, Seeds};
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
+use laconic_util::lock::locked;
 
 use super::figures::{PRICES, source};
 use super::harm::{Harm, harm, loses_failover};
-use super::runs::{Judge, USUAL_SEEDS, locked};
+use super::runs::{Judge, USUAL_SEEDS};
 use super::sample::mean;
 use super::spread::Spread;
 use super::variants::Variant;

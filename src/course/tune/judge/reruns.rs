@@ -4,9 +4,10 @@
 //! same way and gets the same result, however it was interrupted and on any number of threads.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use laconic_util::journal::{Journal, JournalError};
+use laconic_util::lock::locked;
 use rayon::prelude::*;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
@@ -80,7 +81,7 @@ impl Reruns {
     }
 
     fn used(&self) -> MutexGuard<'_, Samples> {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.used)
     }
 
     /// The sample for each of `keys`. `run` makes a missing one, given its place among them.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use laconic_advice::{Evaluator, Measure};
 use laconic_model::limits::Limits;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
+use laconic_util::lock::locked;
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -51,10 +52,6 @@ fn is_vague(runs: &[Arc<Sample>]) -> Option<bool> {
     let square = mean_of_all(runs, |run| Some((run.failover?.0 as f64).powi(2)))?;
     let error = ((square - mean * mean) / runs.len() as f64).sqrt();
     Some(error > Measure::FailoverUs.tolerance(mean)? * FAILOVER_ERROR)
-}
-
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The fingerprint of some settings, a figure, and seeds.

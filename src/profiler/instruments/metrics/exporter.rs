@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use laconic_util::lock::locked;
 use metrics::{Counter, Gauge, Key, Label, Level, Metadata, Recorder};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 
@@ -64,7 +65,7 @@ impl Exporter {
 
     /// From the next scrape on, series about these members have their name beside their ID.
     pub(super) fn set_names(&self, names_by_id: BTreeMap<String, String>) {
-        *lock(&self.shared.names) = names_by_id;
+        *locked(&self.shared.names) = names_by_id;
     }
 
     /// A handle that renders everything in the recorder, from any thread.
@@ -99,7 +100,7 @@ impl Exporter {
         let pair = |(name, value)| format!("{name}=\"{}\"", escaped(value));
         let labels = Vec::from_iter(self.labels(family, values).into_iter().map(pair)).join(",");
         let new = || Observations::new(family).reader();
-        lock(&self.shared.histograms).entry((family.name, labels)).or_insert_with(new).clone()
+        locked(&self.shared.histograms).entry((family.name, labels)).or_insert_with(new).clone()
     }
 
     /// A histogram that only one thread adds to. Ask for each series once.
@@ -111,12 +112,6 @@ impl Exporter {
     pub fn shared_histogram(&self, family: &'static Family, values: &[&str]) -> SharedHistogram {
         self.observations(family, values).into_shared()
     }
-}
-
-/// Locks `guarded` even if a thread panicked while it held the lock: each change under these locks
-/// is one whole step.
-fn lock<T>(guarded: &Mutex<T>) -> MutexGuard<'_, T> {
-    guarded.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Renders what a replica's fold has exported, from any thread, while the fold goes on.
@@ -145,8 +140,8 @@ impl MetricsHandle {
     /// Adds all series to `page`.
     pub fn add_to(&self, page: &mut Page) {
         // The replica's own thread needs these locks too, so nothing is rendered under them.
-        let names = lock(&self.shared.names).clone();
-        let histograms = lock(&self.shared.histograms).clone();
+        let names = locked(&self.shared.names).clone();
+        let histograms = locked(&self.shared.histograms).clone();
         page.add_rendered(&self.shared.recorder.handle().render(), &names);
         for ((_, labels), observations) in histograms {
             page.add_histogram(&labels, &observations);

@@ -3,10 +3,11 @@
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use laconic_raft::Micros;
+use laconic_util::lock::locked;
 
 use super::exposition::{Format, escaped};
 use super::family::Family;
@@ -62,7 +63,7 @@ impl Buckets {
     fn set_exemplar(&self, observed: u64, label: (&'static str, String), unix_seconds: f64) {
         let value = observed as f64 / Buckets::scale(self.family);
         // Each write is one whole step, so the exemplars are sound even after a panic.
-        let mut exemplars = self.exemplars.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut exemplars = locked(&self.exemplars);
         exemplars[self.bucket_of(observed)] = Some(Exemplar { label, value, unix_seconds });
     }
 }
@@ -165,9 +166,7 @@ impl ObservationsReader {
         let family = buckets.family;
         let exemplars = match format {
             Format::Text => [const { None }; MAX_BOUNDS + 1],
-            Format::OpenMetrics => {
-                buckets.exemplars.lock().unwrap_or_else(PoisonError::into_inner).clone()
-            }
+            Format::OpenMetrics => locked(&buckets.exemplars).clone(),
         };
         let bounds = family.buckets.iter().map(|bound| canonical(*bound));
         let bounds = bounds.chain(["+Inf".to_owned()]);

@@ -1,9 +1,10 @@
 //! Metrics of a foreign cluster, computed from its observed messages.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use laconic_raft::{Event, Kind, Member, To, Why};
 use laconic_records::{Fact, OperationKind, Record, Sink};
+use laconic_util::lock::locked;
 use metrics::Counter;
 use rustc_hash::FxHashMap;
 
@@ -65,7 +66,7 @@ impl SeenHandle {
     /// The text of all families.
     pub fn render(&self, format: Format) -> String {
         // Each change under the lock is one whole step.
-        let handles = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let handles = locked(&self.0);
         MetricsHandle::render_all(&handles, format)
     }
 }
@@ -82,7 +83,7 @@ impl SeenMetrics {
         (self.names, self.leader) = (names.to_vec(), None);
         self.members = names.iter().map(member).collect();
         let handles = self.members.iter().map(|member| member.exporter.handle()).collect();
-        *self.handles.0.lock().unwrap_or_else(PoisonError::into_inner) = handles;
+        *locked(&self.handles.0) = handles;
     }
 
     /// The leader has answered a request.

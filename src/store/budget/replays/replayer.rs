@@ -1,12 +1,13 @@
 //! The evaluator of a served cluster: it replays the observed requests with other settings.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use laconic_advice::{Evaluator, Measure};
 use laconic_history::counts::Observation;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
 use laconic_store_sim::{Load, Replay, ReplayResult};
+use laconic_util::lock::locked;
 use laconic_util::words::percent;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -68,10 +69,6 @@ pub struct Replayer {
     pub accuracy: Accuracy,
     trials: Mutex<Vec<Arc<Trial>>>,
     idle: Mutex<Vec<(Setup, Option<Idle>)>>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Replayer {

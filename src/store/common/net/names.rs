@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use laconic_util::lock::locked;
 use tokio::sync::watch;
 
 /// The addresses of a name, with the port 0, or the resolver's error.
@@ -22,7 +23,7 @@ struct CachedName {
 
 fn names() -> MutexGuard<'static, BTreeMap<String, CachedName>> {
     static NAMES: Mutex<BTreeMap<String, CachedName>> = Mutex::new(BTreeMap::new());
-    NAMES.lock().unwrap_or_else(PoisonError::into_inner)
+    locked(&NAMES)
 }
 
 /// The addresses from the last look-up of `host` that has succeeded.
