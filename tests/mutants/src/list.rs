@@ -5,11 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use serde::Deserialize;
-use xxhash_rust::xxh3::Xxh3;
 
-use crate::problem::{Problem, output_of, read, write};
+use crate::problem::{Problem, output_of, read};
 use crate::subject::{EXCLUDED_FILES, EXCLUDED_NAMES, mutated_crates};
-use crate::tree::project_files;
 
 /// A line and a column, both from 1; columns count characters.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -114,45 +112,28 @@ fn bytes_of(text: &str, span: Span) -> Option<Bytes> {
     Some(byte(span.start)?..byte(span.end)?)
 }
 
-/// The JSON in which cargo-mutants lists the mutants. Listing is slow, so the result is kept in
-/// `place` until the mutated code changes.
-fn listing(project: &Path, place: &Path) -> Result<String, Problem> {
-    let mut arguments = vec!["mutants".to_owned()];
-    arguments.extend(["--workspace", "--list", "--json"].map(str::to_owned));
-    arguments.extend(mutated_crates().map(|directory| format!("--file={directory}/**")));
-    arguments.extend(EXCLUDED_FILES.map(|file| format!("--exclude={file}")));
-    arguments.extend(EXCLUDED_NAMES.map(|name| format!("--exclude-re={name}")));
-
-    let mut inputs = Xxh3::new();
-    inputs.update(arguments.concat().as_bytes());
-    for file in project_files(project)? {
-        if file.ends_with(".rs") && mutated_crates().any(|directory| file.starts_with(directory)) {
-            inputs.update(file.as_bytes());
-            inputs.update(read(&project.join(file))?.as_bytes());
-        }
+/// The JSON in which cargo-mutants lists the mutants.
+fn listing(project: &Path) -> Result<Vec<u8>, Problem> {
+    let lister = project.join("target/tools/cargo-mutants/bin/cargo-mutants");
+    if !lister.exists() {
+        let advice = "install it with `tests/tools cargo-mutants`";
+        return Err(Problem(format!("{} is missing: {advice}", lister.display())));
     }
 
-    let kept = place.join(format!("list-{:016x}.json", inputs.digest()));
-    if !kept.exists() {
-        let lister = project.join("target/tools/cargo-mutants/bin/cargo-mutants");
-        if !lister.exists() {
-            let advice = "install it with `tests/tools cargo-mutants`";
-            return Err(Problem(format!("{} is missing: {advice}", lister.display())));
-        }
-        write(&kept, &output_of(Command::new(lister).args(arguments).current_dir(project))?)?;
-    }
-    read(&kept)
+    let mut command = Command::new(lister);
+    command.args(["mutants", "--workspace", "--list", "--json"]).current_dir(project);
+    command.args(mutated_crates().map(|directory| format!("--file={directory}/**")));
+    command.args(EXCLUDED_FILES.map(|file| format!("--exclude={file}")));
+    command.args(EXCLUDED_NAMES.map(|name| format!("--exclude-re={name}")));
+    output_of(&mut command)
 }
 
 /// The mutants of all subjects, and the text of each file that has some.
 ///
 /// # Errors
 /// cargo-mutants is not there, fails, or names a place that a file does not have.
-pub fn list(
-    project: &Path,
-    place: &Path,
-) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
-    let listed: Vec<Listed> = serde_json::from_str(&listing(project, place)?)
+pub fn list(project: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
+    let listed: Vec<Listed> = serde_json::from_slice(&listing(project)?)
         .map_err(|error| Problem(format!("cargo mutants --list --json: {error}")))?;
     let mut texts = HashMap::new();
     let mut seen: HashMap<String, u32> = HashMap::new();

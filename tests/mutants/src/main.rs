@@ -86,7 +86,7 @@ fn run(arguments: &Arguments) -> Result<Score, Problem> {
     let place = project.join("target/mutants");
 
     let seed = arguments.seed.map_or_else(|| sample::seed_of_commit(&project), Ok)?;
-    let (listed, texts) = list::list(&project, &place)?;
+    let (listed, texts) = list::list(&project)?;
     let mutants = draw_candidates(arguments, seed, listed, &texts)?;
     let mut results = Results::open(&place.join("results.jsonl"))?;
     let mut tree = Tree::copy(&project, &place, texts)?;

@@ -116,7 +116,7 @@ fn write_copy(root: &Path, name: &str, content: &[u8]) -> Result<(), Problem> {
 ///
 /// # Errors
 /// git fails.
-pub fn project_files(project: &Path) -> Result<Vec<String>, Problem> {
+fn project_files(project: &Path) -> Result<Vec<String>, Problem> {
     let mut command = Command::new("git");
     command.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let names = output_of(command.current_dir(project))?;

@@ -195,15 +195,13 @@ mod tests {
 
     /// The verdict of a shell script that plays a test, in an empty directory.
     fn judged(name: &str, script: &str) -> Result<End, Problem> {
-        let root = std::env::temp_dir().join(format!("mutants-{}-{name}", std::process::id()));
-        let program = root.join("test");
+        let root = tempfile::tempdir().unwrap();
+        let program = root.path().join("test");
         crate::problem::write(&program, format!("#!/bin/sh\n{script}\n").as_bytes())?;
         std::fs::set_permissions(&program, PermissionsExt::from_mode(0o700)).unwrap();
 
         let test = Test { program, name: name.to_owned(), full_name: name.to_owned() };
-        let end = test.judge(&root, 7, Duration::ZERO);
-        std::fs::remove_dir_all(root).unwrap();
-        end
+        test.judge(root.path(), 7, Duration::ZERO)
     }
 
     #[test]
