@@ -55,11 +55,6 @@ fn main() {
          (aim under 1,024 in all; the list of records in this benchmark is part of it)",
         peak_megabytes()
     );
-    let lines: Vec<String> = records.iter().take(200_000).map(Record::json_line).collect();
-    let (took, read) = seconds(|| {
-        lines.iter().filter(|line| serde_json::from_str::<serde_json::Value>(line).is_ok()).count()
-    });
-    println!("JSON lines, parsed alone: {:.2} million a second", read as f64 / took / 1e6);
 }
 
 fn seconds<T>(work: impl FnOnce() -> T) -> (f64, T) {

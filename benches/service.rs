@@ -19,6 +19,7 @@ use laconic_raft::{Entry, Message, Micros};
 use laconic_records::{Address, Membership};
 use laconic_replica::kv::Command as Put;
 use laconic_replica::wire::{Datagram, Payload, decode, encode};
+use laconic_util::percentile::of_sorted;
 
 const ROUNDS: u64 = 5_000;
 /// A pause before each round, so that the round finds the replica asleep.
@@ -37,9 +38,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("a datagram in to datagrams out, {rounds} rounds, microseconds");
     println!("{:<28}{:>10}{:>18}", "", "median", "99th percentile");
     let row = |name: &str, times: &[u64]| {
-        let at = |part: usize| times[(times.len() - 1) * part / 100];
-        println!("{name:<28}{:>10}{:>18}", at(50), at(99));
-        at(50)
+        let [median, p99] = [0.5, 0.99].map(|share| of_sorted(times, share).unwrap_or(0));
+        println!("{name:<28}{median:>10}{p99:>18}");
+        median
     };
     let bare = row("a bare echo thread", &echo);
     let whole = row("a replica: append to answer", &replica);
@@ -75,7 +76,7 @@ fn compare_spans(rounds: u64) -> Result<(), Box<dyn Error>> {
     println!("\nappends a second, beside spans off: {} turns of {appends}", turns - 1);
     for (ratios, name) in ratios.iter_mut().zip(["off", "1/1000000", "1/100", "1"]).skip(1) {
         ratios.sort_by(f64::total_cmp);
-        let median = ratios.get(ratios.len() / 2).copied().unwrap_or(f64::NAN);
+        let median = of_sorted(ratios, 0.5).unwrap_or(f64::NAN);
         let aim = if name == "1/100" { " (aim: at least 0.95)" } else { "" };
         println!("spans {name:<8}{median:>6.2}{aim}");
     }

@@ -6,6 +6,7 @@ use std::fmt;
 use std::fs;
 use std::time::Duration;
 
+use laconic_util::percentile::of_sorted;
 use rustix::time::{ClockId, clock_gettime};
 
 /// What the system has counted so far.
@@ -110,10 +111,9 @@ impl Step {
     }
 }
 
-/// The time, in milliseconds, within which `percent` of all sorted `times` lie.
-fn quantile_ms(times: &[Duration], percent: usize) -> f64 {
-    let place = times.len().saturating_sub(1) * percent / 100;
-    times.get(place).map_or(f64::NAN, |took| took.as_secs_f64() * 1e3)
+/// The percentile of the sorted `times`, in milliseconds.
+fn quantile_ms(times: &[Duration], share: f64) -> f64 {
+    of_sorted(times, share).map_or(f64::NAN, |took| took.as_secs_f64() * 1e3)
 }
 
 impl fmt::Display for Step {
@@ -132,10 +132,10 @@ impl fmt::Display for Step {
             a_second(self.sent - self.answered()),
             a_second(self.lost_to_replicas),
             a_second(self.lost_to_carrier),
-            quantile_ms(&self.latencies, 50),
-            quantile_ms(&self.latencies, 99),
-            quantile_ms(&self.refusals, 50),
-            quantile_ms(&self.refusals, 99),
+            quantile_ms(&self.latencies, 0.5),
+            quantile_ms(&self.latencies, 0.99),
+            quantile_ms(&self.refusals, 0.5),
+            quantile_ms(&self.refusals, 0.99),
             self.messages as f64 / self.commits as f64,
             self.memory_kib as f64 / 1024.0,
             self.leaders,
