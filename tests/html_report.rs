@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use workdir::{Done, node, program, project};
+use workdir::{Done, node, program};
 
 /// The name of a scenario that tries to break out of the text around it.
 const HOSTILE: &str = "</script><script>alert('out')</script><!-- & {{style}}{{reports}} \"'";
@@ -35,35 +35,31 @@ impl Runs {
         let paths: Vec<PathBuf> =
             scenarios.iter().map(|scenario| directory.path().join(scenario)).collect();
         for (scenario, path) in scenarios.iter().zip(&paths) {
-            Runs::run(scenario, path);
+            Runs::run(&[scenario], path);
         }
         Runs { directory, paths }
     }
 
-    fn run(scenario: &str, path: &Path) {
-        laconic(&["sim", scenario, "--seed", "1", "--out", path.to_str().unwrap()]);
+    /// `words` give the scenario and further flags.
+    fn run(words: &[&str], path: &Path) {
+        laconic(&[&["sim", "--seed", "1", "--out", path.to_str().unwrap()], words].concat());
+    }
+
+    fn single(words: &[&str]) -> Runs {
+        let runs = Runs::of(&[]);
+        let path = runs.directory.path().join("run");
+        Runs::run(words, &path);
+        Runs { paths: vec![path], ..runs }
     }
 
     /// A run whose replicas have controllers, in which two leaders change settings.
     fn of_controllers() -> Runs {
-        let runs = Runs::of(&[]);
-        let path = runs.directory.path().join("run");
-        let words = ["sim", "crash-4", "--seed", "1", "--profile", "adaptive", "--out"];
-        laconic(&[&words[..], &[path.to_str().unwrap()]].concat());
-        Runs { paths: vec![path], ..runs }
+        Runs::single(&["crash-4", "--profile", "adaptive"])
     }
 
     /// A run with more replicas than a small chart can label one by one.
     fn of_many_replicas() -> Runs {
-        let short = fs::read(project("scenarios/short.json")).unwrap();
-        let mut scenario: Value = serde_json::from_slice(&short).unwrap();
-        scenario["replicas"] = json!(12);
-        let directory = tempfile::tempdir().unwrap();
-        let file = directory.path().join("twelve.json");
-        fs::write(&file, scenario.to_string()).unwrap();
-        let path = directory.path().join("run");
-        Runs::run(file.to_str().unwrap(), &path);
-        Runs { directory, paths: vec![path] }
+        Runs::single(&["scenarios/short.json", "--set", "replicas=12"])
     }
 
     /// The output of `laconic budget` for the runs, in a format.
@@ -188,7 +184,8 @@ fn classes(picture: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_chart_stands_alone_with_its_title_its_colours_and_all_its_marks() {
+#[ignore = "slow"]
+fn slow_every_chart_stands_alone_with_its_title_its_colours_and_all_its_marks() {
     // A run has these charts only if it states limits, or has a controller.
     check_charts(&Runs::of(&["crash-4"]), &["limits", "knobs"]);
     check_charts(&Runs::of_controllers(), &["limits"]);

@@ -1,7 +1,6 @@
 //! Snapshot tests of reports. Small runs are stored here as files, so a report changes only if the
 //! analysis does. `UPDATE=1 cargo test --test budget kept` regenerates the reports; review the
-//! diff. `runs` defines the runs. If the record format changes, regenerate them first with
-//! `UPDATE=runs`.
+//! diff. If the record format changes, first run the ignored test `regenerate_the_runs`.
 //!
 //! The snapshots are checked by counting the same records independently. In addition,
 //! `accounting.rs` checks the accounting, and `costs.rs` and `verification.rs` compare the figures
@@ -225,16 +224,18 @@ fn assert_kept(path: &Path, is: &str) {
     assert_eq!(was.lines().count(), is.lines().count(), "{}: lines", path.display());
 }
 
-/// Whether the runs are being regenerated instead of the reports.
-fn does_runs() -> bool {
-    std::env::var_os("UPDATE").is_some_and(|what| what == "runs")
+#[test]
+#[ignore = "rewrites the kept runs"]
+fn regenerate_the_runs() {
+    for file in fs::read_dir(place("")).unwrap().map(|entry| entry.unwrap().file_name()) {
+        if let Some(name) = file.to_str().unwrap().strip_suffix(".run.gz") {
+            keep(name);
+        }
+    }
 }
 
-/// What the report says, as text and in numbers, and what its charts show.
-fn assert_report_is_kept(name: &str) {
-    if does_runs() {
-        return keep(name);
-    }
+/// Checks a report's text, numbers and charts against their snapshots, and returns the report.
+fn assert_report_is_kept(name: &str) -> BudgetReport {
     let report = report(name);
     let blocks = document(&report);
     assert_kept(&place(&format!("{name}.txt")), &text(&blocks));
@@ -247,6 +248,7 @@ fn assert_report_is_kept(name: &str) {
     let whole = whole.replace("><", ">\n<");
     let words = [summary(&report), blocks].map(|blocks| markdown(&blocks)).concat();
     assert_kept(&place(&format!("{name}.page.gz")), &(drawn + &whole + &words));
+    report
 }
 
 /// The page without its scripts, which other tests run in a browser.
@@ -279,12 +281,9 @@ fn the_report_of_replicas_with_controllers() {
 
 #[test]
 fn the_report_of_a_leader_that_a_mere_candidate_deposes() {
-    assert_report_is_kept("disrupted");
-    if !does_runs() {
-        let report = report("disrupted");
-        let found = report.findings.iter().find(|finding| finding.name == "disrupted_leaders");
-        assert_eq!(found.unwrap().verdict, FindingVerdict::Found);
-    }
+    let report = assert_report_is_kept("disrupted");
+    let found = report.findings.iter().find(|finding| finding.name == "disrupted_leaders");
+    assert_eq!(found.unwrap().verdict, FindingVerdict::Found);
 }
 
 #[test]
@@ -324,22 +323,16 @@ fn the_report_of_seven_replicas_with_many_heartbeats() {
 
 #[test]
 fn the_report_of_commit_messages_that_are_heartbeats_too() {
-    assert_report_is_kept("commits");
-    if !does_runs() {
-        let report = report("commits");
-        let found = report.findings.iter().find(|finding| finding.name == "commit_messages");
-        let number = |name| found.unwrap().numbers.iter().find(|one| one.name == name).unwrap();
-        let (messages, instead) = (number("messages").value, number("heartbeats instead").value);
-        assert!(instead > 0.0 && instead < messages, "{instead} of {messages}");
-        assert_eq!(found.unwrap().expected_saving, messages - instead);
-    }
+    let report = assert_report_is_kept("commits");
+    let found = report.findings.iter().find(|finding| finding.name == "commit_messages");
+    let number = |name| found.unwrap().numbers.iter().find(|one| one.name == name).unwrap();
+    let (messages, instead) = (number("messages").value, number("heartbeats instead").value);
+    assert!(instead > 0.0 && instead < messages, "{instead} of {messages}");
+    assert_eq!(found.unwrap().expected_saving, messages - instead);
 }
 
 #[test]
 fn the_difference_of_two_kept_runs() {
-    if does_runs() {
-        return;
-    }
     let difference = diff(&report("textbook").observation(), &report("split").observation());
     let numbers = serde_json::to_string_pretty(&difference).unwrap();
     let told = text(&difference.document());
@@ -349,9 +342,6 @@ fn the_difference_of_two_kept_runs() {
 /// Three replicas have ranks 0 to 2. A record that names another one is of another run.
 #[test]
 fn records_of_other_runs_change_nothing() {
-    if does_runs() {
-        return;
-    }
     let plain = report("plain");
     let (at, own, other) = (Micros::from_seconds(4), Member(0), Member(3));
     let number = 1 << 30;
@@ -380,9 +370,6 @@ fn records_of_other_runs_change_nothing() {
 /// What reruns have shown, in words.
 #[test]
 fn a_verification_is_told_with_what_fails() {
-    if does_runs() {
-        return;
-    }
     let mut report = report("textbook");
     let changes = report.findings.iter().find(|finding| finding.changes.len() == 1);
     let changes = changes.unwrap().changes.clone();

@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::process::Running;
-use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, Workdir, program};
+use crate::real::short_scenario;
+use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, Workdir, program, wait_for};
 
 /// A replica, and the test's socket for it.
 struct Replica {
@@ -136,11 +137,6 @@ impl Replica {
         self.newest = self.newest.max(message["n"].as_u64().unwrap_or(0));
         Some((bytes, message))
     }
-
-    fn end(&mut self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child.0), signal).unwrap();
-        self.child.0.wait().unwrap();
-    }
 }
 
 fn last_sent(records: &[Record]) -> u64 {
@@ -178,7 +174,7 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
     cluster.ask(leader, "0016", "get", "alone");
     cluster.route_until(nothing, |m| m["entries"].to_string().contains("alone"));
     cluster.stop_after_requests(leader, 4);
-    cluster.replicas[leader].end(Signal::KILL);
+    cluster.replicas[leader].child.stop(Signal::KILL);
     while cluster.replicas[leader].receive().is_some() {}
 
     let killed = cluster.read_box(leader);
@@ -190,7 +186,7 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
     let (next, _) = cluster.route_until(among_others, ok("held"));
     assert_eq!(next, holder, "rule R3: the entry outlives its leader");
     for rank in (0..3).filter(|rank| *rank != leader) {
-        cluster.replicas[rank].end(Signal::TERM);
+        cluster.replicas[rank].child.stop(Signal::TERM);
     }
 
     let output = postmortem(cluster.directory.path(), true);
@@ -244,32 +240,20 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
 
 /// Five replicas, 1,500 requests in three seconds.
 fn busy_scenario() -> Scenario {
-    let mut scenario = Scenario::load("simple-2").unwrap();
-    scenario.lifetime = Micros::from_seconds(3);
-    scenario.start_wait = Micros::from_seconds(2);
-    scenario.end_wait = Micros::from_seconds(1);
-    scenario.requests = 1_500;
-    scenario
+    Scenario { lifetime: Micros::from_seconds(3), requests: 1_500, ..short_scenario() }
 }
 
 /// Waits until the puts are under way, and kills the leader without warning.
 fn kill_the_leader(out: &Path, pids: &Path) -> u8 {
     // Reading five boxes is costly, and no put is sent before this time.
     std::thread::sleep(Duration::from_micros(busy_scenario().start_wait.0));
-    let start = Instant::now();
     let led_by = |path: PathBuf| {
         let read = read_box(&path).ok()?;
         let put = |r: &Record| matches!(r.fact, Fact::Answered { index: 50.., .. });
         read.records.iter().any(put).then_some(read.header.source)
     };
-    let leader = loop {
-        let boxes = (0..5).map(|rank| out.join(format!("boxes/{rank:04X}.box")));
-        if let Some(leader) = boxes.filter_map(led_by).next() {
-            break leader;
-        }
-        assert!(start.elapsed() < PATIENCE, "nobody answers");
-        std::thread::sleep(Duration::from_millis(10));
-    };
+    let boxes = || (0..5).map(|rank| out.join(format!("boxes/{rank:04X}.box")));
+    let leader = wait_for("nobody answers", || boxes().find_map(led_by));
     let pid = fs::read_to_string(pids.join(leader.to_string())).unwrap();
     let pid = Pid::from_raw(pid.trim().parse().unwrap()).unwrap();
     kill_process(pid, Signal::KILL).unwrap();
@@ -356,7 +340,9 @@ fn open_requests(records: &[Record]) -> Vec<String> {
 fn missing_foreign_and_truncated_boxes_are_a_line_each_and_the_rest_is_told() {
     let mut cluster = Cluster::start();
     cluster.route_until(|_, _, _| true, |m| m["leader"] == m["src"]);
-    cluster.replicas.iter_mut().for_each(|replica| replica.end(Signal::TERM));
+    for replica in &mut cluster.replicas {
+        replica.child.stop(Signal::TERM);
+    }
     let directory = cluster.directory.path();
     let whole = fs::read(directory.join("0002.box")).unwrap();
     let refused = |words: &[&str]| {

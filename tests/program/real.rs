@@ -3,7 +3,6 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use laconic_raft::Micros;
 use laconic_records::archive::read_records;
@@ -13,7 +12,7 @@ use laconic_sim::real::{RealError, RealOptions, RealRun, run};
 use laconic_sim::scenario::{Event, EventKind, Scenario};
 use rustix::process::{Pid, test_kill_process};
 
-use crate::workdir::{PATIENCE, PROGRAM, Workdir};
+use crate::workdir::{PROGRAM, Workdir, wait_until};
 
 /// The options of a run of our replica, which is linked into `directory` and writes to its `out`.
 pub fn options(directory: &Path, seed: u64) -> RealOptions {
@@ -156,22 +155,15 @@ fn the_children_of_a_killed_replica_are_killed_with_it() {
     let pids: Vec<_> = fs::read_to_string(&note).unwrap().lines().map(str::to_owned).collect();
     assert_eq!(pids.len(), 5);
     for pid in pids {
-        assert!(is_soon_gone(&pid), "{pid}");
+        // A signal needs a moment to end a process.
+        wait_until(&pid, || is_gone(&pid));
     }
 }
 
-/// Whether process `pid` soon has ended, or is a zombie that nobody has collected yet. A signal
-/// needs a moment to end a process.
-fn is_soon_gone(pid: &str) -> bool {
-    let is_gone = || {
-        let exists = test_kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap()).is_ok();
-        // In a container on Linux, there may be no process that collects orphans.
-        let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        !exists || state.contains(") Z ")
-    };
-    let start = Instant::now();
-    while !is_gone() && start.elapsed() < PATIENCE {
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    is_gone()
+/// Whether process `pid` has ended, or is a zombie that nobody has collected yet.
+fn is_gone(pid: &str) -> bool {
+    let exists = test_kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap()).is_ok();
+    // In a container on Linux, there may be no process that collects orphans.
+    let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    !exists || state.contains(") Z ")
 }

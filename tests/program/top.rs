@@ -5,7 +5,6 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -17,18 +16,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 
-use crate::workdir::{Guarded, PATIENCE};
-
-fn directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/top")
-}
+use crate::workdir::{Guarded, PATIENCE, PROGRAM, project};
 
 /// The answers of the replicas at the time `then`. Replica 0000 had been killed.
 fn recorded(then: &str) -> Vec<Scrape> {
     let of = |rank: u16| {
         let name = format!("{rank:04X}");
         let read = |ending: &str| {
-            fs::read_to_string(directory().join(then).join(format!("{name}.{ending}")))
+            fs::read_to_string(project("tests/top").join(then).join(format!("{name}.{ending}")))
         };
         let reading = match (read("json"), read("prom")) {
             (Ok(status), Ok(metrics)) => Reading::parse(&status, &metrics),
@@ -76,7 +71,7 @@ fn five_replicas_with_one_dead_look_like_this() {
 
 /// Compares what `screen` shows with a file that `UPDATE=1` rewrites.
 fn assert_golden(name: &str, drawn: &str) {
-    let path = directory().join(name);
+    let path = project("tests/top").join(name);
     if std::env::var_os("UPDATE").is_some() {
         fs::write(&path, drawn).unwrap();
     }
@@ -282,7 +277,7 @@ impl OnTerminal {
         if cfg!(target_os = "linux") {
             command.arg("--default-signal=HUP");
         }
-        command.arg(env!("CARGO_BIN_EXE_laconic"));
+        command.arg(PROGRAM);
         command.args(words).stdin(end()).stdout(end()).stderr(end());
         let child = Guarded(command.spawn().unwrap());
         rustix::io::ioctl_fionbio(&user, true).unwrap();
@@ -328,12 +323,7 @@ fn top_ends_when_its_terminal_closes_even_without_a_signal() {
     let mut top = OnTerminal::start(&["top", "127.0.0.1:1"]);
     top.read_until(|top| top.seen.contains("quits"));
     top.user = File::open("/dev/null").unwrap();
-    let began = Instant::now();
-    while top.child.0.try_wait().unwrap().is_none() {
-        assert!(began.elapsed() < PATIENCE);
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    assert_eq!(top.child.0.wait().unwrap().code(), Some(130));
+    assert_eq!(top.child.status().code(), Some(130));
 }
 
 #[test]

@@ -2,10 +2,11 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -135,6 +136,16 @@ pub fn printed(command: &mut Command) -> String {
 pub struct Guarded(pub Child);
 
 impl Guarded {
+    /// Waits until the child has exited.
+    pub fn status(&mut self) -> ExitStatus {
+        wait_for("the child does not exit", || self.0.try_wait().unwrap())
+    }
+
+    pub fn stop(&mut self, signal: Signal) -> ExitStatus {
+        kill_process(Pid::from_child(&self.0), signal).unwrap();
+        self.status()
+    }
+
     /// All that the child has written to its stderr, which must be a pipe.
     pub fn errors(&mut self) -> String {
         io::read_to_string(self.0.stderr.take().unwrap()).unwrap()
@@ -163,18 +174,26 @@ pub fn copy(from: &Path, to: &Path) {
 }
 
 pub fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    poll(Duration::from_millis(10), what, condition);
+    wait_for(what, || condition().then_some(()));
 }
 
 /// Like [`wait_until`], for a condition that takes long to check, such as one that reads a black
 /// box.
 pub fn wait_idly_until(what: &str, condition: impl Fn() -> bool) {
-    poll(Duration::from_millis(500), what, condition);
+    poll(Duration::from_millis(500), what, || condition().then_some(()));
 }
 
-fn poll(pause: Duration, what: &str, condition: impl Fn() -> bool) {
+/// Waits until `find` finds something.
+pub fn wait_for<T>(what: &str, find: impl FnMut() -> Option<T>) -> T {
+    poll(Duration::from_millis(10), what, find)
+}
+
+fn poll<T>(pause: Duration, what: &str, mut find: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
-    while !condition() {
+    loop {
+        if let Some(found) = find() {
+            return found;
+        }
         assert!(start.elapsed() < PATIENCE, "{what}");
         std::thread::sleep(pause);
     }

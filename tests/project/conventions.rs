@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::{cycles, root};
 
@@ -32,17 +32,13 @@ pub fn files_below(places: &[&str]) -> Vec<PathBuf> {
     files
 }
 
-fn is_rust(path: &Path) -> bool {
-    path.extension().is_some_and(|ending| ending == "rs")
-}
-
-fn sources() -> Vec<PathBuf> {
-    files_below(&["src"]).into_iter().filter(|path| is_rust(path)).collect()
+fn rust_files(places: &[&str]) -> impl Iterator<Item = PathBuf> + use<> {
+    files_below(places).into_iter().filter(|path| path.extension().is_some_and(|it| it == "rs"))
 }
 
 /// Every directory below `src`, as the path of its module.
 fn directories() -> BTreeSet<Vec<String>> {
-    let below = sources().into_iter().filter_map(|file| {
+    let below = rust_files(&["src"]).filter_map(|file| {
         let directory = file.parent()?.strip_prefix(root().join("src")).ok()?.to_owned();
         Some(directory.iter().map(|name| name.to_string_lossy().into_owned()).collect())
     });
@@ -100,9 +96,8 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
         names.iter().any(|name| path.starts_with(root().join("src/records").join(name)))
     };
     let pure = ["src/raft", "src/records", "src/course/replica", "src/store/mvcc"];
-    let files = files_below(&pure);
-    for path in files.iter().filter(|path| is_rust(path) && !does_io(path)) {
-        let text = cycles::built(&fs::read_to_string(path).unwrap());
+    for path in rust_files(&pure).filter(|path| !does_io(path)) {
+        let text = cycles::built(&fs::read_to_string(&path).unwrap());
         // The store's disk code has a log, but on any implementation of the trait.
         let has_log = path.starts_with(root().join("src/store/mvcc/disk"));
         for word in forbidden.into_iter().filter(|word| !(has_log && *word == "wal::Store")) {
@@ -113,7 +108,7 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
 
 #[test]
 fn files_are_of_a_length_that_can_be_read() {
-    for path in sources() {
+    for path in rust_files(&["src"]) {
         let text = fs::read_to_string(&path).unwrap();
         let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
         let lines = text.lines().map(str::trim).filter(is_code).count();
@@ -128,11 +123,8 @@ fn is_row_of_table(line: &str) -> bool {
 
 #[test]
 fn lines_are_of_a_width_that_can_be_read() {
-    for path in files_below(&["src", "tests", "benches"]).into_iter().filter(|path| is_rust(path)) {
+    for path in rust_files(&["src", "tests", "benches"]) {
         let text = fs::read_to_string(&path).unwrap();
-        if text.starts_with("// @generated") {
-            continue;
-        }
         for (place, line) in text.lines().enumerate().filter(|(_, line)| !is_row_of_table(line)) {
             let columns = line.chars().count();
             let place = place + 1;
@@ -252,7 +244,7 @@ fn citations(text: &str) -> Vec<Citation> {
 }
 
 fn document(name: &str) -> String {
-    fs::read_to_string(root().join("docs").join(name)).unwrap()
+    crate::read(&format!("docs/{name}"))
 }
 
 /// The text before the first full stop of each heading of a document: `6a`, `R7`.
@@ -354,7 +346,7 @@ fn documents_name_their_own_sections() {
 /// The names of all tests that guard a rule, by its number.
 fn tests_of_rules() -> BTreeMap<u32, BTreeSet<String>> {
     let mut tests: BTreeMap<u32, BTreeSet<String>> = BTreeMap::new();
-    for path in files_below(&["src", "tests"]).into_iter().filter(|path| is_rust(path)) {
+    for path in rust_files(&["src", "tests"]) {
         let text = fs::read_to_string(&path).unwrap();
         let mut is_test = false;
         for line in text.lines().map(str::trim) {

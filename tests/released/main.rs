@@ -303,7 +303,8 @@ fn scenarios_with_every_key_of_then_are_read_and_say_the_same() {
 
 /// Both went on where they had stopped: what is done is not done again.
 #[test]
-fn journals_of_campaigns_and_searches_go_on() {
+#[ignore = "slow"]
+fn slow_journals_of_campaigns_and_searches_go_on() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name).display().to_string();
     fs::copy(of("8602ab7", "campaign.jsonl"), path("campaign.jsonl")).unwrap();

@@ -64,7 +64,8 @@ fn the_journal_of_a_campaign_is_merged_and_not_run_again() {
 }
 
 #[test]
-fn the_shards_of_a_search_go_on_and_are_merged() {
+#[ignore = "slow"]
+fn slow_the_shards_of_a_search_go_on_and_are_merged() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("search");
     unpack(&of(LATEST, "search"), &out);

@@ -13,8 +13,6 @@ use crate::{LATEST, laconic_in, of, read, told, unpack};
 mod budget;
 #[path = "../../examples/core.rs"]
 mod core;
-#[path = "528237d/promised/front_page.rs"]
-mod front_page;
 #[path = "../../examples/scenario.rs"]
 mod scenario;
 
@@ -32,23 +30,25 @@ fn help(line: &str) -> String {
 
 #[test]
 fn the_rust_examples_run() -> Result<(), Box<dyn Error>> {
-    front_page::drive_the_core()?;
-    front_page::simulate_a_scenario()?;
-    front_page::read_the_message_budget()?;
     core::main()?;
     scenario::main()?;
     budget::main()
 }
 
 /// The examples of the repository double as the frozen ones. Before you edit one, copy it into
-/// `promised`, run that copy above, and change its path in `examples.txt`. `examples/core-only` is
-/// run as a test of the core's README.
+/// `promised`, run that copy above, and change its path in `examples.txt`. Documentation tests
+/// run `examples/core-only` and the examples on the library's front page.
 #[test]
 fn the_rust_examples_are_those_of_the_release() {
     for line in lines("examples.txt") {
         let (checksum, path) = line.split_once(' ').unwrap();
+        let mut code = fs::read_to_string(path).unwrap();
+        if path == "src/lib.rs" {
+            // Only the fenced blocks of the front page are frozen.
+            code = code.split("```").skip(1).step_by(2).collect();
+        }
         let mut crc = flate2::Crc::new();
-        crc.update(&fs::read(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap());
+        crc.update(code.as_bytes());
         assert_eq!(format!("{:08x}", crc.sum()), checksum, "{path}");
     }
 }
@@ -85,8 +85,9 @@ fn has(value: &Value, keys: &[&str]) -> bool {
 }
 
 #[test]
-#[cfg_attr(not(feature = "serve"), ignore = "needs the feature serve")]
-fn every_documented_json_key_is_written() {
+#[cfg(feature = "serve")]
+#[ignore = "slow"]
+fn slow_every_documented_json_key_is_written() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     unpack(&of(LATEST, "boxes"), &directory.join("boxes"));

@@ -1,11 +1,8 @@
 //! A scenario whose advice is asked for and followed. The inputs are in `cases/`.
 
-use std::fs;
-use std::path::Path;
-
 use serde_json::Value;
 
-use crate::workdir::Workdir;
+use crate::workdir::{Workdir, copy, project};
 
 /// A scenario, in a directory that has all inputs.
 pub struct Case {
@@ -16,10 +13,7 @@ pub struct Case {
 impl Case {
     pub fn new(scenario: &'static str) -> Case {
         let workdir = Workdir::new();
-        let inputs = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/budget/cases");
-        for file in fs::read_dir(inputs).unwrap().map(Result::unwrap) {
-            fs::copy(file.path(), workdir.path().join(file.file_name())).unwrap();
-        }
+        copy(&project("tests/program/budget/cases"), workdir.path());
         Case { workdir, scenario }
     }
 

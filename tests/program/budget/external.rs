@@ -1,7 +1,6 @@
 //! The report on a directory that only the replicas have written, through `LACONIC_OUT`.
 
 use std::fs;
-use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -14,7 +13,7 @@ const COURSE_RUN: &str = "tests/released/55edc3c/course-run";
 /// A directory to work in, with the course's run as `course`.
 fn with_course_run() -> Workdir {
     let workdir = Workdir::new();
-    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(COURSE_RUN), &workdir.join("course"));
+    copy(&project(COURSE_RUN), &workdir.join("course"));
     workdir
 }
 

@@ -1,11 +1,9 @@
 //! `laconic budget diff` and stated limits as gates for CI, and the keys of the JSON reports.
 
-use std::path::Path;
-
 use serde_json::{Value, json};
 
 use super::case::Case;
-use crate::workdir::copy;
+use crate::workdir::{copy, project};
 
 /// A directory with the run `base`, and with further runs that have these names and flags.
 fn runs(others: &[(&str, &str)]) -> Case {
@@ -19,7 +17,7 @@ fn runs(others: &[(&str, &str)]) -> Case {
 
 /// Copies a directory that the latest release has written, and calls the copy `name`.
 fn add_released(case: &Case, directory: &str, name: &str) {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/528237d");
+    let released = project("tests/released/528237d");
     copy(&released.join(directory), &case.workdir.join(name));
 }
 
@@ -111,7 +109,8 @@ fn runs_captures_and_served_clusters_are_compared_with_each_other() {
 
 #[test]
 #[cfg(feature = "serve")]
-fn a_verdict_that_clients_are_hurt_has_its_cause_and_no_praise() {
+#[ignore = "slow"]
+fn slow_a_verdict_that_clients_are_hurt_has_its_cause_and_no_praise() {
     let case = Case::new("simple-2");
     add_released(&case, "doctor", "hurt");
     let text = case.text("budget hurt/evidence.gz");
@@ -125,7 +124,7 @@ fn every_report_has_its_schema_and_the_manual_lists_its_keys() {
     let case = runs(&[]);
     add_released(&case, "imported", "capture");
     add_released(&case, "budget/run", "served");
-    let pages = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/etcd/stalls");
+    let pages = project("tests/etcd/stalls");
     copy(&pages, &case.workdir.join("pages"));
     let pages = std::fs::read_dir(pages).unwrap().map(|file| file.unwrap().file_name());
     let pages = pages.map(|name| format!("pages/{} ", name.display()));

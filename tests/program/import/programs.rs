@@ -14,12 +14,12 @@ use serde_json::{Value, json};
 
 use super::flaws::PROGRAMS;
 use super::{budget, good};
-use crate::workdir::Workdir;
+use crate::workdir::{PROGRAM, Workdir, project};
 
 const REPLICAS: usize = 5;
 
 fn place(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/foreign").join(name)
+    project("tests/foreign").join(name)
 }
 
 fn unpacked(name: &str) -> String {
@@ -172,11 +172,11 @@ fn causes_in(run: &Path) -> BTreeMap<(u8, u8), Vec<Why>> {
 fn slow_our_own_replica_gets_the_causes_that_it_records() {
     let directory = tempfile::tempdir().unwrap();
     let program = directory.path().join("4730kvstore");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();
+    std::os::unix::fs::symlink(PROGRAM, &program).unwrap();
     let compare = |profile: &str| {
         let own = tempfile::tempdir().unwrap();
         let run = directory.path().join(profile);
-        let output = Command::new(env!("CARGO_BIN_EXE_laconic"))
+        let output = Command::new(PROGRAM)
             .args(["sim", "scenarios/short.json", "--real", "--seed", "1", "--replica"])
             .args([program.as_os_str(), "--out".as_ref(), run.as_os_str()])
             .env("LACONIC_PROFILE", profile)
@@ -205,7 +205,7 @@ fn slow_our_own_replica_gets_the_causes_that_it_records() {
 fn many_programs_make_one_table() {
     let out = tempfile::tempdir().unwrap();
     let out = out.path().join("class");
-    let status = Command::new(env!("CARGO_BIN_EXE_laconic"))
+    let status = Command::new(PROGRAM)
         .args(["sim", "scenarios/short.json", "--real", "--seed", "1", "--replicas"])
         .arg(place("replicas"))
         .arg("--out")

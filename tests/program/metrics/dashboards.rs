@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use laconic_instruments::metrics::family::{FAMILIES, FamilyKind, SERVED};
 use laconic_raft::Cause;
@@ -24,7 +24,7 @@ const ON_NO_PANEL: [&str; 3] = [
 ];
 
 pub(super) fn directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("dashboards")
+    crate::workdir::project("dashboards")
 }
 
 /// A dashboard, with the name of its file.

@@ -6,7 +6,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use laconic_raft::Member;
 use laconic_records::{Fact, RequestId, request_id};
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use super::dashboards::directory as dashboards;
 use super::real::options;
 use super::{Place, get, ledger, short_scenario};
-use crate::workdir::Guarded;
+use crate::workdir::{Guarded, wait_for};
 
 /// A Prometheus that does not outlive its test.
 pub(super) struct Prometheus {
@@ -57,11 +57,7 @@ impl Prometheus {
                 .expect("prometheus, of Debian's package"),
         );
         let prometheus = Prometheus { _child: child, address, moment: None };
-        let start = Instant::now();
-        while get(&prometheus.address, "/-/ready").is_none() {
-            assert!(start.elapsed() < Duration::from_secs(30), "Prometheus does not get ready");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_for("Prometheus does not get ready", || get(&prometheus.address, "/-/ready"));
         prometheus
     }
 

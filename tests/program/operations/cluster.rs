@@ -10,10 +10,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::replica::{Replica, Seen, ready};
+use crate::workdir::{PATIENCE, PROGRAM};
 
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
-/// Longer than anything here takes, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 pub const CLIENT: &str = "00AA";
 
 /// What the client was answered.

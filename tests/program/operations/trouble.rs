@@ -9,7 +9,8 @@ use std::process::Command;
 use rustix::process::{Signal, geteuid};
 use serde_json::{Value, json};
 
-use super::cluster::{Answer, CLIENT, Cluster, PROGRAM};
+use super::cluster::{Answer, CLIENT, Cluster};
+use crate::workdir::PROGRAM;
 
 /// A put of `x` that can be sent again as it is.
 fn put(mid: &str, value: &str) -> Value {

@@ -17,7 +17,7 @@ use laconic_util::udp::allow_long_datagrams;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, program, wait_idly_until};
+use crate::workdir::{Done, Guarded, PATIENCE, PROGRAM, program, wait_for, wait_idly_until};
 
 /// A replica, and the simulator's socket for it.
 pub struct Running {
@@ -56,13 +56,7 @@ impl Running {
         let child = Guarded(command.spawn().unwrap());
         let mut bytes = [0; 1_000];
         // A wait that the system interrupts is started again.
-        let start = Instant::now();
-        let (length, address) = loop {
-            match socket.recv_from(&mut bytes) {
-                Ok(received) => break received,
-                Err(error) => assert!(start.elapsed() < PATIENCE, "no hello: {error}"),
-            }
-        };
+        let (length, address) = wait_for("no hello", || socket.recv_from(&mut bytes).ok());
         let hello: Value = serde_json::from_slice(&bytes[..length]).unwrap();
         let wanted = json!({"src": "0001", "dst": "FFFF", "leader": "FFFF", "type": "hello"});
         assert_eq!(hello, wanted);
@@ -78,19 +72,13 @@ impl Running {
     #[cfg(target_os = "linux")]
     fn wait_until_it_has_read_all(&self) {
         let port = format!(":{:04X}", self.address.port());
-        let start = Instant::now();
-        loop {
-            assert!(start.elapsed() < PATIENCE, "the replica's socket is not listed as empty");
+        crate::workdir::wait_until("the replica's socket is not listed as empty", || {
             let sockets = std::fs::read_to_string("/proc/net/udp").unwrap();
-            let words = |line: &str| line.split_whitespace().map(str::to_owned).collect();
-            let mut lines = sockets.lines().map(words);
-            let own = lines.find(|words: &Vec<String>| words[1].ends_with(&port));
+            let mut rows = sockets.lines().map(|line| Vec::from_iter(line.split_whitespace()));
             // The kernel can skip a row while other sockets open or close. Then read again.
-            if own.is_some_and(|words| words[4].ends_with(":00000000")) {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(1));
-        }
+            let own = rows.find(|words| words[1].ends_with(&port));
+            own.is_some_and(|words| words[4].ends_with(":00000000"))
+        });
     }
 
     /// Sends an append of a leader in `term` and waits until the replica accepts it: so it is
@@ -116,13 +104,7 @@ impl Running {
     /// Stops the replica as the simulator does. Returns how it ended and what it had printed.
     pub fn stop(mut self, signal: Signal) -> (ExitStatus, String) {
         drop(self.socket);
-        let start = Instant::now();
-        kill_process(Pid::from_child(&self.child.0), signal).unwrap();
-        while self.child.0.try_wait().unwrap().is_none() {
-            assert!(start.elapsed() < PATIENCE, "the replica does not stop");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        let status = self.child.0.wait().unwrap();
+        let status = self.child.stop(signal);
         (status, self.child.errors())
     }
 
