@@ -17,7 +17,7 @@ spec:
   terminationGracePeriodSeconds: 3660
   containers:
     - name: etcd
-      image: localhost/laconic:0.6.0
+      image: localhost/laconic:0.7.0
       command:
         - laconic
         - serve

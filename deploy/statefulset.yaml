@@ -56,7 +56,7 @@ spec:
       terminationGracePeriodSeconds: 3660
       containers:
         - name: laconic
-          image: localhost/laconic:0.6.0
+          image: localhost/laconic:0.7.0
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
