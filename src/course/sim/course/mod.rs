@@ -40,7 +40,7 @@ use clients::{Answered, Clients, Outgoing};
 use faults::Cluster;
 use incoming::{Content, Incoming, Incorrect, Unreadable, address_of, client_at, replica_at};
 use schedule::{Due, Schedule};
-use score::Conclusion;
+use score::{Conclusion, Ended};
 
 pub use effect::{Effect, Incident, LossReason, Over};
 pub use faults::Liveness;
@@ -231,7 +231,10 @@ impl Course {
 
     /// Ends the run at `now` and judges it.
     pub fn conclude(self, now: Micros) -> Conclusion {
-        score::conclude(self, now)
+        let over = self.is_over(now);
+        let Course { scenario, seed, clients, cluster, incidents, .. } = self;
+        let ended = Ended { scenario, seed, at: now, over, clients, cluster, incidents };
+        score::conclude(ended)
     }
 
     fn on_message(

@@ -6,10 +6,9 @@ use laconic_records::{Address, Text};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use super::Course;
 use super::clients::{Attempt, Clients, SecondAnswer};
 use super::effect::{Incident, Over};
-use super::faults::Liveness;
+use super::faults::{Cluster, Liveness};
 use super::incoming::address_of;
 use crate::history::{Action, ClientOperation};
 use crate::scenario::{Scenario, Thresholds};
@@ -157,11 +156,21 @@ impl Conclusion {
     }
 }
 
+/// What is left of a run at its end.
+pub(super) struct Ended {
+    pub scenario: Scenario,
+    pub seed: u64,
+    pub at: Micros,
+    /// Why it ended; `None`: it was interrupted.
+    pub over: Option<Over>,
+    pub clients: Clients,
+    pub cluster: Cluster,
+    pub incidents: Vec<Incident>,
+}
+
 /// Judges a run that has ended.
-pub(super) fn conclude(course: Course, at: Micros) -> Conclusion {
-    // `None`: the run was interrupted.
-    let over = course.is_over(at);
-    let Course { scenario, seed, clients, cluster, incidents, .. } = course;
+pub(super) fn conclude(ended: Ended) -> Conclusion {
+    let Ended { scenario, seed, at, over, clients, cluster, incidents } = ended;
     let counts = count(&clients, &cluster.lives);
     let unanswered = clients.attempts.iter().filter(|attempt| is_unanswered(attempt));
     let unanswered =

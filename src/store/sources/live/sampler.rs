@@ -1,7 +1,7 @@
 //! Samples all members on a thread of its own, and keeps their histories.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use laconic_common::client::connection::{self, Origin};
@@ -12,6 +12,7 @@ use laconic_history::{
     TimerFlags, unix_now,
 };
 use laconic_raft::Micros;
+use laconic_util::lock::locked;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
@@ -57,10 +58,6 @@ struct State {
     commit_index: u64,
     /// Whether a client moved the leadership in the last round.
     had_leader_transfer: bool,
-}
-
-pub(super) fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().expect("no holder of the lock panics")
 }
 
 type Page = Result<(Url, Metrics), String>;

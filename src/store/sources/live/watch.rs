@@ -11,10 +11,10 @@ use laconic_common::client::connection::{Access, Error};
 use laconic_history::counts::{Tally, prefixes};
 use laconic_history::{Operation, Sender, UsageRow, UsageTable, WatchedWrites, unix_now};
 use laconic_mvcc::api::{Bytes, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
+use laconic_util::lock::locked;
 use prost::Message;
 use tokio::task::JoinSet;
 
-use super::sampler::locked;
 use crate::writers::Writers;
 
 /// The watch ends if it is this many revisions behind. A member buffers about a thousand events.
