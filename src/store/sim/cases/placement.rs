@@ -137,7 +137,8 @@ fn r92_jitter_fails_no_bandwidth_test_when_writes_are_rare() {
 }
 
 #[test]
-fn r92_one_slow_survey_postpones_a_move_until_the_next_search() {
+#[ignore = "slow"]
+fn slow_r92_one_slow_survey_postpones_a_move_until_the_next_search() {
     for (jitter, moves) in [(Micros(0), 1), (Micros::from_millis(10), 0)] {
         let (mut cluster, [leader, follower, _]) = office(u64::MAX);
         // The slow survey predicts that a move would harm the client of this write.

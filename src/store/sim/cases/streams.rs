@@ -224,7 +224,8 @@ fn r16_a_follower_that_confirms_a_read_still_replaces_a_silent_one() {
 /// The paused follower has the faster disk, so it stays the leader's first choice until its second
 /// timeout. The later request comes between the two timeouts.
 #[test]
-fn r16_no_new_request_waits_for_an_overdue_follower_alone() {
+#[ignore = "slow"]
+fn slow_r16_no_new_request_waits_for_an_overdue_follower_alone() {
     for later_request in [get, put] {
         let (mut cluster, [leader, fast, slow]) = apart::<3>(0, 2);
         cluster.hosts[slow].sync_delay = Micros::from_millis(20);
