@@ -16,3 +16,4 @@ mod words;
 pub use advice::{TimerAdvice, Verdict};
 pub use forecast::Prediction;
 pub use model::{Conditions, Election, Origin, Outcome, Stalls, Timers};
+pub use words::shown;

@@ -18,7 +18,8 @@ const TELLING_PERIOD: Micros = Micros::from_seconds(7 * 86_400);
 /// renew its lease for this long.
 const RENEW_DEADLINE: Micros = Micros::from_seconds(10);
 
-fn shown(length: Micros) -> String {
+/// A predicted time for people.
+pub fn shown(length: Micros) -> String {
     rough(length.0 as f64)
 }
 

@@ -1,14 +1,12 @@
 //! Prometheus's own tool checks the metrics and the rules.
 
 use std::io::Write;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
-use tempfile::TempDir;
 
 use super::dashboards::{Board, boards};
-use crate::workdir::{printed, program};
+use crate::workdir::{Workdir, printed, project};
 
 /// Runs promtool with `input`; panics if it finds a fault or, with `silent`, if it prints anything.
 fn promtool(arguments: &[&str], input: &str, silent: bool) {
@@ -26,20 +24,15 @@ fn promtool(arguments: &[&str], input: &str, silent: bool) {
     assert!(output.status.success() && (!silent || said.is_empty()), "{arguments:?}: {said}");
 }
 
-fn laconic(arguments: &[&str], directory: &Path) {
-    printed(program(arguments).current_dir(directory));
-}
-
 #[test]
 #[ignore = "needs promtool (Debian package prometheus)"]
 fn promtool_finds_nothing_to_say_of_a_leader_and_of_followers() {
-    let directory = TempDir::new().unwrap();
+    let directory = Workdir::new();
     let mut leaders = 0;
-    let scenario = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/short.json");
-    laconic(&["sim", scenario, "--real", "--seed", "1", "--out", "run"], directory.path());
+    let scenario = project("scenarios/short.json");
+    printed(directory.command("sim --real --seed 1 --out run").arg(scenario));
     for rank in 0..5 {
-        let path = directory.path().join(format!("run/{rank:04X}.prom"));
-        let text = std::fs::read_to_string(path).unwrap();
+        let text = directory.read(&format!("run/{rank:04X}.prom"));
         leaders += usize::from(text.contains(",role=\"leader\"} 1\n"));
         promtool(&["check", "metrics"], &text, true);
     }
@@ -49,10 +42,10 @@ fn promtool_finds_nothing_to_say_of_a_leader_and_of_followers() {
 #[test]
 #[ignore = "needs promtool (Debian package prometheus)"]
 fn prometheus_takes_a_virtual_run_as_blocks() {
-    let directory = TempDir::new().unwrap();
+    let directory = Workdir::new();
     for scenario in ["simple-2", "crash-4"] {
-        laconic(&["sim", scenario, "--seed", "1", "--open-metrics", "run.om"], directory.path());
-        let (text, data) = (directory.path().join("run.om"), directory.path().join(scenario));
+        printed(directory.command("sim --seed 1 --open-metrics run.om").arg(scenario));
+        let (text, data) = (directory.join("run.om"), directory.join(scenario));
         let (text, data) = (text.to_str().unwrap(), data.to_str().unwrap());
         promtool(&["tsdb", "create-blocks-from", "openmetrics", text, data], "", false);
         let blocks = std::fs::read_dir(data).unwrap().flatten();

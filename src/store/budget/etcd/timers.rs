@@ -5,18 +5,16 @@ use std::collections::BTreeMap;
 use laconic_advice::{Measure, scorecard_table};
 use laconic_history::{ElectionCause, time_of_day};
 use laconic_raft::Micros;
-use laconic_timers::{Conditions, Election, Origin, Prediction, TimerAdvice, Timers, Verdict};
+use laconic_timers::{
+    Conditions, Election, Origin, Prediction, TimerAdvice, Timers, Verdict, shown,
+};
 use laconic_util::blocks::{Block, heading, table};
-use laconic_util::words::{count, number, rough};
+use laconic_util::words::{count, number};
 
 const TIMER_FLAGS_HINT: &str = "The start of a member's log shows the timers. You can also give \
                                 this command --heartbeat-interval and --election-timeout.";
 /// The short report lists this many elections.
 const MAX_LISTED: usize = 12;
-
-fn shown(length: Micros) -> String {
-    rough(length.0 as f64)
-}
 
 /// What the advice rests on, and what it costs.
 pub fn notes(advice: &TimerAdvice) -> Vec<String> {

@@ -8,8 +8,9 @@ use laconic_history::counts::part;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
+use laconic_timers::shown;
 use laconic_util::percentile::of_sorted;
-use laconic_util::words::{count, percent, rough};
+use laconic_util::words::{count, percent};
 
 use super::clients::Sample;
 use super::figures::{FAILING_SHARE, median_range};
@@ -86,10 +87,6 @@ impl Trial {
     fn write_p99(&self) -> Micros {
         of_sorted(&self.result.write_latencies, 0.99).unwrap_or_default()
     }
-}
-
-fn shown(length: Micros) -> String {
-    rough(length.0 as f64)
 }
 
 /// What the observed cluster has spent, and with which settings.

@@ -76,9 +76,10 @@ fn the_second_in_which_a_limit_is_set_does_not_prolong_a_hot_key() {
 
 #[test]
 fn a_later_limit_does_not_hide_the_advice_for_an_earlier_period() {
-    let mut world = filling();
+    let mut world = rewriting("/jobs/", false);
     add_limit(&mut world, 30_000_000, 40_000_000);
-    let troubles = diagnose(&world.evidence, Period::new(time(0), time(90))).troubles;
+    assert_eq!(world.trouble().containment, None);
+    let troubles = diagnose(&world.evidence, Period::new(time(0), time(95))).troubles;
     assert_eq!(troubles[0].containment.as_ref().unwrap()[2], "/jobs/");
 }
 
