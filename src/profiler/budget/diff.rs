@@ -64,10 +64,9 @@ fn settings(sides: [&Observation; 2]) -> Vec<ValueChange> {
 }
 
 fn causes([before, after]: [&Observation; 2]) -> Vec<DifferenceRow> {
-    let pairs = before.by_cause.iter().zip(&after.by_cause);
-    let used = pairs.filter(|(old, new)| old.1 + new.1 > 0.0);
+    let used = before.causes_beside(after).into_iter().filter(|(_, both)| *both != [0.0; 2]);
     let mut rows =
-        Vec::from_iter(used.map(|(old, new)| DifferenceRow::new(old.0, [old.1, new.1].map(Some))));
+        Vec::from_iter(used.map(|(name, both)| DifferenceRow::new(name, both.map(Some))));
     let size = |row: &DifferenceRow| row.change().unwrap_or(0.0).abs();
     rows.sort_by(|one, other| size(other).total_cmp(&size(one)));
     rows.push(DifferenceRow::new("all", [before, after].map(|side| Some(side.messages as f64))));

@@ -1,6 +1,7 @@
 //! Adapts a report to another program. The findings address its author and name none of our
 //! settings.
 
+use laconic_model::observation::UNKNOWN_CAUSE;
 use laconic_raft::Member;
 use laconic_records::archive::{Program, Symptom, Unknown};
 use laconic_util::blocks::{Block, heading, table};
@@ -8,7 +9,7 @@ use laconic_util::words::{count, counted, number, percent, spaced, time};
 use serde_json::Value;
 
 use super::figures::drop_impossible_floors;
-use super::report::{BudgetReport, EventRow, Finding, Model, ModelRow, TableRow};
+use super::report::{BudgetReport, CauseShare, EventRow, Finding, Model, ModelRow, TableRow};
 
 /// The report of a run whose replicas are `program`. If it `begins_with_leader`, no candidacy came
 /// before its first leader.
@@ -41,7 +42,7 @@ pub(super) fn report(
         why: name.clone(),
         words: format!("called {name}"),
         form: "own",
-        cause: "unknown",
+        cause: UNKNOWN_CAUSE,
         count: *count,
         bytes: program.others_bytes.get(name).copied().unwrap_or_default(),
         share: *count as f64 / all,
@@ -143,6 +144,9 @@ fn count_per_commit(report: &mut BudgetReport, others: u64) {
     if let Some(value) = &mut figure.value {
         *value += per_commit;
         figure.ratio = figure.ratio.and(figure.floor).map(|floor| *value / floor);
+    }
+    if others > 0 && !figure.excess.is_empty() {
+        figure.excess.push(CauseShare { cause: UNKNOWN_CAUSE, value: per_commit });
     }
 }
 

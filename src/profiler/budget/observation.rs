@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_model::limits::Spent;
-use laconic_model::observation::{Observation, Source};
+use laconic_model::observation::{Observation, Source, UNKNOWN_CAUSE};
 use laconic_raft::Tuning;
 use laconic_records::archive::Unknown;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ impl BudgetReport {
             conditions: self.conditions(),
             settings: self.settings(),
             messages: run.messages,
-            by_cause: self.causes.iter().map(of_cause).collect(),
+            by_cause: self.causes.iter().chain([&UNKNOWN_CAUSE]).map(of_cause).collect(),
             minimum: self.minimum(),
             spent: Spent {
                 leaderless_us: leaderless_us(run).map(|us| us as f64),

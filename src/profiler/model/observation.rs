@@ -39,6 +39,9 @@ impl Source {
     }
 }
 
+/// The cause of another program's messages that are no part of Raft.
+pub const UNKNOWN_CAUSE: &str = "unknown";
+
 /// The summary of a run, a capture or a served cluster. A figure that was not measured is `None`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Observation {
@@ -58,7 +61,7 @@ pub struct Observation {
     pub settings: BTreeMap<String, Value>,
     /// The messages between members.
     pub messages: u64,
-    /// These messages for each cause.
+    /// These messages for each of Raft's causes, and then for [`UNKNOWN_CAUSE`] if it can occur.
     pub by_cause: Vec<(&'static str, f64)>,
     /// The proven minimum of these messages.
     pub minimum: Option<f64>,
@@ -77,6 +80,12 @@ pub struct Observation {
 }
 
 impl Observation {
+    /// Each cause with its messages here and in `other`.
+    pub fn causes_beside(&self, other: &Observation) -> Vec<(&'static str, [f64; 2])> {
+        let all = |it: &Observation| it.by_cause.clone().into_iter().chain([(UNKNOWN_CAUSE, 0.0)]);
+        all(self).zip(all(other)).map(|((cause, own), (_, its))| (cause, [own, its])).collect()
+    }
+
     /// The messages a second.
     pub fn messages_per_second(&self) -> Option<f64> {
         (self.seconds > 0.0).then(|| self.messages as f64 / self.seconds)

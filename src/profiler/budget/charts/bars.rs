@@ -9,7 +9,7 @@ use svg::node::element::TSpan;
 use super::super::report::{BudgetReport, Figure, TableRow};
 use super::super::terms::outcome;
 use super::drawing::{Chart, Panel, bar, text, tip};
-use super::palette::cause_key;
+use super::palette::{self, cause_key};
 
 /// The heights of a row and of its bar, in pixels.
 pub(super) const ROW: f64 = 40.0;
@@ -101,8 +101,9 @@ fn by_cause(report: &BudgetReport, counts: &[u64], most: u64) -> Vec<Part> {
 /// Each figure: its floor, and its excess by cause.
 pub fn figures(report: &BudgetReport) -> Option<Chart> {
     let excess = report.figures.iter().flat_map(|figure| &figure.excess);
-    let mut key = cause_key(report);
-    key.retain(|(cause, _)| excess.clone().any(|it| it.cause == *cause && it.value > 0.0));
+    let mut causes = report.observation().by_cause;
+    causes.retain(|(cause, _)| excess.clone().any(|it| it.cause == *cause && it.value > 0.0));
+    let key = causes.into_iter().map(|(cause, _)| (palette::colour(cause), spaced(cause)));
     let rows = report.figures.iter().filter_map(figure);
     let chart = draw("figures", "Measured values and their minimums", rows)?;
     Some(chart.colours([("floor", "minimum".to_owned())]).colours(key))
@@ -122,7 +123,7 @@ fn figure(figure: &Figure) -> Option<Row> {
     parts.extend(excess().map(|share| {
         let tooltip =
             format!("{}: {} above the minimum", spaced(share.cause), number(share.value, 2));
-        mark(share.cause, share.value / whole, tooltip)
+        mark(palette::colour(share.cause), share.value / whole, tooltip)
     }));
     let ratio = figure.ratio.map(|ratio| format!("{} × the minimum", number(ratio, 2)));
     let value = format!("{}, minimum {}", number(value, 2), number(floor, 2));
@@ -189,7 +190,7 @@ pub fn causes(report: &BudgetReport) -> Option<Chart> {
         let tooltip =
             format!("{}: {}\n{messages}, {}", spaced(row.kind), row.words, bytes(row.bytes));
         let tint = TINTS.iter().find(|(form, ..)| form.name() == row.form).map_or("", |it| it.1);
-        mark(&format!("{}{tint}", row.cause), row.count as f64 / most, tooltip)
+        mark(&format!("{}{tint}", palette::colour(row.cause)), row.count as f64 / most, tooltip)
     };
     let rows = by_cause.iter().filter(|(_, messages)| *messages > 0.0).map(|&(cause, messages)| {
         let own = report.table.iter().filter(|row| row.cause == cause);

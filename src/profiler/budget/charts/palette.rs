@@ -37,9 +37,9 @@ const PALETTE: [(&str, &str, &str); 24] = [
     ("cut", "#f6dcc7", "#4a3220"),
 ];
 
-/// Whether a colour has this name.
-pub fn has(name: &str) -> bool {
-    PALETTE.iter().any(|(known, ..)| *known == name)
+/// The colour of a cause. Another program's messages may have no cause, and are then grey.
+pub fn colour(cause: &str) -> &str {
+    if PALETTE.iter().any(|(known, ..)| *known == cause) { cause } else { "reference" }
 }
 
 /// The variables and rules of a page, whose theme may change.

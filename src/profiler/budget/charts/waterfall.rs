@@ -4,6 +4,7 @@ use laconic_model::observation::Observation;
 use laconic_util::words::{number, percent as share_in_words, spaced};
 
 use super::drawing::{Chart, Panel, bar, segment, text, tip};
+use super::palette::colour;
 
 /// The width of the rows' names, and the heights of a row and of its bar, in pixels.
 const MARGIN: f64 = 196.0;
@@ -143,11 +144,6 @@ impl Waterfall {
         }
         causes
     }
-}
-
-/// Another program's messages may have no cause, and then have no colour of their own.
-fn colour(cause: &str) -> &str {
-    if super::palette::has(cause) { cause } else { "reference" }
 }
 
 impl Drawing {

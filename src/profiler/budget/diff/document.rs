@@ -97,8 +97,8 @@ impl Difference {
     /// From the first side to the second, cause by cause.
     fn waterfall(&self) -> Waterfall {
         let [before, after] = &self.sides;
-        let changed = before.by_cause.iter().zip(&after.by_cause).filter(|(old, new)| old != new);
-        let mut steps = Vec::from_iter(changed.map(|(&(cause, old), &(_, new))| Step {
+        let changed = before.causes_beside(after).into_iter().filter(|(_, [old, new])| old != new);
+        let mut steps = Vec::from_iter(changed.map(|(cause, [old, new])| Step {
             name: capital(&spaced(cause)),
             detail: format!("{} → {} messages", number(old, 0), number(new, 0)),
             change: new - old,

@@ -49,6 +49,9 @@ fn a_capture_of_three_members_becomes_a_run() {
     assert!(imported["others_bytes"]["MsgProp"].as_u64().unwrap() > 62 * 50, "{imported}");
     assert_eq!(imported["doubts"], serde_json::json!([]));
 
+    let chart = good(workdir.run("budget run --format svg --chart causes")).out;
+    assert!(chart.contains("182 · 14 %"), "the messages that are no part of Raft are drawn too");
+
     let mut totals: BTreeMap<String, u64> = BTreeMap::new();
     for line in good(workdir.run("records run --as message-log")).json_lines() {
         if let Some(kind) = line["kind"].as_str() {
