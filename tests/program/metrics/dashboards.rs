@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
 
 use laconic_instruments::metrics::family::{FAMILIES, FamilyKind, SERVED};
 use laconic_raft::Cause;
@@ -22,10 +21,6 @@ const ON_NO_PANEL: [&str; 3] = [
     "laconic_messages_per_commit_floor",
     "laconic_messages_per_read",
 ];
-
-pub(super) fn directory() -> PathBuf {
-    crate::workdir::project("dashboards")
-}
 
 /// A dashboard, with the name of its file.
 pub(super) struct Board {
@@ -49,7 +44,7 @@ impl Asked {
 }
 
 pub(super) fn boards() -> Vec<Board> {
-    let files = fs::read_dir(directory().join("grafana")).unwrap();
+    let files = fs::read_dir(crate::workdir::project("dashboards/grafana")).unwrap();
     let mut boards: Vec<Board> = files
         .map(|file| {
             let path = file.unwrap().path();

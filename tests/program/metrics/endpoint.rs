@@ -14,7 +14,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{ask, assert_as_registered, family_of, get, get_with};
+use super::{ask_bytes, assert_as_registered, family_of, get, get_with};
 use crate::process::Running;
 use crate::workdir::{Done, PATIENCE, program};
 
@@ -83,7 +83,7 @@ fn it_serves_metrics_status_and_health_and_nothing_else() {
     assert_eq!(status["tuning"]["heartbeat_interval_us"], 1_270_000);
 
     let refused = |request: &[u8], answer: &str| {
-        let text = ask(&address, request).unwrap();
+        let text = String::from_utf8(ask_bytes(&address, request).unwrap()).unwrap();
         assert!(text.starts_with(&format!("HTTP/1.1 {answer}")), "{text}");
     };
     refused(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", "404");

@@ -122,10 +122,6 @@ fn assert_as_registered(text: &str) {
 
 /// The answer of an HTTP server to the bytes of a request; `None` if there is no server or it
 /// answers nothing.
-fn ask(address: &str, request: &[u8]) -> Option<String> {
-    ask_bytes(address, request).map(|answer| String::from_utf8(answer).unwrap())
-}
-
 fn ask_bytes(address: &str, request: &[u8]) -> Option<Vec<u8>> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(PATIENCE)).unwrap();

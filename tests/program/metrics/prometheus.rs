@@ -14,10 +14,9 @@ use laconic_sim::real::{RealOptions, run};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::dashboards::directory as dashboards;
 use super::real::options;
 use super::{Place, get, ledger, short_scenario};
-use crate::workdir::{Guarded, wait_for};
+use crate::workdir::{Guarded, project, wait_for};
 
 /// A Prometheus that does not outlive its test.
 pub(super) struct Prometheus {
@@ -36,7 +35,8 @@ impl Prometheus {
         let address = free.local_addr().unwrap().to_string();
         drop(free);
         let configuration = directory.join("prometheus.yml");
-        let rules: Vec<PathBuf> = rules.iter().map(|name| dashboards().join(name)).collect();
+        let rules: Vec<PathBuf> =
+            rules.iter().map(|name| project("dashboards").join(name)).collect();
         let text = format!(
             "global: {{scrape_interval: 250ms, scrape_timeout: 250ms, \
              evaluation_interval: 250ms}}\n\

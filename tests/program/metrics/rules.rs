@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use super::dashboards::{boards, directory};
+use super::dashboards::boards;
+use crate::workdir::project;
 
 /// Alerts for operations.
 pub(super) const ALERTS: &str = "laconic.alerts.yml";
@@ -21,7 +22,7 @@ pub(super) struct Rule {
 }
 
 fn read(file: &str) -> String {
-    fs::read_to_string(directory().join(file)).unwrap()
+    fs::read_to_string(project("dashboards").join(file)).unwrap()
 }
 
 /// The rules of `file`. A value that is longer than its line goes on until the next key.
@@ -118,7 +119,7 @@ fn fast_alerts() -> String {
 #[test]
 fn the_fast_alerts_are_generated_from_those_for_operations() {
     if std::env::var_os("UPDATE").is_some() {
-        fs::write(directory().join(FAST_ALERTS), fast_alerts()).unwrap();
+        fs::write(project("dashboards").join(FAST_ALERTS), fast_alerts()).unwrap();
     }
     assert_eq!(read(FAST_ALERTS), fast_alerts(), "UPDATE=1 rewrites {FAST_ALERTS}");
 }
@@ -141,7 +142,7 @@ fn alerts_for_operations_wait_for_minutes_and_the_others_for_seconds() {
 
 #[test]
 fn every_alert_has_a_page_that_says_what_it_means_what_to_look_at_and_what_to_do() {
-    let page = fs::read_to_string(directory().join("../docs/reference/alerts.md")).unwrap();
+    let page = fs::read_to_string(project("docs/reference/alerts.md")).unwrap();
     let sections: BTreeMap<&str, &str> =
         page.split("\n## ").skip(1).map(|section| section.split_once('\n').unwrap()).collect();
     let alerts = rules(ALERTS);

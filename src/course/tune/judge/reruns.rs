@@ -4,7 +4,7 @@
 //! same way and gets the same result, however it was interrupted and on any number of threads.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use laconic_util::journal::{Journal, JournalError};
 use laconic_util::lock::locked;
@@ -77,11 +77,7 @@ impl Reruns {
 
     /// How many runs were asked for, whether or not the journal had them.
     pub fn count(&self) -> u64 {
-        self.used().len() as u64
-    }
-
-    fn used(&self) -> MutexGuard<'_, Samples> {
-        locked(&self.used)
+        locked(&self.used).len() as u64
     }
 
     /// The sample for each of `keys`. `run` makes a missing one, given its place among them.
@@ -92,14 +88,14 @@ impl Reruns {
     ) -> Vec<Arc<Sample>> {
         let mut missing = Vec::from_iter(keys.iter().copied().enumerate());
         let mut seen = FxHashSet::default();
-        missing.retain(|(_, key)| !self.used().contains_key(key) && seen.insert(*key));
+        missing.retain(|(_, key)| !locked(&self.used).contains_key(key) && seen.insert(*key));
 
         missing.into_par_iter().for_each(|(place, key)| {
             let saved = self.saved.get(&key).cloned();
             let sample = saved.unwrap_or_else(|| self.keep(key, run(place)));
-            self.used().insert(key, sample);
+            locked(&self.used).insert(key, sample);
         });
-        let used = self.used();
+        let used = locked(&self.used);
         keys.iter().map(|key| used[key].clone()).collect()
     }
 

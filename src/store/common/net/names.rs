@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 
 use laconic_util::lock::locked;
 use tokio::sync::watch;
@@ -21,14 +21,11 @@ struct CachedName {
     running_lookup: Option<watch::Receiver<Option<ResolverResult>>>,
 }
 
-fn names() -> MutexGuard<'static, BTreeMap<String, CachedName>> {
-    static NAMES: Mutex<BTreeMap<String, CachedName>> = Mutex::new(BTreeMap::new());
-    locked(&NAMES)
-}
+static NAMES: Mutex<BTreeMap<String, CachedName>> = Mutex::new(BTreeMap::new());
 
 /// The addresses from the last look-up of `host` that has succeeded.
 pub fn last_good(host: &str) -> Option<Vec<SocketAddr>> {
-    names().get(host)?.last_good_addresses.clone()
+    locked(&NAMES).get(host)?.last_good_addresses.clone()
 }
 
 /// The current addresses of `host`. This takes as long as the resolver does.
@@ -40,7 +37,7 @@ pub async fn look_up(host: String) -> io::Result<Vec<SocketAddr>> {
 
 /// Starts a look-up of `host`, unless one is running.
 fn start(host: String) -> io::Result<watch::Receiver<Option<ResolverResult>>> {
-    let mut all = names();
+    let mut all = locked(&NAMES);
     let name = all.entry(host.clone()).or_default();
     if let Some(running) = &name.running_lookup {
         return Ok(running.clone());
@@ -51,7 +48,7 @@ fn start(host: String) -> io::Result<watch::Receiver<Option<ResolverResult>>> {
         let found = (host.as_str(), 0).to_socket_addrs();
         let answer = found.map(Vec::from_iter).map_err(|error| error.to_string());
 
-        let mut all = names();
+        let mut all = locked(&NAMES);
         let name = all.entry(host).or_default();
         name.running_lookup = None;
         if let Ok(addresses) = &answer {
