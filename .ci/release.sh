@@ -48,6 +48,8 @@ guides() {
     optimised_tests --test project guides:: -- --ignored
 }
 
+next_part
+
 step robustness "tools program" "etcd's robustness checks, and errors planted in their history"
 robustness() {
     gofmt -d tests/go/robustness | diff /dev/null -
@@ -96,6 +98,8 @@ step diagnosis "program" "the doctor, judged by a campaign that knows its faults
 diagnosis() {
     "$laconic" campaign --diagnosis --seeds 1..1001 --stories "$runs/stories"
 }
+
+next_part
 
 step reverted "" "the store's campaign finds faults whose fixes are taken out"
 reverted() {
@@ -190,6 +194,8 @@ step foreign "" "other programs as replicas, each with a different fault"
 foreign() {
     optimised_tests --test program -- --ignored --nocapture many_programs
 }
+
+next_part
 
 step optimised "" "builds ./laconic with link-time optimisation"
 optimised() {
@@ -292,6 +298,8 @@ instructions() {
     with_server "$PWD/laconic" benches/serve/run instructions
 }
 
+next_part
+
 step dist "" "builds the archives and packages, for x86-64 and Arm"
 dist() {
     require micromamba
@@ -343,4 +351,12 @@ shipped() {
     upgrade
     doctor
     extended
+}
+
+next_part
+
+step long_campaigns "optimised" "100,000 seeds of the store, and a million of the course's replica"
+long_campaigns() {
+    ./laconic campaign --store --seeds 1..100001 --stories "$runs/stories" | tail -n 4
+    ./laconic campaign --seeds 600000000..601000000 --stories "$runs/stories" | tail -n 4
 }
