@@ -37,9 +37,11 @@ impl Display for Summary<'_> {
         write_incidents(f, run)?;
         writeln!(f, "Correctness:")?;
         for check in &run.checks {
-            let verdict = if check.passed { "pass" } else { "FAIL" };
-            let words =
-                if check.passed { passed_check(check.name) } else { failed_check(check.name) };
+            let (verdict, words) = if check.passed {
+                ("pass", passed_check(check.name))
+            } else {
+                ("FAIL", failed_check(check.name))
+            };
             writeln!(f, "  {verdict}  {words}: {}", check.detail)?;
         }
         if run.passed() && run.is_graded() {

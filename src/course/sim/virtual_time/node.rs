@@ -175,8 +175,11 @@ impl Node {
         let idle = at.since(self.active_at);
         let request = matches!(self.inbox.front(), Some((_, (Arrival::Request(_), _))));
         let cold = idle > COLD_AFTER;
-        let usual = options.delays.replica_wake_us.after(idle);
-        let wake = if request && cold { &options.delays.request_wake_us } else { usual };
+        let wake = if request && cold {
+            &options.delays.request_wake_us
+        } else {
+            options.delays.replica_wake_us.after(idle)
+        };
         let wake = wake.draw(&mut self.random);
         if !(cold && self.paced) {
             return wake;
