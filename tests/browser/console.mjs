@@ -95,6 +95,13 @@ async function updatesAndSaysWhenItCannot() {
   assert.equal(await page.evaluate(() => document.activeElement.dataset.key), "disk-0");
   assert.equal(await page.locator("details").first().getAttribute("open"), null);
 
+  // An update that waits for frozen members must not leave the old verdict as it was.
+  const { promise: thawed, resolve: thaw } = Promise.withResolvers();
+  await page.route("**/view*", (route) => thawed.then(() => route.continue()), { times: 1 });
+  await page.locator(".view.overdue").waitFor();
+  thaw();
+  await page.locator(".view:not(.overdue)").waitFor();
+
   assert.deepEqual(complaints, []);
   await page.context().setOffline(true);
   await page.locator("#failure").waitFor();

@@ -88,9 +88,13 @@ def test_a_console_that_follows_a_crash_on_a_busy_machine_agrees_with_the_doctor
 
     began = int(time.time())
     with steady_load(followers, puts=50):
+        for _ in range(7):
+            leader.client.put(b"/at-the-leader")
         follow(5)
         leader.process.kill()
-        assert "the members that answer got" in follow(4)
+        outage = follow(4)
+        assert "the members that answer got" in outage
+        assert re.search(rf"charts include the \d+ requests that {leader.name} had", outage)
         leader.start()
         leader.wait_until_ready()
         follow(10)

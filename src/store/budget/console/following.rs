@@ -7,6 +7,8 @@ use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, MemberHistory, Period};
 use laconic_raft::Micros;
 
+use crate::console::absent::AbsentHistories;
+
 /// Evidence is reused for this long, so that many open pages cause no more requests to the members
 /// than one does.
 const CACHE_TTL: Duration = Duration::from_millis(500);
@@ -40,6 +42,7 @@ struct FetchTimes {
 pub struct LiveEvidence {
     fetch: Fetch,
     evidence: Evidence,
+    absent: AbsentHistories,
     fetch_times: Option<FetchTimes>,
 }
 
@@ -64,7 +67,18 @@ pub(crate) fn join(mut earlier: MemberHistory, later: &mut MemberHistory) {
 impl LiveEvidence {
     /// Follows the cluster that `fetch` asks.
     pub fn new(fetch: Fetch) -> LiveEvidence {
-        LiveEvidence { fetch, evidence: Evidence::default(), fetch_times: None }
+        LiveEvidence {
+            fetch,
+            evidence: Evidence::default(),
+            absent: AbsentHistories::default(),
+            fetch_times: None,
+        }
+    }
+
+    /// Replaces the evidence, and keeps the histories of the members that `fresh` lacks.
+    fn replace(&mut self, fresh: Evidence) {
+        let earlier = std::mem::replace(&mut self.evidence, fresh);
+        self.absent.update(earlier.members, &self.evidence);
     }
 
     /// Fetches and adds the new slices. Returns false if an absent member has returned, whose
@@ -76,12 +90,13 @@ impl LiveEvidence {
         if fresh.members.iter().any(|member| self.evidence.member(member.state.rank).is_none()) {
             return Ok(false);
         }
-        for old in std::mem::take(&mut self.evidence.members) {
-            if let Some(new) = fresh.members.iter_mut().find(|it| it.state.rank == old.state.rank) {
+        for new in &mut fresh.members {
+            let rank = new.state.rank;
+            for old in self.evidence.members.extract_if(.., |it| it.state.rank == rank) {
                 join(old, new);
             }
         }
-        self.evidence = fresh;
+        self.replace(fresh);
         Ok(true)
     }
 
@@ -99,11 +114,17 @@ impl LiveEvidence {
                 self.fetch_times = Some(FetchTimes { extended_at: Instant::now(), ..fetched });
             }
             _ => {
-                self.evidence = (self.fetch)(since, StorageCount::Count)?;
+                let fresh = (self.fetch)(since, StorageCount::Count)?;
+                self.replace(fresh);
                 let now = Instant::now();
                 self.fetch_times = Some(FetchTimes { at: now, since, extended_at: now });
             }
         }
         Ok(&self.evidence)
+    }
+
+    /// The evidence as it was last fetched, and the histories that it lacks.
+    pub(crate) const fn latest(&self) -> (&Evidence, &AbsentHistories) {
+        (&self.evidence, &self.absent)
     }
 }

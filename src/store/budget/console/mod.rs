@@ -6,9 +6,11 @@
 //! - `verdict`, `members`, `levels`, `culprits` and `budget` show the selected period. `markup`
 //!   has the elements that they share.
 //! - `view` puts these parts together, and `page` adds the style and the script.
-//! - `site` serves the page for each `query`, and `following` keeps its evidence fresh. `timers`
-//!   caches the finding that is slowest to compute. A report is the same page, for a fixed period.
+//! - `site` serves the page for each `query`, and `following` keeps its evidence fresh. `absent`
+//!   keeps what members had reported before they fell silent, and `timers` caches the finding that
+//!   is slowest to compute. A report is the same page, for a fixed period.
 
+mod absent;
 mod budget;
 mod compliance;
 mod culprits;

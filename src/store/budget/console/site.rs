@@ -21,6 +21,7 @@ use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::Mutex;
 
+use crate::console::absent::AbsentHistories;
 use crate::console::following::LiveEvidence;
 use crate::console::markup::Html;
 use crate::console::page::console_page;
@@ -41,23 +42,25 @@ pub enum Source {
 
 impl Source {
     fn view(&mut self, query: &Query, timers: &mut TimerCheck) -> Result<Html, String> {
-        let (evidence, usual) = match self {
+        let (evidence, absent, usual) = match self {
             Source::Live(following) => {
                 let window = query.window(unix_now(), USUAL_WINDOW);
                 let needed = query.selection.map_or(window, |selected| selected.joined(window));
-                (following.since(needed.from)?, USUAL_WINDOW)
+                following.since(needed.from)?;
+                let (evidence, absent) = following.latest();
+                (evidence, absent, USUAL_WINDOW)
             }
             Source::Saved(evidence) => {
                 // By default, show only the period that `laconic doctor` was asked about. The file
                 // also has earlier history.
                 let known = evidence.period();
                 let start = evidence.asked.map_or(known.from, |asked| asked.from.max(known.from));
-                (&*evidence, known.until.since(start))
+                (&*evidence, &AbsentHistories::default(), known.until.since(start))
             }
         };
         let known = evidence.period();
         let window = query.shown(query.window(known.until, usual), known);
-        Ok(explore(evidence, window, query.selection, timers))
+        Ok(explore(evidence, absent, window, query.selection, timers))
     }
 }
 

@@ -2,9 +2,10 @@
 
 use crate::Report;
 use laconic_history::counts::{Peer, Tally};
-use laconic_history::{Evidence, MemberHistory, Operation, Period, Slice, UsageRow};
+use laconic_history::{AbsentMember, Evidence, MemberHistory, Operation, Period, Slice, UsageRow};
 use laconic_raft::Micros;
 
+use crate::console::absent::AbsentHistories;
 use crate::console::culprits::culprits;
 use crate::console::following::join;
 use crate::console::grid::Grid;
@@ -102,6 +103,26 @@ fn no_slice_is_lost_or_doubled_if_a_member_moves_its_borders() {
 }
 
 #[test]
+fn the_charts_keep_the_history_of_a_member_while_it_is_absent() {
+    let period = seconds(100, 101);
+    let whole = evidence([9, 30].map(|count| vec![slice(period, &[("/", count)])]).into());
+    let mut removed = whole.clone();
+    removed.members.pop();
+    let outage =
+        Evidence { absent: vec![AbsentMember { rank: 1, reason: "".into() }], ..removed.clone() };
+
+    let mut absent = AbsentHistories::default();
+    let mut earlier = Vec::new();
+    let states = [(&whole, 39.0, 0), (&outage, 39.0, 1), (&outage, 39.0, 1), (&whole, 39.0, 0)];
+    for (fresh, rate, notes) in states.into_iter().chain([(&outage, 39.0, 1), (&removed, 9.0, 0)]) {
+        absent.update(earlier, fresh);
+        earlier = fresh.members.clone();
+        let charted = rates(&absent.added_to(fresh), Grid::of(period), Slice::all_requests);
+        assert_eq!((charted[0], absent.requests_in(period).count()), (Some(rate), notes));
+    }
+}
+
+#[test]
 fn a_grid_has_round_columns_and_never_too_many() {
     for length in [0, 1, 60, 300, 3_600, 604_800, 4_000_000_000] {
         let window = seconds(1_000_003, 1_000_003 + length);
@@ -138,6 +159,8 @@ fn no_name_becomes_markup() {
 fn a_period_without_history_is_not_called_healthy() {
     let evidence = evidence(vec![vec![slice(seconds(100, 101), &[("/", 9)])]]);
     let timers = &mut TimerCheck::default();
-    let view = explore(&evidence, seconds(50, 101), Some(seconds(60, 70)), timers).to_string();
+    let absent = &AbsentHistories::default();
+    let view = explore(&evidence, absent, seconds(50, 101), Some(seconds(60, 70)), timers);
+    let view = view.to_string();
     assert!(view.contains("No member remembers this period."), "{view}");
 }

@@ -4,6 +4,7 @@ use crate::Report;
 use laconic_doctor::{Diagnosis, no_changes};
 use laconic_history::{Evidence, Period};
 
+use crate::console::absent::AbsentHistories;
 use crate::console::budget::{answer, load, messages};
 use crate::console::culprits::culprits;
 use crate::console::levels::levels;
@@ -82,18 +83,20 @@ pub fn empty() -> Html {
 /// The charts of `window`, and the report of the `selection` or else of that window.
 pub fn explore(
     evidence: &Evidence,
+    absent: &AbsentHistories,
     window: Period,
     selection: Option<Period>,
     timers: &mut TimerCheck,
 ) -> Html {
     let mut report = Report::of_period(evidence, selection.unwrap_or(window));
     timers.complete(&mut report, evidence);
+    report.problems.extend(absent.requests_in(report.diagnosis.verdict.period));
 
     let troubles = match selection {
         Some(_) => &Diagnosis::troubles(evidence, window),
         None => &report.diagnosis.troubles,
     };
-    let timeline = timeline(evidence, window, troubles);
+    let timeline = timeline(&absent.added_to(evidence), window, troubles);
     Parts::new(evidence, &report, selection.is_some(), timeline).arrange(false)
 }
 

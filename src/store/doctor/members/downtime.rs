@@ -90,6 +90,10 @@ const fn is_start(event: &Event) -> bool {
     matches!(event, Event::Started { .. })
 }
 
+const fn has_failed_call(link: &Link) -> bool {
+    link.refusals + link.timeouts + link.unanswered > 0
+}
+
 /// A sentence on what the other members' connections show about a member that cannot be asked.
 fn peer_observations(context: &Context, link: &Link) -> String {
     if context.etcd().is_some() && link.refusals + link.timeouts + link.rejections == 0 {
@@ -99,8 +103,7 @@ fn peer_observations(context: &Context, link: &Link) -> String {
         return format!("Calls to it ended with: {}.", link.error);
     }
 
-    let has_failed_call = link.refusals + link.timeouts + link.unanswered > 0;
-    if link.closes > 0 && !has_failed_call && link.longest_probe_us < context.us(LONG_PAUSE) {
+    if link.closes > 0 && !has_failed_call(link) && link.longest_probe_us < context.us(LONG_PAUSE) {
         return "Its connections to the other members closed.".to_owned();
     }
 
@@ -156,6 +159,10 @@ fn add_cause(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
             if latest.timeouts + latest.unanswered > latest.refusals {
                 suspect.add_sentence(&peer_observations(context, &latest));
             }
+        }
+        // A member can freeze and then be killed, so its latest calls say how it is now.
+        (None, Some(_)) if has_failed_call(&latest) => {
+            suspect.add_sentence(&peer_observations(context, &latest));
         }
         (None, Some(link)) => suspect.add_sentence(&peer_observations(context, link)),
         (None, None) => {}

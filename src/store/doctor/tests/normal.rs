@@ -160,6 +160,17 @@ fn a_member_whose_connections_have_just_closed_is_not_called_frozen() {
 }
 
 #[test]
+fn a_member_that_was_frozen_and_then_killed_is_not_called_frozen() {
+    let mut world = World::new();
+    world.link(40..97, &Link { down_us: 1_000_000, unanswered: 1, ..Link::default() });
+    world.stop(2, 97..100);
+    world.evidence.members.pop();
+    world.evidence.absent.push(AbsentMember { rank: 2, reason: "Connection refused".into() });
+    let words = world.trouble().words;
+    assert!(words.contains("no process listened"), "{words}");
+}
+
+#[test]
 fn a_member_that_calls_from_another_address_is_not_missing() {
     let kind = |received_bytes: u64| {
         let mut world = World::new();

@@ -2,7 +2,10 @@
 // server escapes every name.
 
 const REFRESH_MS = 2000;
-/** An update waits for frozen members. After this time, an old good verdict loses its colour. */
+/**
+ * An update waits for frozen members. If it takes this much longer than the fastest update, an old
+ * good verdict loses its colour.
+ */
 const OVERDUE_MS = 700;
 /** The shortest window that zooming leads to, in seconds. */
 const MIN_WINDOW = 10;
@@ -17,6 +20,7 @@ class Console {
     /** Whether each trouble is unfolded, if someone has changed that. */
     this.unfolded = new Map();
     this.request = null;
+    this.fastestMs = null;
     this.timer = null;
     this.timeline = new Timeline(view, (period) => this.select(period));
 
@@ -92,11 +96,14 @@ class Console {
     this.request?.abort();
     const request = (this.request = new AbortController());
     this.showState();
-    const overdue = setTimeout(() => this.view.classList.add("overdue"), OVERDUE_MS);
+    const began = performance.now();
+    const patienceMs = (this.fastestMs ?? 0) + OVERDUE_MS;
+    const overdue = setTimeout(() => this.view.classList.add("overdue"), patienceMs);
     let failure = null;
     try {
       const response = await fetch(`view${location.search}`, { signal: request.signal });
       const text = await response.text();
+      this.fastestMs = Math.min(this.fastestMs ?? Infinity, performance.now() - began);
       if (!response.ok) failure = text;
       // The charts must not move while someone marks a period in them.
       else if (this.timeline.anchor == null) this.swap(text);
