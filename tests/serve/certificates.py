@@ -16,7 +16,9 @@ class Authority:
     def __init__(self, lab: Lab, name: str, host: str = "127.0.0.1") -> None:
         self.lab = lab
         self.ca, self.ca_key = lab.directory / f"{name}.ca", lab.directory / f"{name}.ca-key"
-        run(*REQUEST, "-subj", f"/CN={name}", "-out", self.ca, "-keyout", self.ca_key)
+        # Python's clients refuse an authority that does not state what its key is for.
+        request = [*REQUEST, "-addext", "keyUsage=critical,keyCertSign,cRLSign"]
+        run(*request, "-subj", f"/CN={name}", "-out", self.ca, "-keyout", self.ca_key)
         self.cert, self.key = self.issue(name, host)
 
     def issue(self, name: str, host: str | None) -> tuple[Path, Path]:
