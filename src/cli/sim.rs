@@ -209,8 +209,11 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
         let first = arguments.seed.or(scenario.seed).unwrap_or(drawn);
         for seed in (0..arguments.repeat).map(|place| first.wrapping_add(place)) {
             let directory = |out: &PathBuf| {
-                let own = out.join(format!("{}-seed-{seed}", scenario.name));
-                if several { own } else { out.clone() }
+                if several {
+                    out.join(format!("{}-seed-{seed}", scenario.name))
+                } else {
+                    out.clone()
+                }
             };
             let out = arguments.out.as_ref().map(directory);
             jobs.push(Job { scenario: scenario.clone(), seed, out });

@@ -105,9 +105,13 @@ impl Minimum {
             bounds::fewest_messages(&Demand { others_needed, leaderships, detection, load })
         };
         let watched: &[LedSpan] = if noticed == Noticed::Unknown { &[] } else { &led.spans };
-        let watched_messages = messages(watched);
-        let messages = messages(if noticed == Noticed::AtNextRequest { &[] } else { watched });
-        Minimum { batches: load.fewest_batches(), batch_limit, noticed, watched_messages, messages }
+        Minimum {
+            batches: load.fewest_batches(),
+            batch_limit,
+            noticed,
+            watched_messages: messages(watched),
+            messages: messages(if noticed == Noticed::AtNextRequest { &[] } else { watched }),
+        }
     }
 }
 

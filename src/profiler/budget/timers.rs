@@ -130,9 +130,11 @@ impl Timers<'_> {
         mend!(self, election_timeout_min_us, is_long, usual);
 
         let timeout = self.new.election_timeout_min_us;
-        let two_resends = self.new.resend_timeout_us.saturating_mul(2);
-        let with_inquiries = timeout.saturating_sub(two_resends).max(timeout / 3);
-        let room = if self.new.inquiries > 0 { with_inquiries } else { timeout / 2 };
+        let room = if self.new.inquiries > 0 {
+            timeout.saturating_sub(self.new.resend_timeout_us.saturating_mul(2)).max(timeout / 3)
+        } else {
+            timeout / 2
+        };
         let usual = self.with_timeout(base.heartbeat_interval_us);
         mend!(self, heartbeat_interval_us, timeout < self.least_timeout(), usual.min(room));
 

@@ -94,15 +94,22 @@ fn headline(view: &View, is_wide: bool) -> Paragraph<'_> {
         }
         (None, None) => ("no leader".to_owned(), strong.fg(Color::Red)),
     };
-    let minimum = fixed(view.floor, 5, 2);
-    let per_commit = fixed(view.messages_per_commit, 6, 2);
-    let per_commit = format!("messages/commit {per_commit} (minimum {minimum})");
-    let commits = fixed(Some(view.commit_rate), 8, 1);
-    let rates = format!("{commits} commits/s {} reads/s", fixed(Some(view.read_rate), 8, 1));
+    let per_commit = format!(
+        "messages/commit {} (minimum {})",
+        fixed(view.messages_per_commit, 6, 2),
+        fixed(view.floor, 5, 2)
+    );
+    let rates = format!(
+        "{} commits/s {} reads/s",
+        fixed(Some(view.commit_rate), 8, 1),
+        fixed(Some(view.read_rate), 8, 1)
+    );
     let latency = view.latency;
-    let p50 = milliseconds(latency.map(|latency| latency.p50_seconds));
-    let p99 = milliseconds(latency.map(|latency| latency.p99_seconds));
-    let latency = format!("latency p50 {p50} p99 {p99}");
+    let latency = format!(
+        "latency p50 {} p99 {}",
+        milliseconds(latency.map(|latency| latency.p50_seconds)),
+        milliseconds(latency.map(|latency| latency.p99_seconds))
+    );
     let leads = Span::styled(leads, style);
     if is_wide {
         let first = Line::from(vec![Span::raw(count), leads]);

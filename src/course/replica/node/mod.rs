@@ -153,10 +153,12 @@ impl Replica {
 
     /// The first datagram of a replica's incarnation (interface §2).
     pub fn hello(&self) -> MeasuredDatagram {
-        let source = self.members.address(self.members.me());
-        let destination = Address::EVERYONE;
-        let datagram =
-            Datagram { source, destination, leader: Address::UNKNOWN, payload: Payload::Hello };
+        let datagram = Datagram {
+            source: self.members.address(self.members.me()),
+            destination: Address::EVERYONE,
+            leader: Address::UNKNOWN,
+            payload: Payload::Hello,
+        };
         let bytes = encoded_length(&self.members, &datagram);
         MeasuredDatagram { datagram, bytes }
     }

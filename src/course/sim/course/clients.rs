@@ -261,9 +261,12 @@ impl Clients {
                 if self.overlaps || value == expected {
                     return Ok(());
                 }
-                let (mid, key) = (operation.mid.clone(), operation.key.clone());
-                let expected = expected.clone();
-                Err(Incorrect::WrongValue { mid, key, expected, found: excerpt(value) })
+                Err(Incorrect::WrongValue {
+                    mid: operation.mid.clone(),
+                    key: operation.key.clone(),
+                    expected: expected.clone(),
+                    found: excerpt(value),
+                })
             }
         }
     }

@@ -249,8 +249,11 @@ fn check(scenario: &Scenario, counts: &Counts, is_interrupted: bool) -> Vec<Chec
     let drawn_puts = counts.puts - counts.ungenerated_gets;
     let is_asked = scenario.requests > 0 && !(is_interrupted && counts.puts == 0);
     let whole_floor = scenario.traffic_floor();
-    let of_puts = scenario.traffic_floor_of(counts.puts as f64);
-    let floor = if is_interrupted { whole_floor.min(of_puts) } else { whole_floor };
+    let floor = if is_interrupted {
+        whole_floor.min(scenario.traffic_floor_of(counts.puts as f64))
+    } else {
+        whole_floor
+    };
     vec![
         none(INCORRECT_CHECK, counts.incorrect),
         none("no replica ended by itself", counts.died),

@@ -96,8 +96,11 @@ pub fn run(scenario: &Scenario, options: &RealOptions) -> Result<RealRun, RealEr
     let mut fold = RunFold::new(scenario.replicas);
     records.iter().for_each(|record| fold.record(record));
     let accounts = finished.accounts.into_iter();
-    let closed = accounts.zip(&fold.sent_by).map(|(account, sent)| Balance::close(account, *sent));
-    let balances = if options.foreign { Vec::new() } else { closed.collect() };
+    let balances = if options.foreign {
+        Vec::new()
+    } else {
+        accounts.zip(&fold.sent_by).map(|(account, sent)| Balance::close(account, *sent)).collect()
+    };
     Ok(RealRun {
         conclusion: finished.conclusion,
         fold,

@@ -69,9 +69,10 @@ pub fn waits_for_disks(run: &RunData) -> Finding {
         return Finding::too_little("No put was answered.");
     };
     let (took_us, synced_us) = (puts.total.p50_us as f64, synced.time.p50_us as f64);
-    let [took, synced] = [took_us, synced_us].map(time);
     let summary = format!(
-        "Half of the puts took {took} or longer, and half waited {synced} or longer for syncs."
+        "Half of the puts took {} or longer, and half waited {} or longer for syncs.",
+        time(took_us),
+        time(synced_us)
     );
     if synced_us < SIGNIFICANT_SHARE * took_us {
         return Finding::nothing(summary);

@@ -141,9 +141,11 @@ impl Survey {
         self.members.extend([members.0, members.1]);
         self.pairs.insert((members.0.min(members.1), members.0.max(members.1)));
         // A stream flows from the listener to the dialler. A single message goes to the listener.
-        let [first, second] = [(members.0, sender), (members.1, receiver)];
-        let ((listener, at), (dialler, from)) =
-            if sighting.found.is_alone { (second, first) } else { (first, second) };
+        let (listener, at, dialler, from) = if sighting.found.is_alone {
+            (members.1, receiver, members.0, sender)
+        } else {
+            (members.0, sender, members.1, receiver)
+        };
         self.addresses.insert(listener, at);
         self.listeners.insert(at, listener);
         self.dialling.insert((from.ip(), dialler));

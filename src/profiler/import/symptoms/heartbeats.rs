@@ -176,8 +176,11 @@ impl Heartbeats {
             .map_or(USUAL_INTERVAL, |wait| Micros(wait.0 / HEARTBEATS_ENOUGH))
             .max(USUAL_INTERVAL);
         if interval.0 * 2 <= enough.0 {
-            let by_interval = self.all - self.all * interval.0 / enough.0;
-            let spared = if is_restarted { self.spared_by_restarts(enough) } else { by_interval };
+            let spared = if is_restarted {
+                self.spared_by_restarts(enough)
+            } else {
+                self.all - self.all * interval.0 / enough.0
+            };
             found.push(Symptom {
                 disease: SymptomKind::FrequentHeartbeats,
                 what: format!(

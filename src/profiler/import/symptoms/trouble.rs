@@ -283,8 +283,10 @@ impl Trouble {
         let (by, change) = if followers * 2 > all {
             ("followers that knew the leader", "Redirect them to the leader instead.")
         } else {
-            let advice = "Keep such requests until there is a leader, then redirect them to it.";
-            ("replicas that knew no leader", advice)
+            (
+                "replicas that knew no leader",
+                "Keep such requests until there is a leader, then redirect them to it.",
+            )
         };
         let what = format!("{all} requests were answered fail, most of them by {by}.");
         (all > 2)

@@ -155,8 +155,11 @@ impl Instruments {
         // leaderless.
         let Some(leader) = node.raft().leader() else { return };
         let term = node.raft().term();
-        let elected = Event::BecameLeader { term, heard_commit: 0, opened: 0 };
-        let event = if leader == source { elected } else { Event::LeaderHeard { leader, term } };
+        let event = if leader == source {
+            Event::BecameLeader { term, heard_commit: 0, opened: 0 }
+        } else {
+            Event::LeaderHeard { leader, term }
+        };
         self.sinks.metrics.record(&Record { at: Micros(0), source, fact: Fact::State(event) });
     }
 

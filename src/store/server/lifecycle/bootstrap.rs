@@ -206,13 +206,18 @@ async fn force_new_cluster(
     let intact = loss.as_ref().map(|loss| IntactPrefix::of(state.clone(), &raft_state.log, loss));
     if intact.is_some_and(|intact| intact.index == 0) {
         let advice = format!("use another member, or {}", rebuild::RESTORE_ADVICE);
-        let empty = rebuild::EMPTY_STORE_MESSAGE;
-        return Err(refused(&format!("the files are damaged. {empty}: {advice}")));
+        return Err(refused(&format!(
+            "the files are damaged. {}: {advice}",
+            rebuild::EMPTY_STORE_MESSAGE
+        )));
     }
     let whole = recovery::with_whole_log(recovered.state.clone(), recovered.raft_state.log.clone());
-    let term = recovered.raft_state.term + FORCED_TERM_INCREASE;
-    let alone = recovery::single_member_snapshot(whole, identity.member_id, term)
-        .ok_or_else(|| refused("this member has not received the log: use another member"))?;
+    let alone = recovery::single_member_snapshot(
+        whole,
+        identity.member_id,
+        recovered.raft_state.term + FORCED_TERM_INCREASE,
+    )
+    .ok_or_else(|| refused("this member has not received the log: use another member"))?;
     let index = alone.state.index;
     let slots = alone.state.members.slots.iter();
     let others = Vec::from_iter(slots.filter(|slot| slot.removed_at == index));

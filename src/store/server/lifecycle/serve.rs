@@ -274,9 +274,12 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
 
 fn log_start(identity: &Identity, flags: &Flags) {
     let me = identity.me();
-    let (name, id, cluster) = (&flags.name, identity.member_id, identity.cluster_id);
-    let member = format!("member {name} ({id:x}) of cluster {cluster:x}");
-    tracing::info!("starting {member}; its ID in metrics and records is {me}");
+    tracing::info!(
+        "starting member {} ({:x}) of cluster {:x}; its ID in metrics and records is {me}",
+        flags.name,
+        identity.member_id,
+        identity.cluster_id
+    );
 }
 
 /// Warns if the member refuses every put although it is ready.

@@ -141,10 +141,11 @@ impl NodeHandle {
 
     /// The write that raises this member's NOSPACE alarm.
     pub fn no_space_alarm(&self) -> Write {
-        let member_id = self.identity.member_id;
-        let request =
-            AlarmRequest { action: alarm_action::ACTIVATE, member_id, alarm: alarm::NO_SPACE };
-        Write::Alarm(request)
+        Write::Alarm(AlarmRequest {
+            action: alarm_action::ACTIVATE,
+            member_id: self.identity.member_id,
+            alarm: alarm::NO_SPACE,
+        })
     }
 
     /// Makes a write of this member, which needs no permission.

@@ -38,8 +38,11 @@ impl<'a> Prefix<'a> {
             let word = piece.trim_end();
             // Dates, addresses and the like can also occur in the message, so they extend the
             // prefix only if they follow it directly.
-            let is_generic = is_date(word) || GENERIC_WORDS.contains(&word) || is_address(word);
-            let continues = place == end && (is_generic || word.starts_with("[pod/"));
+            let continues = place == end
+                && (is_date(word)
+                    || GENERIC_WORDS.contains(&word)
+                    || is_address(word)
+                    || word.starts_with("[pod/"));
             place += piece.len();
             has_program |= program_in(word).is_some();
             if continues || (word == "|" && !has_program) || program_in(word).is_some() {

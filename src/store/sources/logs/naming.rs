@@ -54,8 +54,11 @@ pub fn names(origins: &[Origin]) -> Vec<String> {
         }
 
         let first = own.first().filter(|part| part.parse::<u32>().is_err() && **part != "logs");
-        let first = first.unwrap_or(&"etcd");
-        let name = if telling.is_empty() { first.to_string() } else { telling.join("/") };
+        let name = if telling.is_empty() {
+            first.unwrap_or(&"etcd").to_string()
+        } else {
+            telling.join("/")
+        };
         printable(name.as_bytes())
     };
     all.iter().map(name).collect()

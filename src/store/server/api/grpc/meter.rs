@@ -189,8 +189,11 @@ impl Drop for CallMeter {
         };
         series.count_end(code, took);
         let only_reads = *self.only_reads.get_mut();
-        let as_read = RequestAccounting::Timed(OperationKind::Get);
-        let counted = if only_reads { as_read } else { series.accounting };
+        let counted = if only_reads {
+            RequestAccounting::Timed(OperationKind::Get)
+        } else {
+            series.accounting
+        };
         counted.count(code, took);
     }
 }

@@ -215,9 +215,13 @@ impl ResourceGuard {
         let (since, blocked) =
             delay.map_or((now, Micros(0)), |delay| (delay.since, delay.blocked_time));
         let watchers = watchers.max(1) as u64;
-        let sending_since = Some(now);
-        let late = StreamDelay { since, blocked_time: blocked, sending_since, revision, watchers };
-        *delay = Some(late);
+        *delay = Some(StreamDelay {
+            since,
+            blocked_time: blocked,
+            sending_since: Some(now),
+            revision,
+            watchers,
+        });
     }
 
     /// Records that the client has taken the events. The stream is up to date, unless that took

@@ -111,9 +111,14 @@ impl Locks {
             *blocks_since = blocks.then(|| blocks_since.unwrap_or(now));
             let waited_us = now.since(blocks_since.unwrap_or(now)).0;
             if waited_us >= LONG_WAIT.0 {
-                let key = &holder.key()[..holder.key().len().min(MAX_KEY_BYTES)];
-                let who = if is_stray { String::new() } else { printable(who.as_bytes()) };
-                let stray_key = if is_stray { printable_in_full(key) } else { String::new() };
+                let (who, stray_key) = if is_stray {
+                    (
+                        String::new(),
+                        printable_in_full(&holder.key()[..holder.key().len().min(MAX_KEY_BYTES)]),
+                    )
+                } else {
+                    (printable(who.as_bytes()), String::new())
+                };
                 let what = printable(name);
                 HeldLock { who, what, lease, stray_key, waiters, waited_us }.add_to(&mut found);
             }
