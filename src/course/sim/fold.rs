@@ -4,7 +4,7 @@
 use laconic_raft::{
     Cause, Disposition, Event, Form, Index, Kind, Member, MemberSet, Micros, Term, Why,
 };
-use laconic_records::{Address, AnswerKind, Fact, Record, RequestId, SIMULATOR, Sink};
+use laconic_records::{AnswerKind, Fact, Record, RequestId, SIMULATOR, Sink};
 use rustc_hash::FxHashMap;
 
 const KINDS: usize = Kind::ALL.len();
@@ -64,8 +64,6 @@ pub struct EarlyOk {
     pub at: Micros,
     /// The replica that gave it.
     pub by: Member,
-    /// The client that got it.
-    pub client: Address,
     /// The request's name in records.
     pub request: RequestId,
     /// How many other replicas held the entry then.
@@ -98,8 +96,6 @@ pub struct RunFold {
     pub batches: u64,
     /// All resend timeouts.
     pub resend_timeouts: u64,
-    /// Resend timeouts of answers that a batch waited for.
-    pub batch_waits: u64,
     /// Elections won.
     pub elections: u64,
     /// Datagrams that replicas dropped because they could not use them.
@@ -160,10 +156,7 @@ impl RunFold {
                 self.logs[source.rank()].truncate(first as usize - 1);
             }
             Event::BatchSent { .. } => self.batches += 1,
-            Event::ResendTimeout { batch_waits, .. } => {
-                self.resend_timeouts += 1;
-                self.batch_waits += u64::from(batch_waits);
-            }
+            Event::ResendTimeout { .. } => self.resend_timeouts += 1,
             Event::BecameLeader { .. } => {
                 self.elections += 1;
                 self.leads[source.rank()] = true;
@@ -238,14 +231,14 @@ impl RunFold {
         self.committed_puts += u64::from(first);
         let [current, before] = self.voters[record.source.rank()];
         let holders = |voters| self.holders(record.source, voters, index, term);
-        if let Fact::Answered { client, request, .. } = record.fact
+        if let Fact::Answered { request, .. } = record.fact
             && first
             && holders(current) < current.len() / 2
             && holders(before) < before.len() / 2
         {
             let holders = holders(current);
             let (at, by) = (record.at, record.source);
-            self.early.push(EarlyOk { at, by, client, request, holders });
+            self.early.push(EarlyOk { at, by, request, holders });
         }
     }
 }
@@ -290,6 +283,7 @@ impl Sink for RunFold {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use laconic_records::Address;
 
     const PUT: RequestId = 7;
 

@@ -211,7 +211,6 @@ pub struct FinishedRequest {
 /// How long requests have waited.
 #[derive(Default)]
 pub struct LatencyStats {
-    pub sum: Micros,
     pub longest: Micros,
     /// How many requests took longer than the default latency goal.
     pub slow_requests: u64,

@@ -475,7 +475,6 @@ impl Cluster {
                 has_failed: is_late,
             });
         }
-        self.latency_stats.sum += took;
         self.latency_stats.longest = self.latency_stats.longest.max(took);
         self.latency_stats.slow_requests += u64::from(took > MemberHistory::DEFAULT_LATENCY_GOAL);
         self.latency_stats.longest_queue =

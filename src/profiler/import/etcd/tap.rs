@@ -42,9 +42,7 @@ pub struct Sighting {
 /// Statistics of a capture.
 #[derive(Clone, Debug, Default)]
 pub struct Overview {
-    /// Packets.
-    pub packets: u64,
-    /// Those of which only the beginning was kept.
+    /// Packets of which only the beginning was kept.
     pub cut: u64,
     /// An unsupported link type.
     pub unknown_link: Option<u32>,
@@ -230,7 +228,6 @@ impl Tap {
 
     /// Processes a packet. The messages that are complete now go to `out`.
     pub fn take_in(&mut self, packet: &Packet<'_>, out: &mut Vec<Sighting>) {
-        self.overview.packets += 1;
         self.overview.cut += u64::from(packet.is_cut);
         let Some(mut segment) = segment(packet) else {
             if !is_known(packet.link) {

@@ -27,8 +27,6 @@ impl FamilyKind {
 pub enum Occurs {
     /// In every exposition of a replica.
     Always,
-    /// After replicas have exchanged a message. No family uses this any more.
-    WithMessages,
     /// Only if the replica's profile states a budget.
     WithBudget,
     /// Only if the replica has a disk.
