@@ -10,6 +10,7 @@ use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
 use laconic_util::packing::Packing;
+use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use zip::ZipArchive;
 
 use crate::failure::Failure;
@@ -18,6 +19,28 @@ use crate::failure::Failure;
 const FORMAT_DETECTION_BYTES: u64 = 512;
 /// The most layers of compression. A backup job may pack a file that k3s has packed already.
 const MAX_LAYERS: usize = 3;
+/// `etcdctl snapshot save` appends a SHA-256 to the database, whose size is a multiple of this.
+const BLOCK_BYTES: u64 = 512;
+
+/// Whether the SHA-256 at the end of the snapshot in `file` matches. `None` if it has no hash.
+pub fn hash_matches(mut file: &File) -> io::Result<Option<bool>> {
+    let length = file.metadata()?.len();
+    if length % BLOCK_BYTES != SHA256_OUTPUT_LEN as u64 {
+        return Ok(None);
+    }
+
+    file.rewind()?;
+    let mut hash = Context::new(&SHA256);
+    let mut buffer = vec![0; 1 << 16];
+    let mut content = file.take(length - SHA256_OUTPUT_LEN as u64);
+    while let count @ 1.. = content.read(&mut buffer)? {
+        hash.update(&buffer[..count]);
+    }
+
+    let mut stored = Vec::new();
+    file.read_to_end(&mut stored)?;
+    Ok(Some(hash.finish().as_ref() == stored))
+}
 
 /// Reads the first bytes of `file`, and rewinds it.
 pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {

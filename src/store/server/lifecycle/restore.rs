@@ -2,7 +2,7 @@
 //! 0.1.3.
 
 use std::fs::File;
-use std::io::{self, BufReader, ErrorKind, Read, Seek};
+use std::io::{self, BufReader, ErrorKind, Seek};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -13,13 +13,10 @@ use laconic_mvcc::recovery;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Alarms, Keys, Limits, Members, Restorer, Revision, State};
 use laconic_mvcc::values::ValueFiles;
-use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
 use crate::flags::Flags;
 use crate::member::identity::Origin;
 
-/// A snapshot is a multiple of this size, followed by its SHA-256.
-const BLOCK_BYTES: u64 = 512;
 const COPIED_DB_WARNING: &str =
     "a member/snap/db that was copied from a member can lack its latest writes";
 
@@ -163,7 +160,7 @@ impl Reader<'_> {
         if self.skips_hash {
             tracing::warn!("the file's hash is not checked; {COPIED_DB_WARNING}");
         } else {
-            check_hash(&mut file)?;
+            check_hash(&file)?;
         }
         let mut database = Database::open(file)?;
         let DatabaseMetadata { mut compacted, leases, auth, limits, is_closed } =
@@ -205,24 +202,13 @@ fn bumped(revision: Revision, bump: u64) -> io::Result<Revision> {
     sum.ok_or_else(|| io::Error::other("--bump-revision is too large"))
 }
 
-fn check_hash(file: &mut File) -> io::Result<()> {
-    let length = file.metadata()?.len();
-    if length % BLOCK_BYTES != SHA256_OUTPUT_LEN as u64 {
-        return Err(io::Error::other(format!(
+fn check_hash(file: &File) -> io::Result<()> {
+    match unpacking::hash_matches(file)? {
+        Some(true) => Ok(()),
+        Some(false) => Err(io::Error::other("the snapshot is damaged: its SHA-256 does not match")),
+        None => Err(io::Error::other(format!(
             "has no hash, so it is truncated or not from `etcdctl snapshot save`; \
              {COPIED_DB_WARNING}, and needs --skip-hash-check"
-        )));
+        ))),
     }
-    let mut hash = Context::new(&SHA256);
-    let mut buffer = vec![0; 1 << 16];
-    let mut content = file.take(length - SHA256_OUTPUT_LEN as u64);
-    while let count @ 1.. = content.read(&mut buffer)? {
-        hash.update(&buffer[..count]);
-    }
-    let mut stored = [0; SHA256_OUTPUT_LEN];
-    file.read_exact(&mut stored)?;
-    if hash.finish().as_ref() != stored {
-        return Err(io::Error::other("the snapshot is damaged: its SHA-256 does not match"));
-    }
-    Ok(())
 }

@@ -9,11 +9,11 @@ mod successors;
 mod writes;
 
 use std::fs::File;
-use std::io::{self, Read, Seek};
+use std::io;
 use std::path::Path;
 
 use laconic_common::Failure;
-use laconic_common::unpacking::unpack_with_reserve;
+use laconic_common::unpacking::{hash_matches, unpack_with_reserve};
 use laconic_history::counts::{Observation, Peer};
 use laconic_history::{
     Etcd, Event, Evidence, Level, MemberHistory, ResourceKind, Slice, SnapshotContents, unix_now,
@@ -22,7 +22,6 @@ use laconic_mvcc::api::alarm;
 use laconic_mvcc::etcd_file::Database;
 use laconic_raft::Micros;
 use laconic_util::words::size;
-use ring::digest::{Context, SHA256};
 
 use crate::writers::Writers;
 use holders::{SizeTables, Version};
@@ -31,9 +30,6 @@ use writes::Writes;
 
 /// A temporary copy leaves this much free, or a tenth of a smaller file system. etcd may share it.
 const RESERVE_BYTES: u64 = 1 << 30;
-/// `etcdctl snapshot save` appends a SHA-256 to the database, whose size is a multiple of this.
-const BLOCK_BYTES: u64 = 512;
-const CHECKSUM_BYTES: u64 = 32;
 
 /// The contents of an etcd database file.
 pub struct Snapshot {
@@ -63,24 +59,6 @@ pub fn check_room(directory: &Path, bytes: u64) -> Result<(), Failure> {
         return Err(Failure::environment(directory.display(), cause));
     }
     Ok(())
-}
-
-/// Whether `file` has no checksum, or the right one.
-fn has_right_checksum(mut file: &File) -> io::Result<bool> {
-    let length = file.metadata()?.len();
-    if length % BLOCK_BYTES != CHECKSUM_BYTES {
-        return Ok(true);
-    }
-    file.rewind()?;
-    let mut sum = Context::new(&SHA256);
-    let mut pages = file.take(length - CHECKSUM_BYTES);
-    let mut buffer = vec![0; 1 << 16];
-    while let count @ 1.. = pages.read(&mut buffer)? {
-        sum.update(&buffer[..count]);
-    }
-    let mut stated = Vec::new();
-    file.read_to_end(&mut stated)?;
-    Ok(sum.finish().as_ref() == stated)
 }
 
 impl Snapshot {
@@ -120,7 +98,7 @@ impl Snapshot {
         };
         let mut writes = Writes::new(unix_now());
         count_versions(&mut database, &mut contents, &mut writes).unwrap_or_else(&mut note);
-        if !has_right_checksum(&file).map_err(wrong)? {
+        if hash_matches(&file).map_err(wrong)? == Some(false) {
             note(io::Error::other("its checksum is wrong"));
         }
         if let Some(damage) = damage.as_ref().filter(|_| contents.total.bytes() == 0) {
