@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::{env, fs};
 
 use laconic_model::tuning_file;
+use laconic_util::words::count;
 
 use crate::conventions::files_below;
 use crate::documents::{first_cells, table};
@@ -74,25 +75,9 @@ fn the_spans_are_those_that_the_code_opens() {
 /// The value of `setting` in `settings`, written as the table writes it.
 fn written(settings: &toml::Table, setting: &str) -> String {
     match &settings[setting] {
-        toml::Value::Integer(number) => with_commas(*number),
+        toml::Value::Integer(number) => count(number.unsigned_abs()),
         toml::Value::String(text) => text.clone(),
         other => other.to_string(),
-    }
-}
-
-fn with_commas(number: i64) -> String {
-    let digits = number.to_string();
-    let first = digits.len() % 3;
-    let groups = digits.as_bytes()[first..].chunks(3).map(|group| str::from_utf8(group).unwrap());
-    let groups = (first > 0).then_some(&digits[..first]).into_iter().chain(groups);
-    groups.collect::<Vec<_>>().join(",")
-}
-
-#[test]
-fn numbers_are_written_with_commas() {
-    let cases = [(0, "0"), (64, "64"), (256, "256"), (1_000, "1,000"), (12_345_678, "12,345,678")];
-    for (number, expected) in cases {
-        assert_eq!(with_commas(number), expected);
     }
 }
 
