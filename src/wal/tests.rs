@@ -4,9 +4,8 @@ use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use laconic_raft::{Entry, Member, Micros};
+use laconic_raft::Member;
 use laconic_records::{Address, Membership};
 
 use super::*;

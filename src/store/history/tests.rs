@@ -1,6 +1,5 @@
 //! The bounds of a history, and what survives its file.
 
-use laconic_mvcc::Operation;
 use laconic_raft::Micros;
 
 use crate::counts::Tally;

@@ -1,6 +1,6 @@
 //! Tests of message fates and of matching replies to messages.
 
-use laconic_raft::{Disposition, Why};
+use laconic_raft::Disposition;
 use laconic_records::SIMULATOR;
 
 use super::*;

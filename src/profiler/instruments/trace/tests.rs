@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use laconic_raft::{Cause, Disposition, Kind, Member, To, Why};
+use laconic_raft::{Cause, Disposition, Kind, To, Why};
 use laconic_records::{Address, AnswerKind, Fate, OperationKind};
 
 use super::*;

@@ -1,9 +1,8 @@
 //! How a leader handles replies (rules R13, R16, R26).
 
-use super::driven::{Driven, acceptance, appends, events};
+use super::driven::{acceptance, appends, events};
 use super::*;
 use crate::message::{AppendReply, Hint, Refusal};
-use crate::types::MemberSet;
 
 /// Settings with a fixed resend timeout of 3 ms, whose batches go to each of f directly.
 fn direct() -> Tuning {

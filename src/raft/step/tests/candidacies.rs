@@ -1,11 +1,10 @@
 //! After a candidacy: immediate refusals, retries, and a new leader's initial state (rules R15,
 //! R18, R28, R29).
 
-use super::driven::{Driven, appends, pre_vote_reply};
+use super::driven::{appends, pre_vote_reply};
 use super::electing::{answers, append, asked, direct, follower, pre_vote, retries, unasked};
 use super::*;
 use crate::To;
-use crate::types::MemberSet;
 
 /// It is likely that a partition keeps the others silent, until one of them says something.
 #[test]

@@ -1,10 +1,9 @@
 //! Candidacies, votes and inquiries, as one member sees them (rules R7, R18, R21, R25, R28, R29).
 
-use super::driven::{Driven, appends, events, pre_vote_reply};
+use super::driven::{appends, events, pre_vote_reply};
 use super::*;
 use crate::To;
-use crate::message::{Position, PreVote, Route, Vote, VoteReply};
-use crate::types::MemberSet;
+use crate::message::{Position, Route, Vote, VoteReply};
 
 /// Settings with a fixed resend timeout of 3 ms and without promises.
 pub(super) fn direct() -> Tuning {

@@ -1,6 +1,6 @@
 //! Questions that others ask of a leader's state (rules R16, R26, R29, R30).
 
-use super::driven::{Driven, appends};
+use super::driven::appends;
 use super::*;
 
 /// Rule R30: check-quorum counts from when something began to wait.

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use super::driven::appends;
 use super::*;
 use crate::message::incarnation::Incarnation;
-use crate::message::pre_vote_kind::PreVoteKind;
-use crate::message::{Position, PreVote, PreVoteReply, Route};
+use crate::message::{Position, PreVoteReply, Route};
 use crate::{Loss, Stored};
 
 /// Gives `message` to `raft`, and completes the write that its answer may wait for.

@@ -1,8 +1,8 @@
 //! What a leader sends, and which answers it waits for.
 
-use super::driven::{Driven, appends};
+use super::driven::appends;
 use super::*;
-use crate::message::{Position, PreVote};
+use crate::message::Position;
 
 /// A suspect would be asked again and again for what it was sent only along with all others.
 #[test]

@@ -1,9 +1,8 @@
 //! A leader's timers: retries, suspecting silent followers, and sending batches (rules R15, R16,
 //! R19).
 
-use super::driven::{Driven, appends, events, receivers};
+use super::driven::{appends, events, receivers};
 use super::*;
-use crate::types::MemberSet;
 
 /// Settings with a fixed resend timeout of 3 ms, and batches that go to each of f directly. A
 /// leader that nobody answers goes on asking.

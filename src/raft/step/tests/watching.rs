@@ -1,6 +1,6 @@
 //! Which followers get an idle leader's heartbeats (rule R30).
 
-use super::driven::{Driven, events, receivers};
+use super::driven::{events, receivers};
 use super::*;
 use crate::message::route::Route;
 

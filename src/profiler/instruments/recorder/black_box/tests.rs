@@ -1,8 +1,5 @@
 //! Tests of rings that wrap around, are cut off by a crash, or are damaged.
 
-use std::fs;
-use std::path::PathBuf;
-
 use laconic_raft::{Event, Micros};
 use laconic_records::Fact;
 use tempfile::TempDir;
