@@ -27,8 +27,7 @@ fn settings(name: &str) -> toml::Table {
     let text = fs::read_to_string(directory().join(format!("{name}.toml"))).unwrap();
     let mut own: toml::Table = text.parse().unwrap();
     own.remove("budget");
-    let mut all =
-        own.remove("base").map(|base| settings(base.as_str().unwrap())).unwrap_or_default();
+    let mut all = own.remove("base").map_or_default(|base| settings(base.as_str().unwrap()));
     all.extend(own);
     all
 }

@@ -71,7 +71,7 @@ pub fn side_by_side(scenario: &str, profiles: &[(String, Vec<RunFigures>)]) -> V
     let mut rows = Vec::new();
     for &objective in Objective::ALL {
         let of = |runs: &[RunFigures]| Vec::from_iter(runs.iter().map(|run| run.value(objective)));
-        let first = profiles.first().map(|(_, runs)| of(runs)).unwrap_or_default();
+        let first = profiles.first().map_or_default(|(_, runs)| of(runs));
         let base = Quantiles::of(first.iter().copied()).unwrap_or_default().median;
 
         for (place, (profile, runs)) in profiles.iter().enumerate() {
@@ -189,8 +189,7 @@ impl ComparedRow {
         let title = if first { self.objective.title() } else { "" };
         let mut cells = vec![title.to_owned(), self.profile.clone()];
         cells.extend([p10, median, p90].map(|value| self.objective.told(value)));
-        cells
-            .push(self.change_percent.map_or_else(String::new, |change| format!("{change:+.1} %")));
+        cells.push(self.change_percent.map_or_default(|change| format!("{change:+.1} %")));
         let pairs = [self.less_on, self.more_on].map(|on| on.to_string());
         cells.extend(pairs.map(|on| if first { String::new() } else { on }));
         cells
@@ -200,7 +199,7 @@ impl ComparedRow {
     pub fn drawn(&self) -> SpreadRow {
         let Quantiles { p10, median, p90 } = self.values;
         let value = |value| self.objective.told(value);
-        let change = self.change_percent.map_or_else(String::new, |c| format!(", {c:+.1} %"));
+        let change = self.change_percent.map_or_default(|c| format!(", {c:+.1} %"));
         let more = format!("({} to {}){change}", value(p10), value(p90));
         SpreadRow { name: self.profile.clone(), values: self.values, value: value(median), more }
     }

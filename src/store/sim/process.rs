@@ -102,8 +102,7 @@ impl Cluster {
         self.refused_until
             .extend((0..self.hosts.len()).map(|other| ((other, host), refuses_until)));
         let Host { process, files, paused_until, .. } = &mut self.hosts[host];
-        self.costs_of_past_processes +=
-            process.take().map(|it| Balance::of(&it.node)).unwrap_or_default();
+        self.costs_of_past_processes += process.take().map_or_default(|it| Balance::of(&it.node));
         *paused_until = Micros(0);
         files.fail_after(u64::MAX);
         if loses_power {

@@ -60,10 +60,8 @@ pub(super) fn form(
                     && !inside(name)
                     && commit.as_deref() != Some(name)
             };
-            let places = sent
-                .as_ref()
-                .map(|path| Places::of(&group.datagrams, path, data))
-                .unwrap_or_default();
+            let places =
+                sent.as_ref().map_or_default(|path| Places::of(&group.datagrams, path, data));
             let is_wrong = |name: &str, _: &[Value]| (!places.fit(name), !hints(name, &BEFORE));
             let found = columns.best_number(is_index, is_wrong).filter(|path| places.fit(path));
             match found.filter(|_| !form.whole_log).map(Path) {

@@ -95,7 +95,7 @@ impl Clients<'_> {
             let observer = &self.all[seen.observer];
             let drawn = part(random.below(1 << 20), 1 << 20);
             let renewals = observer.operations.get(Operation::KeepAlive.name());
-            let renewals = renewals.map(|row| row.tally).unwrap_or_default();
+            let renewals = renewals.map_or_default(|row| row.tally);
             // With authentication, one lease renewal counts as two linearizable reads, but as only
             // one arrival.
             let other_reads = observer.total.reads.saturating_sub(renewals.reads);
@@ -235,8 +235,7 @@ pub fn describe(load: &Load, sample: Sample) -> String {
         0.05.. => format!("mostly {independent}, and {} from {waiting}", percent(waiting_share)),
         _ => independent.to_owned(),
     };
-    let large =
-        large_size(load).map_or(String::new(), |it| format!(", with writes of {}", size(it)));
+    let large = large_size(load).map_or_default(|it| format!(", with writes of {}", size(it)));
 
     let lacking = match sample {
         Sample::Full => return format!("The load is {kind}{large}."),

@@ -211,8 +211,7 @@ impl Stream {
         let expected = if known.is_some() { Boundary::BackwardJump } else { Boundary::Break };
         self.is_interleaved |= boundary < expected;
 
-        let mut next =
-            known.map(|place| self.other_journals.swap_remove(place)).unwrap_or_default();
+        let mut next = known.map_or_default(|place| self.other_journals.swap_remove(place));
         next.id = Some(id);
         next.records.extend(self.current_journal.records.drain(unclaimed..));
         self.other_journals.push(std::mem::replace(&mut self.current_journal, next));

@@ -121,11 +121,7 @@ impl TracedEntries {
         let traced = |(&index, write): (&Index, &AppendedWrite)| TracedWrite {
             request: write.request,
             index,
-            parent: write
-                .replication_span
-                .as_ref()
-                .map(|it| Parent::of(it).header())
-                .unwrap_or_default(),
+            parent: write.replication_span.as_ref().map_or_default(|it| Parent::of(it).header()),
             is_committed: write.replication_span.is_none(),
         };
         self.appended.range(indexes).map(traced).collect()

@@ -45,8 +45,7 @@ pub fn add_conventions(span: &mut SpanData) {
         (_, None) => Code::Ok,
     };
     if is_failure(code) {
-        span.status =
-            Status::error(field("error").map(|it| it.value.to_string()).unwrap_or_default());
+        span.status = Status::error(field("error").map_or_default(|it| it.value.to_string()));
     }
     span.attributes.extend([
         KeyValue::new("rpc.system.name", "grpc"),
