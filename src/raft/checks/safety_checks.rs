@@ -36,13 +36,9 @@ impl SafetyChecks {
     /// Creates the checker for a new cluster of `count` members.
     pub fn new(count: usize) -> SafetyChecks {
         SafetyChecks {
-            votes: BTreeMap::new(),
             promised_until: vec![Micros(0); count],
             synced_states: vec![(Micros(0), 0, 0); count],
-            accepted_rounds: BTreeMap::new(),
-            crashed_unsynced: MemberSet::EMPTY,
-            with_outdated_disk: MemberSet::EMPTY,
-            transferred_terms: BTreeSet::new(),
+            ..SafetyChecks::default()
         }
     }
 

@@ -6,6 +6,7 @@ use laconic_instruments::metrics::family::Family;
 use laconic_instruments::metrics::{Exporter, SharedHistogram};
 use laconic_mvcc::api::{Request, Response};
 use metrics::{Counter, Gauge, counter, gauge};
+use strum::{IntoStaticStr, VariantArray};
 
 use super::families::*;
 use super::latency::Latency;
@@ -68,7 +69,7 @@ pub struct Series {
 
 impl Series {
     fn new() -> Series {
-        for reason in Rejection::ALL {
+        for reason in Rejection::VARIANTS {
             reason.counter().increment(0);
         }
         Series {
@@ -135,7 +136,8 @@ impl Series {
 }
 
 /// Why a connection was rejected.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum Rejection {
     /// The connection's TLS handshake failed, or the port has no TLS.
     Tls,
@@ -146,26 +148,13 @@ pub enum Rejection {
     /// There were too many connections.
     Limit,
     /// The connection had named no user, and such connections took too much memory (rule R70).
+    #[strum(serialize = "without_user")]
     Unauthenticated,
 }
 
 impl Rejection {
-    const ALL: [Rejection; 5] = [
-        Rejection::Tls,
-        Rejection::Plaintext,
-        Rejection::Cluster,
-        Rejection::Limit,
-        Rejection::Unauthenticated,
-    ];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Rejection::Tls => "tls",
-            Rejection::Plaintext => "plaintext",
-            Rejection::Cluster => "cluster",
-            Rejection::Limit => "limit",
-            Rejection::Unauthenticated => "without_user",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 
     pub fn counter(self) -> Counter {
