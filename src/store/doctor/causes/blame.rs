@@ -39,7 +39,11 @@ fn path_position(resource: &Resource, symptom: &Symptom) -> Vec<PathPosition> {
         _ if is_local => Vec::new(),
         Resource::Applying(rank) => on_the_path(is_needed(rank)),
         Resource::Process(rank) | Resource::Processor(rank) | Resource::Disk(rank) => {
-            if is_needed(rank) { on_the_path(true) } else { vec![PathPosition::Follower(*rank)] }
+            vec![if is_needed(rank) {
+                PathPosition::OnThePath
+            } else {
+                PathPosition::Follower(*rank)
+            }]
         }
         Resource::Links(pairs) => {
             let place = |(one, other): &(u8, u8)| match (is_needed(one), is_needed(other)) {

@@ -137,8 +137,10 @@ fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let has_queue = all.tcp_round_trip_us >= context.us(DISTANT_ROUND_TRIP) || !is_lossy;
     let far_seconds =
         seconds_with(run, |link| link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP));
-    let has_slow_probe = all.longest_probe_us >= context.us(DISTANT_ROUND_TRIP);
-    if has_standing_backlog(run) && has_queue && has_slow_probe {
+    if has_standing_backlog(run)
+        && has_queue
+        && all.longest_probe_us >= context.us(DISTANT_ROUND_TRIP)
+    {
         Some(Fault::Saturated)
     } else if is_lossy {
         Some(Fault::Lossy)

@@ -95,8 +95,10 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
     if let Some(sampled) =
         etcd.sampled.filter(|it| it.overlaps(context.period) && !etcd.measured.is_empty())
     {
-        let until = sampled.until.min(context.period.until);
-        let period = Period::new(sampled.from.max(context.period.from), until);
+        let period = Period::new(
+            sampled.from.max(context.period.from),
+            sampled.until.min(context.period.until),
+        );
         let sum = context.sum(period);
         // Latencies are known only for the doctor's own reads, and not for the clients' requests.
         words += &format!(
