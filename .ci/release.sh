@@ -127,11 +127,7 @@ planted() {
 step mutants "" "the tests catch most of a sample of small mistakes in the core and the store"
 mutants() {
     tests/tools cargo-mutants
-    # The tool would resume from the results of an earlier run.
-    rm -rf target/mutants
-    local tool=(cargo run --locked --quiet --manifest-path tests/mutants/Cargo.toml --)
-    "${tool[@]}" --jobs "$(nproc)" --floor 88
-    "${tool[@]}" --jobs "$(nproc)" --floor 65 --store
+    cargo run --locked --quiet --manifest-path tests/mutants/Cargo.toml -- --jobs "$(nproc)"
 }
 
 step advice_drawn "" "the benchmark of advice, on cases that are drawn from the commit"

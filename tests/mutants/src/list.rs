@@ -1,13 +1,14 @@
-//! What cargo-mutants would change, and the names by which results are kept.
+//! What cargo-mutants would change.
 
 use std::collections::HashMap;
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
-use crate::problem::{Problem, output_of, read};
 use crate::subject::{EXCLUDED_FILES, EXCLUDED_NAMES, mutated_crates};
+use crate::system::{output_of, read};
 
 /// A line and a column, both from 1; columns count characters.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -59,7 +60,7 @@ pub type Bytes = std::ops::Range<usize>;
 pub struct Mutant {
     /// Place and change in words, as cargo-mutants names it.
     pub name: String,
-    /// The same without line and column, so that results outlive lines that move.
+    /// The same without line and column, so that a sample outlives lines that move.
     pub key: String,
     /// Relative to the project.
     pub file: String,
@@ -113,12 +114,9 @@ fn bytes_of(text: &str, span: Span) -> Option<Bytes> {
 }
 
 /// The JSON in which cargo-mutants lists the mutants.
-fn listing(project: &Path) -> Result<Vec<u8>, Problem> {
+fn listing(project: &Path) -> Result<Vec<u8>> {
     let lister = project.join("target/tools/cargo-mutants/bin/cargo-mutants");
-    if !lister.exists() {
-        let advice = "install it with `tests/tools cargo-mutants`";
-        return Err(Problem(format!("{} is missing: {advice}", lister.display())));
-    }
+    ensure!(lister.exists(), "{} is missing: run `tests/tools cargo-mutants`", lister.display());
 
     let mut command = Command::new(lister);
     command.args(["mutants", "--workspace", "--list", "--json"]).current_dir(project);
@@ -132,9 +130,9 @@ fn listing(project: &Path) -> Result<Vec<u8>, Problem> {
 ///
 /// # Errors
 /// cargo-mutants is not there, fails, or names a place that a file does not have.
-pub fn list(project: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
-    let listed: Vec<Listed> = serde_json::from_slice(&listing(project)?)
-        .map_err(|error| Problem(format!("cargo mutants --list --json: {error}")))?;
+pub fn list(project: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>)> {
+    let listed: Vec<Listed> =
+        serde_json::from_slice(&listing(project)?).context("cargo mutants --list --json")?;
     let mut texts = HashMap::new();
     let mut seen: HashMap<String, u32> = HashMap::new();
     let mut mutants = Vec::new();
@@ -143,8 +141,8 @@ pub fn list(project: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Pr
             texts.insert(file.clone(), read(&project.join(&file))?);
         }
         let text = &texts[&file];
-        let bytes = bytes_of(text, span)
-            .ok_or_else(|| Problem(format!("{name}: {file} has no such place")))?;
+        let bytes =
+            bytes_of(text, span).with_context(|| format!("{name}: {file} has no such place"))?;
         let hidden = |function: &ListedFunction| function.return_type.contains("impl ");
         let other_type = genre == Genre::FnValue && function.as_ref().is_some_and(hidden);
         let function = function.map(|function| function.function_name);

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use crate::problem::{Problem, output_of};
+use anyhow::Result;
+
+use crate::system::output_of;
 use crate::tree::Tree;
 use crate::trials::Test;
 
@@ -18,8 +20,8 @@ pub struct Reach {
 }
 
 /// All tests of a program that are not ignored.
-fn tests_of(target: &str, program: &Path) -> Result<Vec<Test>, Problem> {
-    let names = |ignored: &[&str]| -> Result<Vec<String>, Problem> {
+fn tests_of(target: &str, program: &Path) -> Result<Vec<Test>> {
+    let names = |ignored: &[&str]| -> Result<Vec<String>> {
         let mut command = Command::new(program);
         let list = output_of(command.args(["--list", "--format", "terse"]).args(ignored))?;
         let list = String::from_utf8_lossy(&list).into_owned();
@@ -35,7 +37,7 @@ fn tests_of(target: &str, program: &Path) -> Result<Vec<Test>, Problem> {
 }
 
 /// Runs a test without mutants; `file` is for what it reaches.
-fn reach(test: &Test, root: &Path, file: &Path) -> Result<Reach, Problem> {
+fn reach(test: &Test, root: &Path, file: &Path) -> Result<Reach> {
     let _ = std::fs::remove_file(file);
     let time = test.time_without_mutant(root, &[("MUTANTS_REACHED", &file.to_string_lossy())])?;
     let time_ms = time.as_millis() as u64;
@@ -49,7 +51,7 @@ fn reach(test: &Test, root: &Path, file: &Path) -> Result<Reach, Problem> {
 ///
 /// # Errors
 /// The tests do not build, or one fails.
-pub fn reach_all(tree: &Tree, place: &Path) -> Result<(Vec<Test>, Vec<Reach>), Problem> {
+pub fn reach_all(tree: &Tree, place: &Path) -> Result<(Vec<Test>, Vec<Reach>)> {
     let mut found = Vec::new();
     for (target, program) in tree.programs()? {
         let tests = tests_of(&target, &program)?;

@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::process::Command;
 
+use anyhow::Result;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::list::Mutant;
-use crate::problem::{Problem, output_of};
+use crate::system::output_of;
 
 /// The seed of the commit that is checked out in `project`. With a fixed seed, the tests that are
 /// written for its survivors would raise the score without making the other tests better.
-pub fn seed_of_commit(project: &Path) -> Result<u64, Problem> {
+pub fn seed_of_commit(project: &Path) -> Result<u64> {
     let commit = output_of(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(project))?;
     Ok(xxh3_64(&commit))
 }

@@ -4,11 +4,11 @@
 
 use std::collections::{HashMap, HashSet};
 
+use anyhow::{Context, Result};
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
 use crate::list::{Bytes, Genre, Mutant};
-use crate::problem::Problem;
 
 /// Text before and after some bytes of a file, which may be none.
 #[derive(Debug)]
@@ -131,8 +131,8 @@ impl<'a> Visit<'a> for Places {
     }
 }
 
-fn parsed(file: &str, text: &str) -> Result<Places, Problem> {
-    let parsed = syn::parse_file(text).map_err(|error| Problem(format!("{file}: {error}")))?;
+fn parsed(file: &str, text: &str) -> Result<Places> {
+    let parsed = syn::parse_file(text).context(file.to_owned())?;
     let mut places = Places::default();
     places.visit_file(&parsed);
     Ok(places)
@@ -142,7 +142,7 @@ fn parsed(file: &str, text: &str) -> Result<Places, Problem> {
 ///
 /// # Errors
 /// The file does not parse.
-pub fn idle(file: &str, text: &str) -> Result<Vec<Bytes>, Problem> {
+pub fn idle(file: &str, text: &str) -> Result<Vec<Bytes>> {
     Ok(parsed(file, text)?.idle)
 }
 
@@ -225,7 +225,7 @@ pub fn with_switches<'a>(
     text: &str,
     take: impl Iterator<Item = (usize, &'a Mutant)>,
     constant: &dyn Fn(&str) -> bool,
-) -> Result<String, Problem> {
+) -> Result<String> {
     let places = parsed(file, text)?;
     let mut arounds = Vec::new();
     // A guard is inside its arm, and what a function returns inside the function, even where they
@@ -234,7 +234,7 @@ pub fn with_switches<'a>(
     take.sort_by_key(|(_, mutant)| matches!(mutant.genre, Genre::MatchArm | Genre::FnValue));
     for (number, mutant) in take {
         let place = around(number, mutant, text, &places);
-        arounds.push(place.ok_or_else(|| Problem(format!("{}: no such place", mutant.name)))?);
+        arounds.push(place.with_context(|| format!("{}: no such place", mutant.name))?);
     }
     for (bytes, _) in places.constant.iter().filter(|(_, name)| !constant(name)) {
         arounds.push(Around { bytes: bytes.clone(), before: "/*".into(), after: "*/".into() });

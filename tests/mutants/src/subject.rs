@@ -7,14 +7,15 @@ pub struct Subject {
     pub name: &'static str,
     /// The directories of its crates.
     pub crates: &'static [&'static str],
+    /// The lowest score that passes.
+    pub floor_percent: f64,
 }
 
-pub const CORE: Subject = Subject { name: "the Raft core", crates: &["src/raft"] };
-
-pub const STORE: Subject = Subject { name: "the store", crates: &["src/wal", "src/store/mvcc"] };
-
 /// One build has the mutants of both subjects, because the store's tests also judge the core.
-pub const SUBJECTS: [Subject; 2] = [CORE, STORE];
+pub const SUBJECTS: [Subject; 2] = [
+    Subject { name: "the Raft core", crates: &["src/raft"], floor_percent: 88.0 },
+    Subject { name: "the store", crates: &["src/wal", "src/store/mvcc"], floor_percent: 65.0 },
+];
 
 /// The packages whose tests judge the mutants. None of their tests opens a socket or starts a
 /// process.

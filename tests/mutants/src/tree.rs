@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
 use crate::list::Mutant;
-use crate::problem::{Problem, output_of, read, write};
 use crate::schemata;
 use crate::subject::{TEST_PACKAGES, mutated_crates};
+use crate::system::{output_of, read, write};
 
 /// The copy, and what is known of the mutants in it.
 pub struct Tree {
@@ -104,7 +105,7 @@ fn import_of_switch(name: &str) -> Option<&'static str> {
 }
 
 /// Writes the file `name` into the copy at `root`.
-fn write_copy(root: &Path, name: &str, content: &[u8]) -> Result<(), Problem> {
+fn write_copy(root: &Path, name: &str, content: &[u8]) -> Result<()> {
     const ALLOWED: &[u8] = b"#![allow(warnings, arithmetic_overflow, unconditional_panic)]\n";
     match import_of_switch(name) {
         Some(import) => write(&root.join(name), &[ALLOWED, content, import.as_bytes()].concat()),
@@ -116,11 +117,11 @@ fn write_copy(root: &Path, name: &str, content: &[u8]) -> Result<(), Problem> {
 ///
 /// # Errors
 /// git fails.
-fn project_files(project: &Path) -> Result<Vec<String>, Problem> {
+fn project_files(project: &Path) -> Result<Vec<String>> {
     let mut command = Command::new("git");
     command.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let names = output_of(command.current_dir(project))?;
-    let names = String::from_utf8(names).map_err(|error| Problem(error.to_string()))?;
+    let names = String::from_utf8(names)?;
     let existing = names.split_terminator('\0').filter(|name| project.join(name).is_file());
     let sorted: BTreeSet<String> = existing.map(str::to_owned).collect();
     Ok(sorted.into_iter().collect())
@@ -131,28 +132,19 @@ impl Tree {
     ///
     /// # Errors
     /// git fails, or a file cannot be read or written.
-    pub fn copy(
-        project: &Path,
-        place: &Path,
-        texts: HashMap<String, String>,
-    ) -> Result<Self, Problem> {
+    pub fn copy(project: &Path, place: &Path, texts: HashMap<String, String>) -> Result<Self> {
         let (root, target) = (place.join("tree"), place.join("build"));
         for name in project_files(project)? {
             if !texts.contains_key(&name) {
-                let bytes = std::fs::read(project.join(&name));
-                let bytes = bytes.map_err(|error| Problem(format!("{name}: {error}")))?;
+                let bytes = std::fs::read(project.join(&name)).context(name.clone())?;
                 write_copy(&root, &name, &bytes)?;
             }
         }
-
-        let path = root.with_file_name("constant.txt");
-        let known = if path.exists() { read(&path)? } else { String::new() };
-        let constant = known.lines().map(str::to_owned).collect();
-        Ok(Self { root, target, texts, constant })
+        Ok(Self { root, target, texts, constant: BTreeSet::new() })
     }
 
     /// Writes the files that have mutants, with those that are `taken` behind switches.
-    fn write(&self, mutants: &[Mutant], taken: &HashSet<usize>) -> Result<(), Problem> {
+    fn write(&self, mutants: &[Mutant], taken: &HashSet<usize>) -> Result<()> {
         let mut of_file: BTreeMap<&str, Vec<(usize, &Mutant)>> = BTreeMap::new();
         for (number, mutant) in
             mutants.iter().enumerate().filter(|(number, _)| taken.contains(number))
@@ -170,7 +162,7 @@ impl Tree {
     }
 
     /// What cargo says of a build, and whether it succeeded.
-    fn cargo(&self, arguments: &[&str]) -> Result<(Vec<Said>, Result<(), String>), Problem> {
+    fn cargo(&self, arguments: &[&str]) -> Result<(Vec<Said>, Result<(), String>)> {
         let mut command = Command::new("cargo");
         command.args(arguments).args(["--tests", "--locked", "--message-format=json"]);
         command.args(TEST_PACKAGES.map(|name| format!("--package={name}")));
@@ -178,7 +170,7 @@ impl Tree {
             .args(OPTIMISED.map(|name| format!("--config=profile.dev.package.{name}.opt-level=1")));
         command.arg("--target-dir").arg(&self.target).current_dir(&self.root);
 
-        let output = command.output().map_err(|error| Problem(format!("cargo: {error}")))?;
+        let output = command.output().context("cargo")?;
         let text = String::from_utf8_lossy(&output.stdout);
         let said = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         let other = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -220,7 +212,7 @@ impl Tree {
     ///
     /// # Errors
     /// The compiler finds an error that belongs to no mutant.
-    pub fn check(&mut self, mutants: &[Mutant], taken: &HashSet<usize>) -> Result<Check, Problem> {
+    pub fn check(&mut self, mutants: &[Mutant], taken: &HashSet<usize>) -> Result<Check> {
         self.write(mutants, taken)?;
         let (said, success) = self.cargo(&["check", "--config=profile.dev.incremental=true"])?;
         let Err(other) = success else {
@@ -245,11 +237,8 @@ impl Tree {
             }
         }
         if culprits.is_empty() && self.constant.len() == constant_before {
-            return Err(Problem(format!("of no mutant: {}", unplaced.unwrap_or(other))));
+            bail!("of no mutant: {}", unplaced.unwrap_or(other));
         }
-
-        let constant: Vec<&str> = self.constant.iter().map(String::as_str).collect();
-        write(&self.root.with_file_name("constant.txt"), constant.join("\n").as_bytes())?;
         Ok(Check::Fails { culprits })
     }
 
@@ -257,14 +246,11 @@ impl Tree {
     ///
     /// # Errors
     /// They do not build.
-    pub fn programs(&self) -> Result<Vec<(String, PathBuf)>, Problem> {
+    pub fn programs(&self) -> Result<Vec<(String, PathBuf)>> {
         let (said, success) = self.cargo(&["test", "--no-run"])?;
         if let Err(other) = success {
-            let errors = said.iter().filter_map(|line| line.message.as_ref()?.rendered.clone());
-            return Err(Problem(format!(
-                "the tests do not build: {}",
-                errors.collect::<Vec<_>>().pop().unwrap_or(other)
-            )));
+            let mut errors = said.iter().filter_map(|line| line.message.as_ref()?.rendered.clone());
+            bail!("the tests do not build: {}", errors.next_back().unwrap_or(other));
         }
         let tests = said.into_iter().filter(|line| line.profile.as_ref().is_some_and(|it| it.test));
         Ok(tests.filter_map(|line| Some((line.target?.name, line.executable?))).collect())

@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
+use anyhow::{Context, Result, ensure};
 
-use crate::problem::Problem;
 use crate::reach::Reach;
 
 /// A test of a program of tests.
@@ -31,8 +30,7 @@ enum End {
 }
 
 /// What became of a mutant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// A test failed.
     Caught,
@@ -42,8 +40,6 @@ pub enum Outcome {
     Survived,
     /// No test reaches it.
     Unreached,
-    /// It does not compile behind a switch, so it is in no sample.
-    Unviable,
 }
 
 /// Not counted in a test's time limit: it starts, and the machine may be busy.
@@ -61,12 +57,7 @@ const PATIENCE: u32 = 10;
 impl Test {
     /// Runs the test with these environment variables. A property test takes the same cases each
     /// time, and does not shrink them.
-    fn run(
-        &self,
-        root: &Path,
-        variables: &[(&str, &str)],
-        limit: Duration,
-    ) -> Result<End, Problem> {
+    fn run(&self, root: &Path, variables: &[(&str, &str)], limit: Duration) -> Result<End> {
         let mut command = Command::new(&self.program);
         command.args(["--exact", &self.name, "--test-threads=1"]).current_dir(root);
         command.envs(variables.iter().copied()).env_remove("LACONIC_TEST_SEEDS");
@@ -75,14 +66,13 @@ impl Test {
         command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
 
-        let problem = |error: std::io::Error| Problem(format!("{}: {error}", self.full_name));
-        let mut child = command.spawn().map_err(problem)?;
-        let ended = wait(&mut child, limit).map_err(problem)?;
+        let mut child = command.spawn().with_context(|| self.full_name.clone())?;
+        let ended = wait(&mut child, limit)?;
         if !ended {
-            child.kill().map_err(problem)?;
+            child.kill()?;
         }
 
-        let status = child.wait().map_err(problem)?;
+        let status = child.wait()?;
         Ok(match (ended, status.success()) {
             (false, _) => End::TimedOut,
             (true, true) => End::Passed,
@@ -94,22 +84,15 @@ impl Test {
     ///
     /// # Errors
     /// The test cannot be started, or does not pass.
-    pub fn time_without_mutant(
-        &self,
-        root: &Path,
-        variables: &[(&str, &str)],
-    ) -> Result<Duration, Problem> {
+    pub fn time_without_mutant(&self, root: &Path, variables: &[(&str, &str)]) -> Result<Duration> {
         let began = Instant::now();
-        match self.run(root, variables, MAX_TEST_TIME)? {
-            End::Passed => Ok(began.elapsed()),
-            End::Failed | End::TimedOut => {
-                Err(Problem(format!("{} fails without any mutant", self.full_name)))
-            }
-        }
+        let end = self.run(root, variables, MAX_TEST_TIME)?;
+        ensure!(end == End::Passed, "{} fails without any mutant", self.full_name);
+        Ok(began.elapsed())
     }
 
     /// Runs the test with one mutant on. `usual` is the time that the test took without mutants.
-    fn judge(&self, root: &Path, mutant: usize, usual: Duration) -> Result<End, Problem> {
+    fn judge(&self, root: &Path, mutant: usize, usual: Duration) -> Result<End> {
         let number = mutant.to_string();
         let run =
             |usual: Duration| self.run(root, &[("MUTANT", &number)], usual * PATIENCE + SLACK);
@@ -175,7 +158,7 @@ pub fn try_mutant<'a>(
     number: usize,
     root: &Path,
     tests: impl Iterator<Item = (usize, &'a Test, &'a Reach)>,
-) -> Result<(Outcome, Option<usize>), Problem> {
+) -> Result<(Outcome, Option<usize>)> {
     let mut outcome = Outcome::Unreached;
     for (place, test, reach) in tests {
         match test.judge(root, number, Duration::from_millis(reach.time_ms))? {
@@ -194,10 +177,10 @@ mod tests {
     use super::*;
 
     /// The verdict of a shell script that plays a test, in an empty directory.
-    fn judged(name: &str, script: &str) -> Result<End, Problem> {
+    fn judged(name: &str, script: &str) -> Result<End> {
         let root = tempfile::tempdir().unwrap();
         let program = root.path().join("test");
-        crate::problem::write(&program, format!("#!/bin/sh\n{script}\n").as_bytes())?;
+        crate::system::write(&program, format!("#!/bin/sh\n{script}\n").as_bytes())?;
         std::fs::set_permissions(&program, PermissionsExt::from_mode(0o700)).unwrap();
 
         let test = Test { program, name: name.to_owned(), full_name: name.to_owned() };
@@ -214,6 +197,9 @@ mod tests {
 
         let stalls_once = "[ -e stalled ] || { touch stalled; exec sleep 600; }";
         assert_eq!(judged("stalls", stalls_once).unwrap(), End::Passed);
-        assert_eq!(judged("broken", "false").unwrap_err().0, "broken fails without any mutant");
+        assert_eq!(
+            judged("broken", "false").unwrap_err().to_string(),
+            "broken fails without any mutant"
+        );
     }
 }
