@@ -29,6 +29,12 @@ pub fn client_request_count(slice: &Slice) -> u64 {
     slice.total.requests.saturating_sub(others.map(|row| row.tally.requests).sum())
 }
 
+/// When the members' histories first show real work of clients.
+pub fn first_client_activity(context: &Context) -> Option<Micros> {
+    let active = context.past().filter(|slice| client_request_count(slice) > 0);
+    active.map(|slice| slice.period.from).min()
+}
+
 /// Whether the condition of the period `seen` still goes on, and clients have worked without it
 /// until lately. `shows` says whether a slice has the condition.
 pub fn is_new(context: &Context, seen: Period, shows: impl Fn(&Slice) -> bool) -> bool {

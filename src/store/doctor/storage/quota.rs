@@ -7,7 +7,7 @@ use laconic_util::words::{percent, size};
 
 use crate::etcd;
 use crate::model::advice::{Advice, CURRENT_REVISION_EXPRESSION, DISARM_COMMAND};
-use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count};
+use crate::model::baseline::{MIN_BASELINE_TIME, first_client_activity};
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, list, top_writer, under};
@@ -64,11 +64,7 @@ fn accepted_writes(context: &Context, period: Period) -> Slice {
 /// The `written` rows whose clients wrote much less before `period`, or `None` if the members'
 /// histories are too short for a comparison.
 fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slice> {
-    let began = context
-        .past()
-        .filter(|slice| client_request_count(slice) > 0)
-        .map(|it| it.period.from)
-        .min()?;
+    let began = first_client_activity(context)?;
     let past = Period::new(began, period.from);
     if past.length() < MIN_BASELINE_TIME {
         return None;

@@ -6,7 +6,7 @@ use laconic_history::{ErrorKind, Failures, MemberHistory, Operation, Period, Res
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
-use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count};
+use crate::model::baseline::{MIN_BASELINE_TIME, client_request_count, first_client_activity};
 use crate::model::context::{Context, DAY, HOUR, MAX_INCIDENT_GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, list_first_few, rate, under};
@@ -129,11 +129,7 @@ fn unusual_silence(context: &Context) -> Option<Suspect> {
     let (last, earlier) = all.split_last().filter(|(last, _)| last.overlaps(context.end()))?;
     let longest = earlier.iter().map(|pause| ready_time(context, *pause).0).max().unwrap_or(0);
     let least = (SILENCE_FACTOR * longest).max(SILENCE_SECONDS * SECOND.0);
-    let began = context
-        .past()
-        .filter(|slice| client_request_count(slice) > 0)
-        .map(|it| it.period.from)
-        .min()?;
+    let began = first_client_activity(context)?;
     let past = last.from.since(began);
     if ready_time(context, *last).0 < least || past < MIN_BASELINE_TIME {
         return None;
