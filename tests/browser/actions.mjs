@@ -56,6 +56,15 @@ const checks = {
     assert.equal(await page.locator("#outcome.bad").count(), 0, await text("#outcome"));
   },
 
+  async "a fault can be moved to before the first request"() {
+    await open("?scenario=simple-2");
+    await act("Crash", 2, 12000);
+    await page.getByRole("button", { name: /^crash at/ }).click();
+    await page.getByLabel("time, ms").fill("3000");
+    await after(() => page.keyboard.press("Enter"));
+    assert.equal(await roleAt(2, 3100), "crashed");
+  },
+
   async "a server that an event has cut off can be reconnected"() {
     await open("?lesson=lease&step=4");
     await act("Reconnect", 2, 11010);

@@ -53,6 +53,14 @@ function timeline(momentOf, seek) {
     turn({ [list]: troubles });
   }
 
+  /** Gives a fault a time that is typed in. Unlike a drag, that can precede the first request. */
+  function move({ list, place }, ms) {
+    const time = scenarioTime(scenario, Math.max(0, ms) * 1000);
+    const lists = Object.fromEntries(LISTS.map((name) => [name, listed(name)]));
+    lists[list][place].time = time;
+    replaceTroubles(scenario, time, ...Object.values(lists));
+  }
+
   function put() {
     const [, trouble] = catalogue.troubles[add.value];
     add.value = "";
@@ -145,12 +153,13 @@ function timeline(momentOf, seek) {
         const text = isSeconds ? scaled(value + offset, 1000) : [value].flat().join(" ");
         const input = h("input", { type: isNumber ? "number" : "text", step: "any", value: text });
         input.addEventListener("change", () => {
+          if (key === "time") return move(entry, input.valueAsNumber || 0);
           const ranks = () =>
             input.value
               .split(/[\s,]+/)
               .filter(Boolean)
               .map(Number);
-          const one = isSeconds ? rounded(input.valueAsNumber / 1000 - offset) : parsed(input.value);
+          const one = isSeconds ? rounded(input.valueAsNumber / 1000) : parsed(input.value);
           change(entry, { [key]: Array.isArray(value) ? ranks() : one });
         });
         return h("label", {}, isSeconds ? `${key}, ms` : words(key.replace(/_ms$/, ", ms")), input);
