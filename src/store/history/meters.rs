@@ -76,6 +76,8 @@ impl ProbeMeter {
     /// Records that the connection is wanted, but not open.
     pub fn on_down(&mut self, now: Micros) {
         self.down_since.get_or_insert(now);
+        // A probe for a rank that had no member yet was never sent, and gets no receipt.
+        self.probe_sent_at = None;
     }
 
     /// Records that the connection has opened.

@@ -278,3 +278,12 @@ fn the_marker_of_a_start_shows_a_crash_until_the_first_slice_replaces_it() {
     let unpacked = Vec::from_iter(stored(&[&marker, &first]).iter().map(CompressedSlice::unpack));
     assert_eq!(unpacked, [first]);
 }
+
+#[test]
+fn a_new_member_has_not_been_silent_since_before_it_was_added() {
+    let mut meter = ProbeMeter::default();
+    meter.begin_probe(Micros::from_seconds(1));
+    meter.on_down(Micros::from_seconds(20));
+    let link = meter.take(Micros::from_seconds(21));
+    assert_eq!((link.down_us, link.longest_probe_us), (1_000_000, 0));
+}
