@@ -37,17 +37,17 @@ impl AbsentHistories {
         all
     }
 
-    /// For each member, a sentence on its requests in `period`, which the verdict lacks.
-    pub fn requests_in(&self, period: Period) -> impl Iterator<Item = String> {
-        self.0.iter().filter_map(move |member| {
-            let sum = Slice::sum(member.during(period));
-            let words = format!(
-                "Only the charts include the {} that {} had reported for this period: {} failed",
+    /// A sentence on the requests of these members in `period`, which the verdict lacks.
+    pub fn requests_in(&self, period: Period) -> Option<String> {
+        let sum = Slice::sum(self.0.iter().flat_map(|member| member.during(period)));
+        (sum.all_requests() > 0).then(|| {
+            format!(
+                " The charts also have {} that the others had reported before: {} failed, and {} \
+                 slow.",
                 counted(sum.all_requests(), "request", "requests"),
-                member.state.name(),
                 count(sum.failed_requests()),
-            );
-            (sum.all_requests() > 0).then_some(words)
+                counted(sum.total.slow, "was", "were"),
+            )
         })
     }
 }

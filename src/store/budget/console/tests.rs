@@ -118,7 +118,7 @@ fn the_charts_keep_the_history_of_a_member_while_it_is_absent() {
         absent.update(earlier, fresh);
         earlier = fresh.members.clone();
         let charted = rates(&absent.added_to(fresh), Grid::of(period), Slice::all_requests);
-        assert_eq!((charted[0], absent.requests_in(period).count()), (Some(rate), notes));
+        assert_eq!((charted[0], absent.requests_in(period).iter().len()), (Some(rate), notes));
     }
 }
 

@@ -90,7 +90,8 @@ pub fn explore(
 ) -> Html {
     let mut report = Report::of_period(evidence, selection.unwrap_or(window));
     timers.complete(&mut report, evidence);
-    report.problems.extend(absent.requests_in(report.diagnosis.verdict.period));
+    let verdict = &mut report.diagnosis.verdict;
+    verdict.words.extend(absent.requests_in(verdict.period));
 
     let troubles = match selection {
         Some(_) => &Diagnosis::troubles(evidence, window),
