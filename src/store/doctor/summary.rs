@@ -133,8 +133,8 @@ impl MemberRow {
             let slices = context.during(rank, context.period);
             let name = context.name(rank);
             let lacks_metrics = context.etcd().is_some_and(|etcd| !etcd.measured.contains(&rank));
+            let is_absent = context.evidence.absent.iter().any(|absent| absent.rank == rank);
             let Some(last) = slices.last().filter(|_| !lacks_metrics) else {
-                let is_absent = context.evidence.absent.iter().any(|absent| absent.rank == rank);
                 let role = if is_absent { "missing" } else { "unknown" };
                 return MemberRow { name, role, lacks_metrics, ..MemberRow::default() };
             };
@@ -151,16 +151,13 @@ impl MemberRow {
                 name,
                 lacks_metrics,
                 role: match last.standing.leader {
+                    _ if is_absent && context.is_now() => "missing",
                     _ if peer.is_learner => "learner",
                     Some(leader) if leader == rank => "leader",
                     Some(_) => "follower",
                     None => "no leader",
                 },
-                version: context
-                    .evidence
-                    .member(rank)
-                    .map(|it| it.version.clone())
-                    .unwrap_or_default(),
+                version: context.evidence.member(rank).map_or_default(|it| it.version.clone()),
                 requests: context.requests_in(&sum),
                 p99_us: sum.latency(0.99),
                 mean_sync_us: sum.syncs.mean_us(),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, ResourceKind, Slice};
+use laconic_raft::Micros;
 use laconic_util::words::{counted, percent, size};
 
 use super::quota::add_quota_breakdown;
@@ -205,11 +206,12 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
     let is_due = is_nearly_full || !is_premature;
     // If other members have a larger quota, that setting is at fault before any writer.
     let is_common = level.limit >= context.largest_quota();
-    let is_the_writer = |it: &&mut Suspect| {
-        let times = Vec::from_iter(it.occurrences.iter().map(|it| it.period));
-        is_common && is_writer(it, &suspect) && it.severity.is_some() && is_ongoing(context, &times)
-    };
-    if let Some((writer, (_, seconds))) = suspects.iter_mut().find(is_the_writer).zip(forecast) {
+    let is_blamed = |it: &&mut Suspect| is_common && is_writer(it, &suspect);
+    let (ongoing, stopped): (Vec<_>, Vec<_>) =
+        suspects.iter_mut().filter(is_blamed).partition(|it| {
+            is_ongoing(context, &Vec::from_iter(it.occurrences.iter().map(|it| it.period)))
+        });
+    if let Some((writer, (_, seconds))) = ongoing.into_iter().next().zip(forecast) {
         writer.add_sentence(&format!("It fills the quota in about {}.", about(seconds)));
         if is_due {
             writer.is_normal = false;
@@ -217,12 +219,19 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
         }
         return None;
     }
-    is_due.then_some(suspect)
+    // A growth that is mostly the work of a load that has ended says nothing about the future.
+    let is_outdated = forecast.is_some_and(|(growth, _)| {
+        let middle = growth.period.from + Micros(growth.period.length().0 / 2);
+        let later_half = Period::new(middle, growth.period.until);
+        stopped.iter().any(|it| it.span().from <= middle && it.was_seen_in(later_half))
+    });
+    (is_nearly_full || (is_due && !is_outdated)).then_some(suspect)
 }
 
 /// Whether `other` is about the writes that `quota` blames.
 fn is_writer(other: &Suspect, quota: &Suspect) -> bool {
-    [Kind::HotKey, Kind::HeavyWriter].contains(&other.kind) && other.culprit.overlap(&quota.culprit)
+    let is_load = [Kind::HotKey, Kind::HeavyWriter].contains(&other.kind);
+    is_load && other.severity.is_some() && other.culprit.overlap(&quota.culprit)
 }
 
 fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {

@@ -1,7 +1,7 @@
 //! The command that contains a writer, and what a limit means for the quota.
 
 use laconic_history::counts::{Storage, Tally};
-use laconic_history::{Level, Operation, Period, PrefixLimit, ResourceKind, UsageRow};
+use laconic_history::{ErrorKind, Level, Operation, Period, PrefixLimit, ResourceKind, UsageRow};
 
 use super::world::*;
 use crate::{Kind, Trouble};
@@ -81,6 +81,39 @@ fn a_later_limit_does_not_hide_the_advice_for_an_earlier_period() {
     assert_eq!(world.trouble().containment, None);
     let troubles = diagnose(&world.evidence, Period::new(time(0), time(95))).troubles;
     assert_eq!(troubles[0].containment.as_ref().unwrap()[2], "/jobs/");
+}
+
+#[test]
+fn a_limit_that_refuses_writes_in_an_earlier_period_is_not_advised_for_it() {
+    let mut world = rewriting("/jobs/", false);
+    add_limit(&mut world, 30_000_000, 40_000_000);
+    world.fail(93..95, CLIENT, ErrorKind::Limited, "prefix rate exceeded");
+    let troubles = diagnose(&world.evidence, Period::new(time(0), time(95))).troubles;
+    assert!(troubles.iter().all(|trouble| trouble.containment.is_none()), "{troubles:#?}");
+}
+
+#[test]
+fn a_hot_key_that_has_stopped_fills_no_quota() {
+    let mut world = filling();
+    let tally = Tally { commits: 10, bytes_written: 500_000, ..requests(10) };
+    world.each(LEADER, 0..93, |_, slice| key_row("/jobs/1", false, tally).add_to(&mut slice.keys));
+    world.each(LEADER, 93..100, |second, slice| *slice = calm(0, second..second + 1));
+    world.level(ResourceKind::Quota, |second| Level::new(second.min(93) * 500_000, QUOTA));
+    let troubles = world.diagnose().troubles;
+    assert!(troubles.iter().all(|trouble| !trouble.is_ongoing), "{troubles:#?}");
+}
+
+#[test]
+fn a_long_slice_in_which_a_hot_key_begins_does_not_set_its_rate() {
+    let mut world = World::new();
+    world.evidence.members[0].slices.splice(..11, [calm(0, 0..11)]);
+    world.each(LEADER, 0..40, |second, slice| {
+        let commits = if second == 0 { 60 } else { 40 };
+        let tally = Tally { commits, bytes_written: commits * 30_000, ..requests(commits) };
+        key_row("job1", false, tally).add_to(&mut slice.keys);
+    });
+    let words = world.trouble().words;
+    assert!(words.contains("40 times a second"), "{words}");
 }
 
 #[test]

@@ -160,6 +160,14 @@ fn a_member_whose_connections_have_just_closed_is_not_called_frozen() {
 }
 
 #[test]
+fn a_missing_leader_whose_history_is_known_does_not_lead() {
+    let mut world = World::new();
+    world.stop(0, LATE);
+    world.evidence.absent.push(AbsentMember { rank: 0, reason: "Connection refused".into() });
+    assert_eq!(world.diagnose().member_states[0].role, "missing");
+}
+
+#[test]
 fn a_member_that_was_frozen_and_then_killed_is_not_called_frozen() {
     let mut world = World::new();
     world.link(40..97, &Link { down_us: 1_000_000, unanswered: 1, ..Link::default() });

@@ -338,7 +338,7 @@ impl LoadPattern {
 
         // The slice of a step has a part of the heavy load, so it belongs to neither side.
         let steps = span(incident.iter().map(|(period, _)| *period)).widened(SECOND, SECOND);
-        let before = &run[..run.partition_point(|(period, _)| period.from < steps.from)];
+        let before = &run[..run.iter().take_while(|(it, _)| it.until <= steps.from).count()];
         let after = &run[run.partition_point(|(period, _)| period.from < steps.until)..];
         // A rest below the threshold would make the incident seem to go on.
         let others = self.incidents(before).into_iter().chain(self.incidents(after));

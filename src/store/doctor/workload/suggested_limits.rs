@@ -3,7 +3,7 @@
 
 use laconic_history::counts::{bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{Operation, PrefixLimit, Slice, UsageRow};
+use laconic_history::{ErrorKind, Operation, PrefixLimit, Slice, UsageRow};
 use laconic_util::words::{percent, size};
 
 use crate::model::advice::shell_quote;
@@ -104,7 +104,7 @@ pub fn suggest_limit_command(
         }
         Target::Prefix(_) | Target::Key(_) => return None,
     };
-    if context.etcd().is_some() || limits(context).iter().any(|limit| limit.prefix == prefix) {
+    if context.etcd().is_some() || limits(context).any(|limit| limit.prefix == prefix) {
         return None;
     }
 
@@ -142,17 +142,27 @@ pub fn advice_step(SuggestedLimit { arguments, share }: &SuggestedLimit) -> Stri
 }
 
 /// The limits at the end of the period. Members know only the present ones, which may have been set
-/// because of an earlier period's incident.
-fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
-    let member = context.evidence.authoritative_member().filter(|_| context.reaches_the_end());
-    member.map_or(&[], |member| &member.prefix_limits)
+/// because of an earlier period's incident. Only a refusal shows that a limit already existed then.
+fn limits<'a>(context: &Context<'a>) -> impl Iterator<Item = &'a PrefixLimit> {
+    let has_refused = |limit: &PrefixLimit| {
+        let slices = context.members().flat_map(|member| member.during(context.period));
+        let mut errors = slices.flat_map(|slice| &slice.errors);
+        errors.any(|row| row.kind == ErrorKind::Limited && overlaps(limit, &row.what))
+    };
+    let present = context.evidence.authoritative_member().map_or(&[][..], |it| &it.prefix_limits);
+    present.iter().filter(move |limit| context.reaches_the_end() || has_refused(limit))
+}
+
+/// Whether `limit` covers some of the keys that begin with `prefix`.
+fn overlaps(limit: &PrefixLimit, prefix: &str) -> bool {
+    prefix.starts_with(&limit.prefix) || limit.prefix.starts_with(prefix)
 }
 
 /// The limits that have bytes left, but fewer than the store has `room`. A limit without any bytes
 /// left lets only its overdraft through, and nothing says how much that will be.
 fn effective_limits<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item = &'a PrefixLimit> {
     let holds = move |it: &&PrefixLimit| (1..room).contains(&it.max_bytes.saturating_sub(it.bytes));
-    limits(context).iter().filter(holds)
+    limits(context).filter(holds)
 }
 
 /// Removes the writes from `sum` that a limit will stop before they have filled this much `room`.
@@ -165,9 +175,7 @@ pub fn drop_limited_writes(context: &Context, sum: &mut Slice, room: u64) {
 
 /// A sentence on why a limit has not stopped the writes to `prefix`, if they have one.
 pub fn why_limit_failed(context: &Context, prefix: &str) -> String {
-    let overlaps =
-        |it: &&PrefixLimit| prefix.starts_with(&it.prefix) || it.prefix.starts_with(prefix);
-    let Some(limit) = limits(context).iter().find(overlaps) else { return String::new() };
+    let Some(limit) = limits(context).find(|it| overlaps(it, prefix)) else { return String::new() };
 
     let PrefixLimit { prefix, bytes, max_bytes, .. } = limit;
     let why = if *max_bytes == 0 {
