@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
-use serde::Deserialize;
+use cargo_metadata::Message;
+use cargo_metadata::diagnostic::{Diagnostic, DiagnosticLevel, DiagnosticSpan};
 
 use crate::list::Mutant;
 use crate::schemata;
@@ -31,53 +32,6 @@ pub enum Check {
     Fails {
         culprits: BTreeSet<usize>,
     },
-}
-
-#[derive(Deserialize)]
-struct Code {
-    code: String,
-}
-
-#[derive(Clone, Deserialize)]
-struct Place {
-    file_name: String,
-    byte_start: usize,
-    is_primary: bool,
-    expansion: Option<Box<Expansion>>,
-}
-
-#[derive(Clone, Deserialize)]
-struct Expansion {
-    span: Place,
-}
-
-#[derive(Deserialize)]
-struct Diagnostic {
-    message: String,
-    code: Option<Code>,
-    level: String,
-    spans: Vec<Place>,
-    rendered: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Target {
-    name: String,
-}
-
-/// A line of what cargo says.
-#[derive(Deserialize)]
-struct Said {
-    message: Option<Diagnostic>,
-    target: Option<Target>,
-    profile: Option<Profile>,
-    executable: Option<PathBuf>,
-}
-
-#[derive(Deserialize)]
-struct Profile {
-    /// Whether the target was built with its tests.
-    test: bool,
 }
 
 /// The packages in which the tests spend their time. Level 2 would cost more than it saves.
@@ -162,7 +116,7 @@ impl Tree {
     }
 
     /// What cargo says of a build, and whether it succeeded.
-    fn cargo(&self, arguments: &[&str]) -> Result<(Vec<Said>, Result<(), String>)> {
+    fn cargo(&self, arguments: &[&str]) -> Result<(Vec<Message>, Result<(), String>)> {
         let mut command = Command::new("cargo");
         command.args(arguments).args(["--tests", "--locked", "--message-format=json"]);
         command.args(TEST_PACKAGES.map(|name| format!("--package={name}")));
@@ -171,14 +125,13 @@ impl Tree {
         command.arg("--target-dir").arg(&self.target).current_dir(&self.root);
 
         let output = command.output().context("cargo")?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        let said = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let said = Message::parse_stream(&output.stdout[..]).collect::<Result<_, _>>()?;
         let other = String::from_utf8_lossy(&output.stderr).into_owned();
         Ok((said, output.status.success().then_some(()).ok_or(other)))
     }
 
     /// The place of the project that a place is about: macros of others are expanded somewhere.
-    fn own_place(&self, place: &Place) -> Option<Place> {
+    fn own_place(&self, place: &DiagnosticSpan) -> Option<DiagnosticSpan> {
         let mut place = place.clone();
         while !self.texts.contains_key(&place.file_name) {
             place = place.expansion?.span;
@@ -188,20 +141,21 @@ impl Tree {
 
     /// The mutant that an error is about.
     fn culprit(&self, error: &Diagnostic, files: &HashMap<String, String>) -> Option<usize> {
-        let mut places: Vec<Place> =
+        let mut places: Vec<DiagnosticSpan> =
             error.spans.iter().filter_map(|place| self.own_place(place)).collect();
         places.sort_by_key(|place| !place.is_primary);
         let owner = |open, close| {
             let mut places = places.iter();
             places.find_map(|place| {
-                schemata::owner(&files[&place.file_name], place.byte_start, open, close)
+                schemata::owner(&files[&place.file_name], place.byte_start as usize, open, close)
             })
         };
         // An arm with a condition does not count as one that is always there (E0004).
         let arm = || {
-            let place = places.first().filter(|_| error.is("E0004"))?;
+            let place = places.first().filter(|_| has_code(error, "E0004"))?;
             let text = &files[&place.file_name];
-            let after = place.byte_start + text[place.byte_start..].find("*/if crate::mutant::")?;
+            let start = place.byte_start as usize;
+            let after = start + text[start..].find("*/if crate::mutant::")?;
             schemata::owner(text, after + 3, '[', ']')
         };
         owner('<', '>').or_else(arm).or_else(|| owner('[', ']'))
@@ -226,8 +180,7 @@ impl Tree {
 
         let constant_before = self.constant.len();
         let (mut culprits, mut unplaced) = (BTreeSet::new(), None);
-        let errors = said.into_iter().filter_map(|line| line.message);
-        for error in errors.filter(|error| error.level == "error") {
+        for error in errors(said) {
             if let Some(name) = called_as_constant(&error) {
                 self.constant.insert(name);
             } else if let Some(culprit) = self.culprit(&error, &files) {
@@ -249,24 +202,36 @@ impl Tree {
     pub fn programs(&self) -> Result<Vec<(String, PathBuf)>> {
         let (said, success) = self.cargo(&["test", "--no-run"])?;
         if let Err(other) = success {
-            let mut errors = said.iter().filter_map(|line| line.message.as_ref()?.rendered.clone());
-            bail!("the tests do not build: {}", errors.next_back().unwrap_or(other));
+            let first = errors(said).find_map(|error| error.rendered);
+            bail!("the tests do not build: {}", first.unwrap_or(other));
         }
-        let tests = said.into_iter().filter(|line| line.profile.as_ref().is_some_and(|it| it.test));
-        Ok(tests.filter_map(|line| Some((line.target?.name, line.executable?))).collect())
+        let programs = said.into_iter().filter_map(|message| match message {
+            Message::CompilerArtifact(built) if built.profile.test => {
+                Some((built.target.name, built.executable?.into()))
+            }
+            _ => None,
+        });
+        Ok(programs.collect())
     }
 }
 
-impl Diagnostic {
-    /// Whether it is the error of this code.
-    fn is(&self, code: &str) -> bool {
-        self.code.as_ref().is_some_and(|own| own.code == code)
-    }
+/// The compiler's errors among the messages of a build.
+fn errors(said: Vec<Message>) -> impl Iterator<Item = Diagnostic> {
+    said.into_iter().filter_map(|message| match message {
+        Message::CompilerMessage(it) if it.message.level == DiagnosticLevel::Error => {
+            Some(it.message)
+        }
+        _ => None,
+    })
+}
+
+fn has_code(error: &Diagnostic, code: &str) -> bool {
+    error.code.as_ref().is_some_and(|own| own.code == code)
 }
 
 /// The function of ours that an error says must be `const` (E0015), unless it is a switch.
 fn called_as_constant(error: &Diagnostic) -> Option<String> {
-    let error = Some(error).filter(|error| error.is("E0015"))?;
+    let error = Some(error).filter(|error| has_code(error, "E0015"))?;
     let path = error.message.split('`').nth(1)?;
     let own = path != "off" && !path.contains(" as ");
     own.then(|| path.rsplit("::").next().unwrap_or(path).to_owned())

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use wait_timeout::ChildExt;
 
 use crate::reach::Reach;
 
@@ -67,17 +68,12 @@ impl Test {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
 
         let mut child = command.spawn().with_context(|| self.full_name.clone())?;
-        let ended = wait(&mut child, limit)?;
-        if !ended {
+        let Some(status) = child.wait_timeout(limit)? else {
             child.kill()?;
-        }
-
-        let status = child.wait()?;
-        Ok(match (ended, status.success()) {
-            (false, _) => End::TimedOut,
-            (true, true) => End::Passed,
-            (true, false) => End::Failed,
-        })
+            child.wait()?;
+            return Ok(End::TimedOut);
+        };
+        Ok(if status.success() { End::Passed } else { End::Failed })
     }
 
     /// How long the test takes now, with all mutants off.
@@ -104,20 +100,6 @@ impl Test {
         // counts, and its time limit follows the machine's present speed.
         run(self.time_without_mutant(root, &[])?)
     }
-}
-
-/// Waits for a process for so long at most. Whether it has ended.
-fn wait(child: &mut Child, limit: Duration) -> std::io::Result<bool> {
-    let began = Instant::now();
-    let mut pause = Duration::from_micros(500);
-    while began.elapsed() < limit {
-        if child.try_wait()?.is_some() {
-            return Ok(true);
-        }
-        std::thread::sleep(pause);
-        pause = (pause * 5 / 4).min(Duration::from_millis(20));
-    }
-    Ok(false)
 }
 
 /// How often each test was the one that failed, in all and by file and function of the mutant.
