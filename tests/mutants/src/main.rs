@@ -35,8 +35,8 @@ const MEMORY_BYTES: u64 = 4 << 30;
 /// How many mutants are drawn for each one of a sample, because many do not compile.
 const DRAWN_PER_SAMPLED: usize = 2;
 
-/// Tries a sample of the mutants of each subject, and prints the survivors and the score. Fails if a
-/// score is below its floor.
+/// Tries a sample of the mutants of each subject, and prints the survivors and the score. Fails if
+/// a score is below its floor.
 #[derive(Parser)]
 struct Arguments {
     /// Try only the samples' mutants whose names contain one of these, and ignore the floors.

@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use laconic_instruments::recorder::read_box;
 use laconic_raft::Disposition;
@@ -320,7 +320,7 @@ fn r27_a_simulator_that_reads_nothing_for_a_while_loses_no_answer() {
     // Long enough for a replica that takes one datagram each 2 ms to be read.
     std::thread::sleep(Duration::from_millis(1_500));
     let mut answered = std::collections::BTreeSet::new();
-    let start = Instant::now();
+    let start = std::time::Instant::now();
     while answered.len() < CLIENTS {
         assert!(start.elapsed() < PATIENCE, "only {} are answered", answered.len());
         let answer = replica.read_until(|_| true);
