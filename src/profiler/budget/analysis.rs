@@ -78,7 +78,7 @@ impl Analysis {
             answered: FxHashMap::default(),
             puts: 0,
             reads: 0,
-            idle: IdleTimes::new(replicas, detection(&info.tuning)),
+            idle: IdleTimes::new(replicas, &info.tuning),
             newest: Micros(0),
             answers: Excerpt::new(MAX_MESSAGES_KEPT),
             coming: Vec::new(),

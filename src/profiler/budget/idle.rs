@@ -1,9 +1,10 @@
 //! The messages that a cluster sends while it has no requests.
 
-use laconic_raft::{Cause, Micros, Why};
+use laconic_raft::{Cause, Micros, Tuning, Why};
 use laconic_records::{Fact, Record};
 
 use super::ledger::ByCause;
+use super::minimum::detection;
 use super::phases::Phase;
 
 /// A period without requests, and the messages sent in it.
@@ -27,6 +28,10 @@ pub struct IdleTimes {
     replicas: usize,
     /// A shorter pause is not kept.
     least: Micros,
+    /// The followers' election timeout under load, or 0 if it is the same as when they are idle.
+    loaded_timeout: Micros,
+    /// Until when that timeout may run. A heartbeat before then only ends the load.
+    loaded_until: Micros,
     /// When the leader last sent something that is a heartbeat too.
     heard_at: Micros,
     /// The start of the current pause; `None` while the cluster is not steady.
@@ -42,9 +47,10 @@ pub struct IdleTimes {
 }
 
 impl IdleTimes {
-    /// For `replicas` replicas. Pauses shorter than `least` are ignored.
-    pub fn new(replicas: usize, least: Micros) -> IdleTimes {
-        IdleTimes { replicas, least, ..IdleTimes::default() }
+    /// For `replicas` replicas with this `tuning`.
+    pub fn new(replicas: usize, tuning: &Tuning) -> IdleTimes {
+        let loaded_timeout = Micros(tuning.election_timeout_under_load_us);
+        IdleTimes { replicas, least: detection(tuning), loaded_timeout, ..IdleTimes::default() }
     }
 
     /// Processes a record, after which the cluster is in `phase`.
@@ -52,7 +58,13 @@ impl IdleTimes {
         let at = record.at;
         match record.fact {
             Fact::Asked { .. } => self.end(at),
-            Fact::Sent { why, .. } if is_for_requests(why.cause()) => self.end(at),
+            Fact::Sent { why, .. } if is_for_requests(why.cause()) => {
+                self.loaded_until = at + self.loaded_timeout;
+                self.end(at);
+            }
+            Fact::Sent { why: Why::Own(Cause::Heartbeat), .. } if at < self.loaded_until => {
+                self.end(at);
+            }
             Fact::Sent { why, to, .. } => {
                 let receivers = to.receivers(record.source, self.replicas).len() as u64;
                 self.count(why, receivers);
