@@ -60,7 +60,7 @@ const checks = {
     await open("?scenario=simple-2");
     await act("Crash", 2, 12000);
     await page.getByRole("button", { name: /^crash at/ }).click();
-    await page.getByLabel("time, ms").fill("3000");
+    await page.getByRole("spinbutton", { name: "time, ms", exact: true }).fill("3000");
     await after(() => page.keyboard.press("Enter"));
     assert.equal(await roleAt(2, 3100), "crashed");
   },
