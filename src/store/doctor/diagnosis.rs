@@ -101,7 +101,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
 
 fn troubles(context: &Context, expected: &[ExpectedTrouble]) -> Vec<Trouble> {
     let mut suspects = suspects(context);
-    let left = blame::assign_symptoms_to_causes(&mut suspects, symptoms::all(context));
+    let left = blame::assign_symptoms_to_causes(context, &mut suspects, symptoms::all(context));
     // Errors that no suspect explains become suspects themselves.
     let (delays, errors) = left.into_iter().partition(Symptom::is_delay);
     suspects.extend(refusals::suspects(context, errors, expected));

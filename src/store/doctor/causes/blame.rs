@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use laconic_history::{ErrorKind, Period, Wait};
 use laconic_raft::Micros;
 
-use crate::model::context::{MAX_INCIDENT_GAP, SECOND};
+use crate::model::context::{Context, MAX_INCIDENT_GAP, SECOND};
 use crate::model::suspect::{Occurrence, Resource, Suspect};
 use crate::model::symptoms::Symptom;
 
@@ -87,7 +87,7 @@ fn explained_share(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
 }
 
 /// The suspects that can have caused a delay, the most likely last.
-fn causes_of_delay(suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
+fn causes_of_delay(context: &Context, suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
     let mut fitting = Vec::new();
     for (index, suspect) in suspects.iter().enumerate() {
         if let Some(explained_share) = explained_share(suspect, symptom) {
@@ -95,6 +95,10 @@ fn causes_of_delay(suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
             fitting.extend(places.map(|place| (place, explained_share, index)));
         }
     }
+    // A learner takes part in no quorum.
+    fitting.retain(
+        |(it, ..)| !matches!(it, PathPosition::Follower(rank) if context.is_learner(*rank)),
+    );
     fitting.sort_by_key(|(_, explained_share, index)| {
         (suspects[*index].severity.is_some(), *explained_share)
     });
@@ -150,11 +154,15 @@ fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
 }
 
 /// Assigns each symptom to its most likely cause. Returns the symptoms that have none.
-pub fn assign_symptoms_to_causes(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> {
+pub fn assign_symptoms_to_causes(
+    context: &Context,
+    suspects: &mut [Suspect],
+    symptoms: Vec<Symptom>,
+) -> Vec<Symptom> {
     let mut left = Vec::new();
     for symptom in symptoms {
         let causes = if symptom.is_delay() {
-            causes_of_delay(suspects, &symptom)
+            causes_of_delay(context, suspects, &symptom)
         } else {
             Vec::from_iter(cause_of_error(suspects, &symptom))
         };

@@ -183,7 +183,7 @@ fn main_cause(context: &Context, slight: &[Suspect], incident: Vec<Symptom>) -> 
     let period = span(incident.iter().map(Symptom::window));
     let mut near = Vec::from_iter(slight.iter().filter(|it| can_affect(it, period)).cloned());
     let is_explained =
-        2 * assign_symptoms_to_causes(&mut near, incident.clone()).len() < incident.len();
+        2 * assign_symptoms_to_causes(context, &mut near, incident.clone()).len() < incident.len();
     let main = near.into_iter().max_by_key(|it| it.symptoms.len()).filter(|_| is_explained);
     let main = main.unwrap_or_else(|| unexplained_symptoms_suspect(context, &incident));
     Suspect { symptoms: incident, ..main }

@@ -160,6 +160,18 @@ fn a_member_whose_connections_have_just_closed_is_not_called_frozen() {
 }
 
 #[test]
+fn a_missing_learner_delays_no_request_at_the_others() {
+    let mut world = World::new();
+    super::members::remove(&mut world, 2);
+    for member in &mut world.evidence.members {
+        member.state.members.get_mut(&2).unwrap().is_learner = true;
+    }
+    world.each(LEADER, LATE, |_, slice| slow(slice, Wait::Quorum, 900_000));
+    let troubles = world.diagnose().troubles;
+    assert_eq!(troubles.iter().find(|it| it.kind == Kind::MissingMember).unwrap().slow, 0);
+}
+
+#[test]
 fn a_missing_leader_whose_history_is_known_does_not_lead() {
     let mut world = World::new();
     world.stop(0, LATE);
