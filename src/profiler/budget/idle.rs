@@ -30,7 +30,7 @@ pub struct IdleTimes {
     least: Micros,
     /// The followers' election timeout under load, or 0 if it is the same as when they are idle.
     loaded_timeout: Micros,
-    /// Until when that timeout may run. A heartbeat before then only ends the load.
+    /// When that timeout ends after the last batch. An earlier heartbeat does not count as idle.
     loaded_until: Micros,
     /// When the leader last sent something that is a heartbeat too.
     heard_at: Micros,

@@ -1,7 +1,7 @@
 //! What the members that do not answer have reported before.
 //!
-//! Only a member has its own history, so a new run of the doctor knows nothing of an absent one.
-//! The console's verdict must equal the doctor's. But its charts keep what it has already fetched,
+//! Only a member has its own history, so the doctor knows nothing of an absent member.
+//! The console's verdict must equal the doctor's. But the charts keep what the console has fetched,
 //! because the time before an outage is what an operator looks at first.
 
 use std::borrow::Cow;
