@@ -325,9 +325,8 @@ impl Report {
     /// The report for the members in `all`, with the diagnosis of the `period` that they cover.
     pub fn new(all: &[Observation], evidence: &Evidence, period: Period) -> Report {
         let slices = evidence.members.iter().flat_map(|member| member.during(period));
-        let errors = slices.clone().flat_map(|slice| &slice.errors);
-        let timeouts = errors.filter(|it| it.kind == ErrorKind::TimedOut).map(|it| it.count).sum();
         let recent = Slice::sum(slices);
+        let timeouts = recent.count_errors(|row| row.kind == ErrorKind::TimedOut);
         let totals = Totals::of(all);
         let purposes = purposes(&totals);
         let with_storage = all.iter().filter(|one| one.storage.is_some());

@@ -54,11 +54,9 @@ impl SymptomRow {
             for operation in operations {
                 let own = sum.operations.iter().find(|it| it.operation == operation);
                 let tally = own.map(|own| own.tally).unwrap_or_default();
-                let errors =
-                    || sum.errors.iter().filter(|failures| failures.operation == operation);
-                let failed = errors().map(|failures| failures.count).sum();
+                let failed = sum.count_errors(|row| row.operation == operation);
                 let mut by_text = BTreeMap::new();
-                for failures in errors() {
+                for failures in sum.errors.iter().filter(|row| row.operation == operation) {
                     *by_text.entry(error_without_times(&failures.text).to_owned()).or_default() +=
                         failures.count;
                 }

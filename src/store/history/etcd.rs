@@ -229,6 +229,8 @@ pub struct SplitSide {
 impl Etcd {
     /// The pseudo-rank under which the writes found in a snapshot are recorded. No member has it.
     pub const SNAPSHOT_RANK: u8 = u8::MAX;
+    /// The name of the client under which the errors of the doctor's own reads are counted.
+    pub const OWN_CLIENT: &str = "the doctor";
 
     /// Whether the input is a few hand-picked log lines, so that each may stand for many.
     pub const fn is_excerpt(&self) -> bool {

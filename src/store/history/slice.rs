@@ -312,10 +312,14 @@ impl Slice {
         self.events.reverse();
     }
 
+    /// How many errors the rows that are `chosen` have.
+    pub fn count_errors(&self, chosen: impl Fn(&Failures) -> bool) -> u64 {
+        self.errors.iter().filter(|row| chosen(row)).map(|row| row.count).sum()
+    }
+
     /// The requests that failed. `total` lacks those that the member refused before it read them.
     pub fn failed_requests(&self) -> u64 {
-        let of_requests = self.errors.iter().filter(|row| row.operation != Operation::Connect);
-        of_requests.map(|row| row.count).sum::<u64>().max(self.total.failed)
+        self.count_errors(|row| row.operation != Operation::Connect).max(self.total.failed)
     }
 
     /// The requests that were answered, failed or were refused.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::Tally;
-use laconic_history::{AdminAction, ErrorKind, Event, Failures, Link, Operation, Slice, UsageRow};
+use laconic_history::{
+    AdminAction, ErrorKind, Etcd, Event, Failures, Link, Operation, Slice, UsageRow,
+};
 
 use crate::metrics::{
     ACTIVE_PEERS, COMMIT_INDEX, COMMITS, LOG_BYTES, Metrics, PEER_BYTES, SYNCS, label,
@@ -115,10 +117,15 @@ impl Pages<'_> {
             // A stream ends with an error whenever its client closes it.
             let is_unary = label(labels, "grpc_type") == "unary";
             let kind = error_kind(code, operation, slice.standing.no_space_us > 0);
-            if let Some(kind) = kind.filter(|_| is_unary) {
-                tally.failed += count as u64;
-                let text = code.to_owned();
-                Failures { kind, text, operation, count: count as u64, ..Failures::default() }
+            let Some(kind) = kind.filter(|_| is_unary) else { continue };
+            // etcd also counts the doctor's failed reads, which have their own rows already.
+            let own = slice.count_errors(|row| {
+                row.who == Etcd::OWN_CLIENT && (row.kind, row.operation) == (kind, operation)
+            });
+            let count = (count as u64).saturating_sub(own);
+            if count > 0 {
+                tally.failed += count;
+                Failures { kind, text: code.into(), operation, count, ..Failures::default() }
                     .add_to(&mut slice.errors);
             }
         }

@@ -136,7 +136,10 @@ impl<'a> Interval<'a> {
             slice.standing.leaderless_us = self.period.length().0;
         }
         slice.standing.leader = is_leader(self.after).then_some(rank);
-        let count = self.increase.failed_requests();
+        // Most failed proposals and reads have already been counted as failed calls.
+        let kinds = [ErrorKind::Unavailable, ErrorKind::TimedOut];
+        let calls = slice.count_errors(|row| kinds.contains(&row.kind));
+        let count = self.increase.failed_requests().saturating_sub(calls);
         if count > 0 {
             let (kind, text) = (ErrorKind::Unavailable, "a proposal or a read has failed".into());
             Failures { kind, text, count, ..Failures::default() }.add_to(&mut slice.errors);

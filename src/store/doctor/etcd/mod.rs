@@ -102,11 +102,13 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
         let sum = context.sum(period);
         // Latencies are known only for the doctor's own reads, and not for the clients' requests.
         words += &format!(
-            " In {}, etcd got {}, and {} failed. Of the doctor's own {}, {} took longer than {}.",
+            " In {}, etcd got {}, and {} failed. Of the doctor's own {}, {} failed, and {} took \
+             longer than {}.",
             about(period.seconds()),
             counted(sum.total.requests, "request", "requests"),
             count(sum.total.failed),
             counted(sum.latencies.values().sum(), "read", "reads"),
+            count(sum.count_errors(|row| row.who == Etcd::OWN_CLIENT)),
             count(sum.requests_longer_than(Micros(context.latency_goal_us))),
             time(context.latency_goal_us),
         );

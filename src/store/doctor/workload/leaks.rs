@@ -293,10 +293,7 @@ impl LeakKind {
     /// refused tries again within its longest backoff, so each has a refusal in a time of that
     /// length.
     fn peak_demand(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> u64 {
-        let refusals = |slice: &Slice| -> u64 {
-            let errors = slice.errors.iter().filter(|it| self.errors.contains(&it.kind));
-            errors.map(|failures| failures.count).sum()
-        };
+        let refusals = |slice: &Slice| slice.count_errors(|it| self.errors.contains(&it.kind));
         let ends = member.during(context.period).iter().filter(|slice| refusals(slice) > 0);
         let windows = ends
             .map(|last| Period::new(last.period.until.since(MAX_GRPC_BACKOFF), last.period.until));

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use laconic_common::Url;
 use laconic_common::client::connection::{Access, Connection, Error, Origin, Silence, code_of};
 use laconic_history::{
-    ErrorKind, Failures, MemberHistory, Operation, Processor, Slice, SlowRequests, Wait,
+    ErrorKind, Etcd, Failures, MemberHistory, Operation, Processor, Slice, SlowRequests, Wait,
 };
 use laconic_mvcc::api::{Bytes, RangeRequest, RangeResponse, StatusResponse};
 use tokio::task::JoinSet;
@@ -32,8 +32,6 @@ const LONGEST_SILENCE_US: u64 = 3_000_000;
 const TICK: Duration = Duration::from_millis(20);
 /// An answer that is later than usual by less than this does not count as a pause.
 const SHORTEST_PAUSE_US: u64 = 30_000;
-/// The name of the client under which the errors of these calls are counted.
-const CALLER: &str = "the doctor";
 
 /// What a sample is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -162,7 +160,7 @@ impl ProbeResults {
             // Status an old token.
             Some(_) => return,
         };
-        let (who, operation) = (CALLER.to_owned(), Operation::Range);
+        let (who, operation) = (Etcd::OWN_CLIENT.to_owned(), Operation::Range);
         Failures { kind, text, who, operation, count: 1, ..Failures::default() }
             .add_to(&mut slice.errors);
     }

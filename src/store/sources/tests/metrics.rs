@@ -1,12 +1,17 @@
 //! Saved pages, and answers of Prometheus's query API.
 
 use laconic_doctor::{Diagnosis, Status, timer_advice};
-use laconic_history::{ElectionCause, Evidence, Period, TimerFlags};
+use laconic_history::{
+    ElectionCause, ErrorKind, Etcd, Evidence, Failures, Operation, Period, Slice, TimerFlags,
+};
 use laconic_raft::Micros;
 use laconic_timers::{TimerAdvice, Verdict};
 use serde_json::{Value, json};
 
 use super::logs::{accused, diagnose, read};
+use crate::figures::Pages;
+use crate::metrics::Metrics;
+use crate::registry::Registry;
 use crate::samples::Samples;
 use crate::series::add_series;
 
@@ -183,6 +188,17 @@ fn calm_rows(rank: u64, end: u64) -> Vec<Value> {
         row(rank, end, json!({"__name__": format!("{SYNCS}_count")}), |now| now + 1),
         row(rank, end, json!({"__name__": format!("{SYNCS}_sum")}), |_| 0),
     ]
+}
+
+#[test]
+fn a_failed_read_counts_once_however_many_sources_show_it() {
+    let labels = r#"grpc_code="Unavailable",grpc_method="Range",grpc_type="unary""#;
+    let page = Metrics::parse(&format!("grpc_server_handled_total{{{labels}}} 3"));
+    let (kind, who) = (ErrorKind::Unavailable, Etcd::OWN_CLIENT.to_owned());
+    let own = Failures { kind, who, operation: Operation::Range, count: 1, ..Failures::default() };
+    let mut slice = Slice { errors: vec![own], ..Slice::default() };
+    Pages { current: &page, increase: &page }.fill(&mut slice, 1, &mut Registry::default());
+    assert_eq!((slice.total.failed, slice.failed_requests()), (2, 3));
 }
 
 #[test]
