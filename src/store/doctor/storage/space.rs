@@ -207,10 +207,10 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
     // If other members have a larger quota, that setting is at fault before any writer.
     let is_common = level.limit >= context.largest_quota();
     let is_blamed = |it: &&mut Suspect| is_common && is_writer(it, &suspect);
+    let times = |writer: &Suspect| Vec::from_iter(writer.occurrences.iter().map(|it| it.period));
+    let writers = suspects.iter_mut().filter(is_blamed);
     let (ongoing, stopped): (Vec<_>, Vec<_>) =
-        suspects.iter_mut().filter(is_blamed).partition(|it| {
-            is_ongoing(context, &Vec::from_iter(it.occurrences.iter().map(|it| it.period)))
-        });
+        writers.partition(|writer| is_ongoing(context, &times(writer)));
     if let Some((writer, (_, seconds))) = ongoing.into_iter().next().zip(forecast) {
         writer.add_sentence(&format!("It fills the quota in about {}.", about(seconds)));
         if is_due {
