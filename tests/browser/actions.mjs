@@ -105,6 +105,11 @@ const checks = {
       return run.ranks.map((rank) => run.state(rank, 3_200_000).role);
     });
     assert.ok(roles.includes("crashed"), `${roles}`);
+
+    const field = page.getByLabel("time, ms", { exact: true });
+    await field.fill("");
+    await field.press("Enter");
+    assert.equal(await field.inputValue(), "3000");
   },
 
   async "seeded actions hit their servers"() {

@@ -21,7 +21,13 @@ function film() {
       if (!caption) return;
       const all = (selector) => [...document.querySelectorAll(`.ring:last-child ${selector}`)];
       const index = [...caption.parentNode.children].indexOf(caption);
+      const labels = all(".arrow text[visibility=visible]");
+      const boxes = labels.map((label) => label.getBoundingClientRect());
+      // A box is a little higher than its letters.
+      const covers = (one, other) =>
+        one.left < other.right && other.left < one.right && Math.abs(one.y - other.y) < 10;
       steps[index] = {
+        hasOverlap: boxes.some((one, at) => boxes.slice(at + 1).some((it) => covers(one, it))),
         shownMs: (steps[index]?.shownMs ?? 0) + (draw.length > 0 ? 200 : 0),
         caption: caption.innerText,
         to: watch.moment(),
@@ -66,7 +72,7 @@ try {
     for (const { caption, shownMs } of seen.slice(0, -1))
       assert.ok(shownMs > 700 + caption.split(" ").length * 333, `${shownMs} ms for: ${caption}`);
     assert.ok(
-      seen.every((step) => step.watched > 0 && step.hasDiagram),
+      seen.every((step) => step.watched > 0 && step.hasDiagram && !step.hasOverlap),
       lesson.id,
     );
     wrong.push(...(await check(lesson, seen, (link) => link)));

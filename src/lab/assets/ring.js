@@ -3,8 +3,10 @@
 
 const [RING_WIDTH, RING_RADIUS, CLIENTS_RADIUS] = [420, 142, 27];
 const [LOG_CELLS, CELL_WIDTH] = [4, 28];
-/** With more arrows than this, their labels would overlap. */
+/** More labels than this are too many to read. */
 const MAX_LABELS = 7;
+/** The room that a letter of a label takes. */
+const [LETTER_WIDTH, LETTER_HEIGHT] = [7, 14];
 /** How far before a wall a lost message ends. */
 const WALL_GAP = 8;
 
@@ -17,6 +19,11 @@ function labelOf({ kind, form, cause, first, entries }, showsLog) {
   if (cause === "campaign") return "I resign";
   return entries > 0 && showsLog ? `entry ${first + entries - 1}` : "I lead";
 }
+
+/** Whether two labels overlap. Each has the `x` and `y` of its middle, and a `width`. */
+const overlap = (one, other) =>
+  Math.abs(one.x - other.x) < (one.width + other.width) / 2 &&
+  Math.abs(one.y - other.y) < LETTER_HEIGHT;
 
 /** The ring of a replay. `shows` lists the optional parts: clients, log, term, lease and timer. */
 function ring(run, shows, title) {
@@ -184,7 +191,10 @@ function ring(run, shows, title) {
     return { key: "data-request", colour, label };
   }
 
-  /** The arrow of a flight, and a function that extends it to a moment. */
+  /**
+   * The arrow of a flight, its label, and a function that extends it to a moment. That function
+   * returns the label's place, if the arrow is long enough for a label.
+   */
   function arrowOf(flight) {
     const [sent, arrived, from, to, index] = flight;
     const { key, colour, label, isReply, isLost } = describe(flight);
@@ -209,7 +219,7 @@ function ring(run, shows, title) {
       text,
     );
     arrows.append(element);
-    const extend = (at, hasLabel) => {
+    const extend = (at) => {
       const share = Math.min(1, (at - sent) / (arrived - sent));
       const x = share * length;
       lines.forEach((line) => line.setAttribute("x2", x));
@@ -223,16 +233,13 @@ function ring(run, shows, title) {
         [],
       );
       const along = length > 140 ? (isReply ? 0.25 : 0.72) : 0.45;
-      fill(
-        text,
-        {
-          transform: `translate(${along * x} 0) rotate(${-degrees})`,
-          visibility: hasLabel && share > 0.3 ? "visible" : "hidden",
-        },
-        [],
-      );
+      text.setAttribute("transform", `translate(${along * x} 0) rotate(${-degrees})`);
+      const middle = new DOMMatrix().translate(x1, y1).rotate(degrees).translate(start + along * x, 5);
+      const width = LETTER_WIDTH * label.length;
+      const fits = share > 0.3 && (!wall || length > width);
+      return fits ? { x: middle.e, y: middle.f, width } : null;
     };
-    return { element, extend };
+    return { element, text, extend };
   }
 
   const visible = new Map();
@@ -249,11 +256,16 @@ function ring(run, shows, title) {
       element.remove();
       visible.delete(flight);
     }
+    const hasLabels = isRoomy && labelled.size <= MAX_LABELS;
+    const taken = [];
     for (const flight of drawn) {
       if (!visible.has(flight)) visible.set(flight, arrowOf(flight));
-      visible
-        .get(flight)
-        .extend(at, isRoomy && labelled.size <= MAX_LABELS && labelled.has(flight));
+      const { text, extend } = visible.get(flight);
+      const spot = extend(at);
+      const isFree = spot != null && !taken.some((other) => overlap(spot, other));
+      const isShown = hasLabels && labelled.has(flight) && isFree;
+      if (isShown) taken.push(spot);
+      text.setAttribute("visibility", isShown ? "visible" : "hidden");
     }
   }
 

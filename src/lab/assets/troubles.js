@@ -14,6 +14,9 @@ function troublesOf(scenario) {
   );
 }
 
+/** Whether a fault that lasts has no end within any run. */
+const isEndless = ({ time, lasts }) => time + lasts >= catalogue.most_seconds;
+
 function nameOf({ type, lasts }) {
   if (type === "crash" && lasts === 0) return "restart";
   if (type === "crash" && lasts >= catalogue.most_seconds) return "crash";
@@ -41,6 +44,7 @@ function timeline(momentOf, seek) {
   const begin = () => scenario.start_wait ?? 5;
   const percent = (seconds) => `${Math.min(100, Math.max(0, (100 * seconds) / length))}%`;
   const listed = (list) => structuredClone(valueAt(scenario, list) ?? []);
+  const allListed = () => Object.fromEntries(LISTS.map((name) => [name, listed(name)]));
   const rounded = (seconds) => Math.max(0, Math.round(seconds * 1000) / 1000);
 
   /** Changes one fault, and draws it without waiting for the run. */
@@ -56,7 +60,7 @@ function timeline(momentOf, seek) {
   /** Gives a fault a time that is typed in. Unlike a drag, that can precede the first request. */
   function move({ list, place }, ms) {
     const time = scenarioTime(scenario, Math.max(0, ms) * 1000);
-    const lists = Object.fromEntries(LISTS.map((name) => [name, listed(name)]));
+    const lists = allListed();
     lists[list][place].time = time;
     replaceTroubles(scenario, time, ...Object.values(lists));
   }
@@ -65,7 +69,7 @@ function timeline(momentOf, seek) {
     const [, trouble] = catalogue.troubles[add.value];
     add.value = "";
     const list = trouble.lasts == null ? LISTS[0] : LISTS[1];
-    const lists = Object.fromEntries(LISTS.map((name) => [name, listed(name)]));
+    const lists = allListed();
     const time = scenarioTime(scenario, momentOf());
     lists[list].push({ ...trouble, time });
     chosen = { list, place: lists[list].length - 1 };
@@ -87,7 +91,8 @@ function timeline(momentOf, seek) {
     const { trouble } = entry;
     const from = begin() + trouble.time;
     const name = nameOf(trouble);
-    const until = trouble.lasts == null ? "" : ` for ${time(trouble.lasts * 1e6)}`;
+    const hasEnd = trouble.lasts != null && !isEndless(trouble);
+    const until = hasEnd ? ` for ${time(trouble.lasts * 1e6)}` : "";
     const told = `${name} at ${moment(from * 1e6)}${until}`;
     const isChosen = chosen?.list === entry.list && chosen.place === entry.place;
     const button = h(
@@ -153,7 +158,9 @@ function timeline(momentOf, seek) {
         const text = isSeconds ? scaled(value + offset, 1000) : [value].flat().join(" ");
         const input = h("input", { type: isNumber ? "number" : "text", step: "any", value: text });
         input.addEventListener("change", () => {
-          if (key === "time") return move(entry, input.valueAsNumber || 0);
+          // An emptied field gets its number back.
+          if (isNumber && input.value === "") return edit();
+          if (key === "time") return move(entry, input.valueAsNumber);
           const ranks = () =>
             input.value
               .split(/[\s,]+/)
