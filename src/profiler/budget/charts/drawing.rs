@@ -234,9 +234,10 @@ impl Panel {
     /// Ticks below the height `y`, each at a share of the width, with words. Where there is little
     /// room, every second one is hidden.
     pub fn ticks_below(&mut self, y: f64, ticks: &[(f64, String)]) {
+        let is_crowded = ticks.windows(2).any(|pair| pair[1].0 - pair[0].0 < 0.2);
         for (place, (x, words)) in ticks.iter().enumerate() {
             self.add(segment((*x, y), (*x, y + 4.0), "stroke-line"));
-            let class = if place % 2 == 1 && ticks.len() > 4 { " roomy" } else { "" };
+            let class = if place % 2 == 1 && is_crowded { " roomy" } else { "" };
             self.write(*x, y + 16.0, words, &format!("middle fill-quiet{class}"));
         }
     }

@@ -28,7 +28,7 @@ pub fn frontier_chart(name: &'static str, frontier: &Frontier) -> Option<Chart> 
 
     let mut panel = Panel::new(MARGIN, ABOVE + HEIGHT + BELOW);
     let brackets = centre(frontier)
-        .map_or(String::new(), |(name, _)| format!(" (in brackets: compared with {name})"));
+        .map_or(String::new(), |(name, _)| format!(" (in brackets: against {name})"));
     panel.title(12.0, &format!("↑ {}{brackets}", frontier.cost.title()), "fill-quiet");
     for tick in ticks(upwards, 8) {
         panel.label(height(upwards, tick), &frontier.cost.format(tick));
