@@ -13,8 +13,9 @@ use super::sample::{Sample, mean, mean_of_all};
 use super::variants::{ENOUGH_ELECTIONS, added_loss, high_loss};
 
 const DAY_SECONDS: f64 = 86_400.0;
-/// The numbers of runs that are tried, until more would not matter.
-const RUNS: [usize; 4] = [1, 3, 6, 10];
+/// The numbers of runs that are tried, until more would not matter. If the scenario itself loses
+/// many messages, ten runs can miss a rate that is a price.
+const RUNS: [usize; 6] = [1, 3, 6, 10, 30, 100];
 /// So few elections a day are never a price.
 const NEGLIGIBLE: f64 = 0.2;
 
