@@ -105,7 +105,8 @@ impl Telemetry {
         if let Some(path) = &self.file {
             self.process.publish();
             let metrics = self.sink.handle().render(Format::Text);
-            write(path, &format!("{metrics}{SAVED_UPTIME} {}\n", self.published_at));
+            let help = format!("# HELP {SAVED_UPTIME} For how long the replica ran.");
+            write(path, &format!("{metrics}{help}\n{SAVED_UPTIME} {}\n", self.published_at));
         }
     }
 }
