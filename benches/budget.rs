@@ -15,6 +15,7 @@ use laconic_sim::directory::{Tuned, client_requests, finish, run_json};
 use laconic_sim::outcome::{RunMeasurements, Setup, judge};
 use laconic_sim::scenario::Scenario;
 use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
+use laconic_util::percentile::median;
 
 /// The number of records of the long run.
 const MANY: u64 = 10_000_000;
@@ -25,9 +26,8 @@ fn main() {
     let directory = tempfile::tempdir().expect("a directory for runs");
     let small = directory.path().join("simple-2");
     keep(&small, "simple-2");
-    let mut times: Vec<f64> = (0..20).map(|_| seconds(|| analyse(&small)).0).collect();
-    times.sort_by(f64::total_cmp);
-    println!("analysis of a simple-2 run: median {:.1} ms (aim under 100)", times[10] * 1e3);
+    let time = median((0..20).map(|_| seconds(|| analyse(&small)).0));
+    println!("analysis of a simple-2 run: median {:.1} ms (aim under 100)", time * 1e3);
 
     let base = directory.path().join("large");
     keep(&base, "large");

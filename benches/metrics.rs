@@ -16,6 +16,7 @@ use laconic_records::{Address, Fact, Membership, Record, Sink};
 use laconic_replica::interface::{Operation, Request};
 use laconic_replica::wire::{MeasuredDatagram, Payload};
 use laconic_replica::{Arrival, Replica};
+use laconic_util::percentile::median;
 
 const MEMBERS: u16 = 5;
 /// The number of pairs of turns. The result is the median of their ratios.
@@ -187,11 +188,6 @@ impl Cluster {
     }
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
-}
-
 /// Compares instruments on with instruments off, turn by turn.
 fn compare(on: On, in_flight: u64, tuning: &Tuning) {
     let directory = tempfile::tempdir().expect("a directory");
@@ -210,9 +206,9 @@ fn compare(on: On, in_flight: u64, tuning: &Tuning) {
         }
         pairs.push((took[0], took[1]));
     }
-    let ratio = median(pairs.iter().map(|(off, on)| off / on).collect());
-    let extra = median(pairs.iter().map(|(off, on)| (on - off) / records).collect());
-    let off = median(pairs.iter().map(|(off, _)| *off).collect());
+    let ratio = median(pairs.iter().map(|(off, on)| off / on));
+    let extra = median(pairs.iter().map(|(off, on)| (on - off) / records));
+    let off = median(pairs.iter().map(|(off, _)| *off));
     let aim = if in_flight == 1 { " (aim 80 ns a record)" } else { " (aim 0.97)" };
     let (what, aim) = match on {
         On::Both => ("metrics and black box", aim),

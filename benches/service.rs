@@ -6,11 +6,15 @@
 //! one with almost none (so only the sampling costs), one with one request in 100, and one with
 //! all. `cargo bench --bench service`.
 
+#[allow(dead_code, reason = "the benchmark of load needs more of it")]
+#[path = "load/replica.rs"]
+mod replica;
+
 use std::error::Error;
 use std::ffi::OsStr;
 use std::net::UdpSocket;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use laconic_process::timer_lateness;
@@ -19,7 +23,8 @@ use laconic_raft::{Entry, Message, Micros};
 use laconic_records::{Address, Membership};
 use laconic_replica::kv::Command as Put;
 use laconic_replica::wire::{Datagram, Payload, decode, encode};
-use laconic_util::percentile::of_sorted;
+use laconic_util::percentile::{median, of_sorted};
+use replica::Replica;
 
 const ROUNDS: u64 = 5_000;
 /// A pause before each round, so that the round finds the replica asleep.
@@ -74,9 +79,8 @@ fn compare_spans(rounds: u64) -> Result<(), Box<dyn Error>> {
     }
     let appends = IN_FLIGHT * WINDOWS;
     println!("\nappends a second, beside spans off: {} turns of {appends}", turns - 1);
-    for (ratios, name) in ratios.iter_mut().zip(["off", "1/1000000", "1/100", "1"]).skip(1) {
-        ratios.sort_by(f64::total_cmp);
-        let median = of_sorted(ratios, 0.5).unwrap_or(f64::NAN);
+    for (ratios, name) in ratios.into_iter().zip(["off", "1/1000000", "1/100", "1"]).skip(1) {
+        let median = median(ratios);
         let aim = if name == "1/100" { " (aim: at least 0.95)" } else { "" };
         println!("spans {name:<8}{median:>6.2}{aim}");
     }
@@ -89,8 +93,7 @@ const WINDOWS: u64 = 20;
 
 /// A replica that is kept busy.
 struct Loaded {
-    _replica: Replica,
-    socket: UdpSocket,
+    replica: Replica,
     leader: Membership,
     sent: u64,
 }
@@ -98,9 +101,9 @@ struct Loaded {
 impl Loaded {
     fn start(out: &Path, sampling: &str) -> Result<Loaded, Box<dyn Error>> {
         let environment = [("LACONIC_OUT", out.as_os_str()), ("LACONIC_SPANS", sampling.as_ref())];
-        let (_replica, socket) = start_replica(&environment)?;
+        let replica = start_replica(&environment)?;
         let leader = Membership::new(Address(0), &[Address(1), Address(2)])?;
-        Ok(Loaded { _replica, socket, leader, sent: 0 })
+        Ok(Loaded { replica, leader, sent: 0 })
     }
 
     fn turn(&mut self) -> Result<Duration, Box<dyn Error>> {
@@ -111,7 +114,7 @@ impl Loaded {
             for _ in 0..IN_FLIGHT {
                 self.sent += 1;
                 encode(&self.leader, &append(self.sent), &mut bytes);
-                self.socket.send(&bytes)?;
+                self.replica.socket.send(&bytes)?;
             }
             // One answer can cover several appends (rule R13).
             while self.next_acknowledged(&mut buffer)? != Some(self.sent) {
@@ -126,7 +129,7 @@ impl Loaded {
 
     /// Receives a datagram. Returns its round, if it answers an append.
     fn next_acknowledged(&self, buffer: &mut [u8]) -> Result<Option<u64>, Box<dyn Error>> {
-        let length = self.socket.recv(buffer)?;
+        let length = self.replica.socket.recv(buffer)?;
         Ok(match decode(&self.leader, &buffer[..length]).map(|datagram| datagram.payload) {
             Ok(Payload::Peer { message: Message::AppendReply(reply), .. }) => Some(reply.round),
             _ => None,
@@ -169,36 +172,22 @@ fn measure_echo(rounds: u64) -> Result<Vec<u64>, Box<dyn Error>> {
     round_trips(&near, rounds, |_, bytes| bytes.resize(400, b'x'))
 }
 
-/// A child process that is ended in every case.
-struct Replica(Child);
-
-impl Drop for Replica {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-/// Starts replica 1 of three. Returns it with the simulator's socket for it.
-fn start_replica(environment: &[(&str, &OsStr)]) -> Result<(Replica, UdpSocket), Box<dyn Error>> {
-    let socket = UdpSocket::bind("127.0.0.1:0")?;
-    socket.set_read_timeout(Some(PATIENCE))?;
-    let port = socket.local_addr()?.port().to_string();
+/// Starts replica 1 of three. Its socket is connected, and blocks.
+fn start_replica(environment: &[(&str, &OsStr)]) -> Result<Replica, Box<dyn Error>> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(["replica", &port, "0001", "0000", "0002"]).envs(environment.iter().copied());
-    let replica = Replica(command.spawn()?);
-    let (_, address) = socket.recv_from(&mut [0; 1_000])?;
-    socket.connect(address)?;
-    Ok((replica, socket))
+    command.arg("replica").envs(environment.iter().copied());
+    let replica = Replica::start(command, 1, 3)?;
+    replica.socket.set_nonblocking(false)?;
+    replica.socket.set_read_timeout(Some(PATIENCE))?;
+    let (_, address) = replica.socket.recv_from(&mut [0; 1_000])?;
+    replica.socket.connect(address)?;
+    Ok(replica)
 }
 
 fn measure_replica(rounds: u64) -> Result<Vec<u64>, Box<dyn Error>> {
-    let (_replica, socket) = start_replica(&[])?;
+    let replica = start_replica(&[])?;
     let leader = Membership::new(Address(0), &[Address(1), Address(2)])?;
-    round_trips(&socket, rounds, |round, bytes| {
-        encode(&leader, &append(round), bytes);
-    })
+    round_trips(&replica.socket, rounds, |round, bytes| encode(&leader, &append(round), bytes))
 }
 
 /// The leader's append of the entry for this `round`.

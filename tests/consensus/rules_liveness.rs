@@ -7,6 +7,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::message::Append;
 use laconic_raft::tuning::{FanOut, Reads, ResendFrom};
 use laconic_raft::{Cause, Event, Member, Message, Micros, RoleName, Tuning, Why};
+use laconic_util::percentile::median;
 
 use crate::cluster::{Cluster, Fate, Flight, ONE_WAY, course, each_answered, fast, ms};
 use crate::solo::{Solo, accepted, append, appends, pre_vote_request, reply, vote, vote_request};
@@ -301,11 +302,9 @@ fn load(
         let asked = cluster.asked(*put);
         asked.answers.first().expect("each put is answered").0.since(asked.at)
     };
-    let mut took: Vec<Micros> = puts[40..].iter().map(took).collect();
-    took.sort_unstable();
     let stood = |event: &Event| matches!(event, Event::BecamePreCandidate { .. });
     let campaigns = cluster.events(mark, stood).count();
-    let median = took[took.len() / 2];
+    let median = median(puts[40..].iter().map(took));
     Load { median, messages_per_put: messages / 400.0, campaigns, max_lag }
 }
 
@@ -430,8 +429,8 @@ fn at_heavy_loss_what_waits_is_asked_for_steadily() {
                 asked.answers.first().map_or(Micros::NEVER, |answer| answer.0.since(asked.at))
             }));
         }
-        took.sort_unstable();
-        let (median, per_put) = (took[took.len() / 2], messages as f64 / took.len() as f64);
+        let per_put = messages as f64 / took.len() as f64;
+        let median = median(took);
         println!("n = {count}, {loss} % loss: median {median} s, {per_put:.2} messages a put");
         assert!(median < ms(most_ms), "n = {count}, {loss} %: {median} s");
         assert!(per_put < max_messages, "n = {count}, {loss} %: {per_put:.2} messages a put");

@@ -137,16 +137,9 @@ fn planted(mut source: String, mut arounds: Vec<Around>) -> String {
 
 /// Every file in or below a directory of `root`, as a path from there.
 fn files_below(root: &Path, directory: &Path) -> BTreeSet<PathBuf> {
-    let mut files = BTreeSet::new();
-    for entry in fs::read_dir(root.join(directory)).into_iter().flatten() {
-        let path = directory.join(entry.unwrap().file_name());
-        if root.join(&path).is_dir() {
-            files.append(&mut files_below(root, &path));
-        } else {
-            files.insert(path);
-        }
-    }
-    files
+    let entries = walkdir::WalkDir::new(root.join(directory)).into_iter().flatten();
+    let files = entries.filter(|entry| !entry.path().is_dir());
+    files.map(|file| file.path().strip_prefix(root).unwrap().to_owned()).collect()
 }
 
 /// Writes the copy of the project: `src/` with the `changed` files and the switch, and links to all

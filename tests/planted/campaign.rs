@@ -8,6 +8,7 @@ use laconic_campaign::Shrinker;
 use laconic_sim::campaign::draw::draw;
 use laconic_sim::campaign::shrink::size;
 use laconic_sim::campaign::{Options, ViolationKind, story, try_case, try_seed};
+use laconic_util::percentile::median;
 use rayon::prelude::*;
 
 use crate::bugs::{self, Bug};
@@ -94,12 +95,6 @@ fn the_quickest_bugs_are_found() {
     SMOKE.par_iter().for_each(|bug| {
         assert!(first_wrong(bug, SMOKE_SEEDS).is_some(), "{bug} is not found");
     });
-}
-
-fn median<T: Copy + Ord>(values: impl Iterator<Item = T>) -> T {
-    let mut values: Vec<T> = values.collect();
-    values.sort_unstable();
-    values[values.len() / 2]
 }
 
 /// Every bug, how it was found, and the medians, as a table.

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
+use walkdir::WalkDir;
+
 use crate::{cycles, root};
 
 /// The most lines of code in a source file. Comments and blank lines do not count.
@@ -16,18 +18,10 @@ const MAX_COLUMNS: usize = 100;
 /// Every file in or below `places`, which are files or directories of the project. What cargo
 /// builds of a crate of its own, as `tests/mutants` is one, is left out.
 pub fn files_below(places: &[&str]) -> Vec<PathBuf> {
-    fn walk(place: PathBuf, files: &mut Vec<PathBuf>) {
-        if place.is_dir() {
-            let below = fs::read_dir(place).unwrap().map(|entry| entry.unwrap().path());
-            below.filter(|path| !path.ends_with("target")).for_each(|path| walk(path, files));
-        } else {
-            files.push(place);
-        }
-    }
-    let mut files = Vec::new();
-    for place in places {
-        walk(root().join(place), &mut files);
-    }
+    let walks = places.iter().map(|place| WalkDir::new(root().join(place)).into_iter());
+    let entries = walks.flat_map(|walk| walk.filter_entry(|it| it.file_name() != "target"));
+    let paths = entries.map(|entry| entry.unwrap().into_path());
+    let mut files = Vec::from_iter(paths.filter(|path| !path.is_dir()));
     files.sort();
     files
 }

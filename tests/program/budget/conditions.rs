@@ -1,5 +1,6 @@
 //! The advice holds outside the habits of the course's simulator.
 
+use laconic_util::percentile::median;
 use serde_json::Value;
 
 use super::case::Case;
@@ -18,9 +19,7 @@ fn failover(case: &Case, profile: &str, fault: &str) -> f64 {
         let at_us = won.map(|line| serde_json::from_str::<Value>(line).unwrap()["at_us"].as_f64());
         at_us.map(|us| us.unwrap() / 1e6 - 8.0).find(|seconds| *seconds > 0.0).unwrap_or(20.0)
     };
-    let mut all = Vec::from_iter((7_001..=7_007).map(once));
-    all.sort_by(f64::total_cmp);
-    all[3]
+    median((7_001..=7_007).map(once))
 }
 
 #[test]

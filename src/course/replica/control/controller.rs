@@ -3,6 +3,7 @@
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
 use laconic_raft::{Event, Micros, Raft, Tuning};
 use laconic_records::{Decision, Fact, Reason, Record, Setting, SettingChange, changed_settings};
+use laconic_util::percentile::of_unsorted;
 
 use super::heartbeats::{self, Goal, Link, PARTS_OF_LATENESS, Plan};
 use super::linger::Linger;
@@ -271,15 +272,9 @@ fn link_of(raft: &Raft) -> Link {
         trips.extend(follower.round_trip);
         losses.push(follower.loss_ppm);
     }
-    let loss_ppm = middle(losses).unwrap_or(0);
+    let loss_ppm = of_unsorted(&mut losses, 0.5).unwrap_or(0);
     let loss_at_most_ppm = raft.loss_at_most_ppm().unwrap_or(0);
-    Link { loss_ppm, loss_at_most_ppm, round_trip: middle(trips) }
-}
-
-/// The middle one in order of size; of an even number, the larger of two.
-fn middle<T: Copy + Ord>(mut values: Vec<T>) -> Option<T> {
-    values.sort_unstable();
-    values.get(values.len() / 2).copied()
+    Link { loss_ppm, loss_at_most_ppm, round_trip: of_unsorted(&mut trips, 0.5) }
 }
 
 /// What a batch costs if nothing is lost, in microseconds of waiting: its messages, each at its

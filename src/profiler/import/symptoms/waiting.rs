@@ -2,6 +2,7 @@
 
 use laconic_raft::{Member, Micros};
 use laconic_records::{AnswerKind, OperationKind};
+use laconic_util::percentile::of_unsorted;
 use laconic_util::words::counted;
 
 use super::symptom::{Symptom, SymptomKind, seconds, symptom};
@@ -82,13 +83,10 @@ impl Waiting {
         found.extend(self.late_answers());
         let long = self.puts.iter().filter(|put| put.waited_to_be_sent() > Some(LONG));
         let mut waits: Vec<Micros> = long.filter_map(Put::waited_to_be_sent).collect();
-        waits.sort_unstable();
-        let Some(median) =
-            waits.get(waits.len() / 2).filter(|_| waits.len() * 20 > self.puts.len())
-        else {
+        let (count, all) = (waits.len(), self.puts.len());
+        let Some(median) = of_unsorted(&mut waits, 0.5).filter(|_| count * 20 > all) else {
             return found;
         };
-        let (count, all) = (waits.len(), self.puts.len());
         let median_ms = median.0 / 1_000;
         if self.most_entries == 1 && self.queues() {
             found.push(self.one_at_a_time(count, median_ms));

@@ -125,13 +125,6 @@ fn a_setting_tied_to_a_plan_follows_it() {
 }
 
 #[test]
-fn the_middle_of_measurements_is_not_moved_by_one_that_is_far_off() {
-    assert_eq!(middle(vec![9, 1, 5, 1_000]), Some(9));
-    assert_eq!(middle(vec![9, 1, 5, 7, 1_000]), Some(7));
-    assert_eq!(middle::<u64>(Vec::new()), None);
-}
-
-#[test]
 fn a_batch_of_seven_replicas_costs_its_messages_too() {
     let price = |fan_out| batch_price_us(&Tuning { fan_out, ..adaptive() }, 7);
     assert_eq!([FanOut::Chain, FanOut::Thrifty, FanOut::Star].map(price), [4_000, 6_000, 12_000]);
