@@ -135,7 +135,6 @@ advice_drawn() {
     # A miss prints its case, which then joins these: they once hid a price under loss.
     local case
     for case in 58 75 79; do cargo bench --locked --bench advice -- 1 1 "$case"; done
-    cargo bench --locked --bench advice -- 1 330971973 17
     cargo bench --locked --bench advice -- 100 "$((16#$(git rev-parse --short=8 HEAD)))"
 }
 

@@ -13,9 +13,10 @@ use super::sample::{Sample, mean, mean_of_all};
 use super::variants::{ENOUGH_ELECTIONS, added_loss, high_loss};
 
 const DAY_SECONDS: f64 = 86_400.0;
-/// The numbers of runs that are tried, until more would not matter. If the scenario itself loses
-/// many messages, ten runs can miss a rate that is a price.
+/// The numbers of runs that are tried, until more would not matter.
 const RUNS: [usize; 6] = [1, 3, 6, 10, 30, 100];
+/// Ten runs can miss a rate that is a price, or invent one. Only a final figure is worth more.
+const MAX_DRAFT_RUNS: usize = 10;
 /// So few elections a day are never a price.
 const NEGLIGIBLE: f64 = 0.2;
 
@@ -23,13 +24,14 @@ const NEGLIGIBLE: f64 = 0.2;
 pub fn per_day(
     tuning: &Tuning,
     scenario: &Scenario,
+    is_final: bool,
     run: impl Fn(usize) -> Vec<Arc<Sample>>,
 ) -> Option<f64> {
     let losses = losses_in_a_row(tuning, scenario.replicas);
     let rarer = (high_loss(scenario) / added_loss(scenario)).powf(losses);
 
     let mut estimate = None;
-    for count in RUNS {
+    for count in RUNS.into_iter().filter(|count| is_final || *count <= MAX_DRAFT_RUNS) {
         let runs = run(count);
         let days = mean_of_all(&runs, |run| run.led_seconds)? * count as f64 / DAY_SECONDS;
         let elections = mean(&runs, |run| run.needless_elections as f64) * count as f64;

@@ -115,7 +115,7 @@ impl Judge {
         let losses = self.scenarios().map(added_loss).enumerate();
         let (place, _) = losses.min_by(|one, other| one.1.total_cmp(&other.1))?;
         let run = |count| self.run(&[tuning], place..place + 1, Variant::IdleLoss, count);
-        elections::per_day(tuning, &self.subjects[place].scenario, run)
+        elections::per_day(tuning, &self.subjects[place].scenario, self.is_final(), run)
     }
 }
 

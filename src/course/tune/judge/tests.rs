@@ -118,6 +118,21 @@ fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn slow_a_few_elections_a_month_are_seen_under_heavy_loss_on_any_seeds() {
+    let mut tuning = tuning_file::load("eager").unwrap().tuning;
+    tuning.heartbeat_interval_us = 333_333;
+    let mut scenario = Scenario { drops: 0.1, ..Scenario::load("simple-2").unwrap() };
+    scenario.network.one_way = laconic_raft::Micros::from_millis(40);
+    let base = Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] };
+    let judge = Judge::new(base, Limits::default());
+    for seed in [1, 5_001] {
+        let rate = judge.on_seeds(seed, 10).value(&tuning, Measure::NeedlessElectionsPerDay);
+        assert!((0.02..0.5).contains(&rate.unwrap()), "{rate:?} a day from seed {seed}");
+    }
+}
+
+#[test]
 fn two_heartbeats_in_a_timeout_cost_elections() {
     let textbook = tuning_file::load("textbook").unwrap().tuning;
     let hasty = Tuning { heartbeat_interval_us: 225_000, ..textbook.clone() };
