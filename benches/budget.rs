@@ -26,7 +26,7 @@ fn main() {
     let directory = tempfile::tempdir().expect("a directory for runs");
     let small = directory.path().join("simple-2");
     keep(&small, "simple-2");
-    let time = median((0..20).map(|_| seconds(|| analyse(&small)).0));
+    let time = median((0..20).map(|_| seconds(|| analyse(&small)).0)).expect("times");
     println!("analysis of a simple-2 run: median {:.1} ms (aim under 100)", time * 1e3);
 
     let base = directory.path().join("large");

@@ -206,9 +206,9 @@ fn compare(on: On, in_flight: u64, tuning: &Tuning) {
         }
         pairs.push((took[0], took[1]));
     }
-    let ratio = median(pairs.iter().map(|(off, on)| off / on));
-    let extra = median(pairs.iter().map(|(off, on)| (on - off) / records));
-    let off = median(pairs.iter().map(|(off, _)| *off));
+    let ratio = median(pairs.iter().map(|(off, on)| off / on)).expect("pairs");
+    let extra = median(pairs.iter().map(|(off, on)| (on - off) / records)).expect("pairs");
+    let off = median(pairs.iter().map(|(off, _)| *off)).expect("pairs");
     let aim = if in_flight == 1 { " (aim 80 ns a record)" } else { " (aim 0.97)" };
     let (what, aim) = match on {
         On::Both => ("metrics and black box", aim),

@@ -80,7 +80,7 @@ fn compare_spans(rounds: u64) -> Result<(), Box<dyn Error>> {
     let appends = IN_FLIGHT * WINDOWS;
     println!("\nappends a second, beside spans off: {} turns of {appends}", turns - 1);
     for (ratios, name) in ratios.into_iter().zip(["off", "1/1000000", "1/100", "1"]).skip(1) {
-        let median = median(ratios);
+        let median = median(ratios).unwrap_or(f64::NAN);
         let aim = if name == "1/100" { " (aim: at least 0.95)" } else { "" };
         println!("spans {name:<8}{median:>6.2}{aim}");
     }

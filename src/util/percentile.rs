@@ -17,11 +17,11 @@ pub fn of_unsorted<T: Copy + Ord>(samples: &mut [T], share: f64) -> Option<T> {
     (!samples.is_empty()).then(|| *samples.select_nth_unstable(place).1)
 }
 
-/// The median of `samples`, which must not be empty and must have no NaN.
-pub fn median<T: Copy + PartialOrd>(samples: impl IntoIterator<Item = T>) -> T {
+/// The median of `samples`, which must have no NaN; `None` if there are none.
+pub fn median<T: Copy + PartialOrd>(samples: impl IntoIterator<Item = T>) -> Option<T> {
     let mut samples = Vec::from_iter(samples);
     samples.sort_by(|one, other| one.partial_cmp(other).expect("no sample is NaN"));
-    samples[place(samples.len(), 0.5)]
+    of_sorted(&samples, 0.5)
 }
 
 /// Where a percentile lies in a histogram.

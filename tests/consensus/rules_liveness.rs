@@ -304,7 +304,7 @@ fn load(
     };
     let stood = |event: &Event| matches!(event, Event::BecamePreCandidate { .. });
     let campaigns = cluster.events(mark, stood).count();
-    let median = median(puts[40..].iter().map(took));
+    let median = median(puts[40..].iter().map(took)).unwrap();
     Load { median, messages_per_put: messages / 400.0, campaigns, max_lag }
 }
 
@@ -430,7 +430,7 @@ fn at_heavy_loss_what_waits_is_asked_for_steadily() {
             }));
         }
         let per_put = messages as f64 / took.len() as f64;
-        let median = median(took);
+        let median = median(took).unwrap();
         println!("n = {count}, {loss} % loss: median {median} s, {per_put:.2} messages a put");
         assert!(median < ms(most_ms), "n = {count}, {loss} %: {median} s");
         assert!(per_put < max_messages, "n = {count}, {loss} %: {per_put:.2} messages a put");

@@ -110,7 +110,8 @@ fn table(found: &[(Bug, Option<Found>)]) -> String {
         let _ = writeln!(text, "| `{name}` | {breaks} | {seeds} | {kind} | {left} | {what} |");
     }
     let all = || found.iter().filter_map(|(_, found)| found.as_ref());
-    let (seeds, left) = (median(all().map(|one| one.seeds)), median(all().map(|one| one.left)));
+    let seeds = median(all().map(|one| one.seeds)).unwrap();
+    let left = median(all().map(|one| one.left)).unwrap();
     let most = all().map(|one| one.seeds).max().unwrap_or_default();
     let (count, of) = (all().count(), found.len());
     let _ = writeln!(
@@ -146,6 +147,6 @@ fn every_bug_is_found() {
     let missing = found.iter().filter(|(_, found)| found.is_none()).map(|(bug, _)| &bug.name);
     assert_eq!(missing.collect::<Vec<_>>(), Vec::<&str>::new());
     let all = || found.iter().filter_map(|(_, found)| found.as_ref());
-    assert!(median(all().map(|one| one.seeds)) <= MAX_SEEDS_MEDIAN);
-    assert!(median(all().map(|one| one.left)) <= MAX_LEFT_MEDIAN);
+    assert!(median(all().map(|one| one.seeds)).unwrap() <= MAX_SEEDS_MEDIAN);
+    assert!(median(all().map(|one| one.left)).unwrap() <= MAX_LEFT_MEDIAN);
 }

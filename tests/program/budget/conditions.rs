@@ -19,7 +19,7 @@ fn failover(case: &Case, profile: &str, fault: &str) -> f64 {
         let at_us = won.map(|line| serde_json::from_str::<Value>(line).unwrap()["at_us"].as_f64());
         at_us.map(|us| us.unwrap() / 1e6 - 8.0).find(|seconds| *seconds > 0.0).unwrap_or(20.0)
     };
-    median((7_001..=7_007).map(once))
+    median((7_001..=7_007).map(once)).unwrap()
 }
 
 #[test]

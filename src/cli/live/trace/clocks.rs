@@ -6,6 +6,7 @@ use laconic_raft::{Member, Micros};
 use laconic_records::{Fact, Record};
 use laconic_server::MemberTrace;
 use laconic_store_budget::offsets;
+use laconic_util::percentile::median;
 
 /// What to add to each member's Unix times. On one machine that is 0, which is more exact than an
 /// estimate from messages. So they are only used if one has arrived before it was sent.
@@ -57,8 +58,6 @@ impl Landmarks {
     /// When `trace` began, if it has a known landmark.
     pub fn start_of(&self, trace: &MemberTrace) -> Option<Micros> {
         let start = |(landmark, at)| Some(self.0.get(&landmark)?.since(at));
-        let mut starts: Vec<Micros> = landmarks_in(trace).filter_map(start).collect();
-        starts.sort_unstable();
-        starts.get(starts.len() / 2).copied()
+        median(landmarks_in(trace).filter_map(start))
     }
 }

@@ -3,7 +3,7 @@
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
 use laconic_raft::{Event, Micros, Raft, Tuning};
 use laconic_records::{Decision, Fact, Reason, Record, Setting, SettingChange, changed_settings};
-use laconic_util::percentile::of_unsorted;
+use laconic_util::percentile::median;
 
 use super::heartbeats::{self, Goal, Link, PARTS_OF_LATENESS, Plan};
 use super::linger::Linger;
@@ -272,9 +272,9 @@ fn link_of(raft: &Raft) -> Link {
         trips.extend(follower.round_trip);
         losses.push(follower.loss_ppm);
     }
-    let loss_ppm = of_unsorted(&mut losses, 0.5).unwrap_or(0);
+    let loss_ppm = median(losses).unwrap_or(0);
     let loss_at_most_ppm = raft.loss_at_most_ppm().unwrap_or(0);
-    Link { loss_ppm, loss_at_most_ppm, round_trip: of_unsorted(&mut trips, 0.5) }
+    Link { loss_ppm, loss_at_most_ppm, round_trip: median(trips) }
 }
 
 /// What a batch costs if nothing is lost, in microseconds of waiting: its messages, each at its

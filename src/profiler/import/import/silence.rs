@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use laconic_raft::{Cause, Deposed, Event, Kind, Member, Micros, Term, Why};
 use laconic_records::{Fact, Record};
+use laconic_util::percentile::median;
 
 use crate::bounded::push_bounded;
 use crate::log::Line;
@@ -34,9 +35,7 @@ struct Leader {
 impl Leader {
     /// The longest silence of an active leader.
     fn patience(&self) -> Micros {
-        let mut gaps: Vec<Micros> = self.gaps.iter().copied().collect();
-        gaps.sort_unstable();
-        let interval = gaps.get(gaps.len() / 2).copied().unwrap_or(USUAL_INTERVAL);
+        let interval = median(self.gaps.iter().copied()).unwrap_or(USUAL_INTERVAL);
         Micros(interval.0 * HEARTBEATS).max(LEAST)
     }
 

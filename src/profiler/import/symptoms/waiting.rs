@@ -93,7 +93,7 @@ impl Waiting {
             return found;
         }
         // A wait for a timer is no longer than its interval.
-        let longest = waits[waits.len() * 9 / 10];
+        let longest = of_unsorted(&mut waits, 0.9).unwrap_or(median);
         let Some(interval) = interval.filter(|interval| longest.0 * 8 <= interval.0 * 9) else {
             return found;
         };

@@ -155,10 +155,8 @@ pub fn are_an_incident(context: &Context, symptoms: &[Symptom]) -> bool {
 
 /// How many of `errors` are refused connections, and not requests.
 pub fn refused_connections<'a>(errors: impl Iterator<Item = &'a Failures>) -> u64 {
-    errors
-        .filter(|failures| failures.operation == Operation::Connect)
-        .map(|failures| failures.count)
-        .sum()
+    let refused = errors.filter(|failures| failures.operation == Operation::Connect);
+    refused.map(|failures| failures.count).sum()
 }
 
 /// What `symptoms` mean for the clients, in a sentence.

@@ -2,6 +2,7 @@
 
 use laconic_history::{Period, ResourceKind, Slice};
 use laconic_raft::Micros;
+use laconic_util::percentile::median;
 
 use super::thresholds::Percent;
 
@@ -90,10 +91,7 @@ pub fn compactions(slices: &[Slice]) -> Vec<usize> {
 /// not hide that the regular ones have stopped.
 fn usual_interval(slices: &[Slice], compactions: &[usize]) -> Option<Micros> {
     let length = |pair: &[usize]| slices[pair[1]].period.until.since(slices[pair[0]].period.until);
-    let mut intervals =
-        Vec::from_iter(compactions.windows(2).rev().take(MAX_RECENT_INTERVALS).map(length));
-    intervals.sort();
-    intervals.get(intervals.len() / 2).copied()
+    median(compactions.windows(2).rev().take(MAX_RECENT_INTERVALS).map(length))
 }
 
 /// The interval of regular compactions and the time since the last, if they are overdue.
