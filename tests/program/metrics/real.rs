@@ -54,8 +54,8 @@ fn scrape(discovery: &Path, over: impl Fn() -> bool) -> BTreeMap<String, String>
 
 fn last_figures(out: &Path, member: Member) -> String {
     let text = std::fs::read_to_string(out.join(format!("{member}.prom"))).unwrap();
-    let (served, uptime) = text.split_once(SAVED_UPTIME).unwrap();
-    assert!(uptime.trim().parse::<f64>().unwrap() > 1.0, "{uptime}");
+    let (served, uptime) = text.split_once(&format!("# HELP {SAVED_UPTIME}")).unwrap();
+    assert!(uptime.split_whitespace().last().unwrap().parse::<f64>().unwrap() > 1.0, "{uptime}");
     served.to_owned()
 }
 
