@@ -1,5 +1,8 @@
-//! The course's replica through the library: its datagrams, its controller and its fault campaign.
+//! The course's replica and its simulator, through their libraries. As unit tests, these would be
+//! compiled with the optimisation of those crates, which takes much longer.
 
 mod campaign;
 mod control;
+mod scenario_files;
+mod virtual_time;
 mod wire;

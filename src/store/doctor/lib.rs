@@ -21,13 +21,13 @@ mod changes;
 mod cluster;
 mod diagnosis;
 mod etcd;
+#[cfg(test)]
+mod manual_tests;
 mod members;
 mod model;
 mod report;
 mod storage;
 mod summary;
-#[cfg(test)]
-mod tests;
 mod timeline;
 mod workload;
 
@@ -42,7 +42,7 @@ pub use model::expected::ExpectedTrouble;
 pub use model::kind::Kind;
 pub use model::phrases::about;
 pub use model::suspect::{Culprits, Resource, Severity};
-pub use report::answer::{answer, background, details, label, no_changes};
+pub use report::answer::{SCREEN_LINES, answer, background, details, label, no_changes};
 pub use report::document::{limits_table, overview, resource_amount, resource_label};
 pub use report::prometheus::prometheus;
 pub use summary::{LevelRow, LinkRow, MemberRow, SymptomRow};

@@ -7,8 +7,6 @@ mod fault_json;
 mod fields;
 mod network;
 mod parse;
-#[cfg(test)]
-mod tests;
 mod write;
 
 use std::fmt::{self, Display, Formatter};

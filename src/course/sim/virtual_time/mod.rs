@@ -20,8 +20,6 @@ mod options;
 mod socket;
 mod splitter;
 mod storage;
-#[cfg(test)]
-mod tests;
 
 use laconic_records::ClientRequest;
 use laconic_records::archive::RecordFileError;

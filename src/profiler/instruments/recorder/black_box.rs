@@ -194,7 +194,7 @@ fn read_slots(header: BoxHeader, frames: &[[u8; FRAME_BYTES]], slots: u64) -> Re
         let number = frame::number(frame);
         match frame::decode(frame).filter(|_| number > 0 && (number - 1) % slots == slot) {
             Some(record) => sound.push((number, record)),
-            None if frame.iter().all(|byte| *byte == 0) => {}
+            None if *frame == [0; FRAME_BYTES] => {}
             None => unsound.push(slot),
         }
     }

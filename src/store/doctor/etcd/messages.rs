@@ -179,3 +179,19 @@ impl Row {
         matches!(self.effect, MessageEffect::Stop | MessageEffect::Ending)
     }
 }
+
+#[test]
+fn each_row_has_advice_and_no_pattern_is_hidden_by_an_earlier_row() {
+    for row in Row::all() {
+        let needs_advice =
+            !matches!(row.effect, MessageEffect::Harmless | MessageEffect::Leaderless);
+        let has_advice = !row.steps.is_empty() || row.procedure.is_some();
+        assert_eq!([has_advice, row.trouble.is_some()], [needs_advice; 2], "{}", row.name);
+
+        let level = if row.ends_process() { LogLevel::Fatal } else { LogLevel::Warning };
+        for pattern in &row.patterns {
+            let found = Row::find(&pattern.replace('*', " and "), level);
+            assert_eq!(found.map(|found| &found.name), Some(&row.name), "{pattern}");
+        }
+    }
+}

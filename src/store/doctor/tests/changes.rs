@@ -1,9 +1,9 @@
 //! What counts as a change.
 
+use laconic_doctor::*;
 use laconic_history::{ExitKind, Operation, Period};
 
 use super::world::*;
-use crate::*;
 
 /// A world with this many slices of `length` seconds, in which the client has this `rate`.
 fn loaded(count: u64, length: u64, rate: fn(u64) -> u64) -> World {

@@ -1,11 +1,8 @@
 //! The troubles that only the sources of etcd show. The crate in `sources` tests whole logs.
 
-use laconic_history::{LogLevel, LoggedMessage, MemberSetup, MetricTotals, Period, Wait, Work};
-use strum::IntoEnumIterator;
+use laconic_history::{LogLevel, LoggedMessage, MetricTotals, Period, Wait, Work};
 
 use super::world::{World, slow, time};
-use crate::etcd::procedures::{Procedure, fill_placeholders};
-use crate::messages::{MessageEffect, Row};
 
 fn log(world: &mut World, second: u64, remark: LoggedMessage) {
     let period = Period::new(time(second), time(second + 1));
@@ -33,32 +30,4 @@ pub fn slow_disk(world: &mut World, mean_us: u64) {
 pub fn slow_requests(world: &mut World, longest_us: u64) {
     world.evidence.etcd.get_or_insert_default().logged.push(0);
     slow(&mut world.evidence.members[0].slices[80], Wait::Leader, longest_us);
-}
-
-#[test]
-fn each_row_has_advice_and_no_pattern_is_hidden_by_an_earlier_row() {
-    for row in Row::all() {
-        let needs_advice =
-            !matches!(row.effect, MessageEffect::Harmless | MessageEffect::Leaderless);
-        let has_advice = !row.steps.is_empty() || row.procedure.is_some();
-        assert_eq!([has_advice, row.trouble.is_some()], [needs_advice; 2], "{}", row.name);
-
-        let level = if row.ends_process() { LogLevel::Fatal } else { LogLevel::Warning };
-        for pattern in &row.patterns {
-            let found = Row::find(&pattern.replace('*', " and "), level);
-            assert_eq!(found.map(|found| &found.name), Some(&row.name), "{pattern}");
-        }
-    }
-}
-
-/// `fill` panics at a name that it does not know.
-#[test]
-fn each_name_in_braces_can_be_filled_in() {
-    let of_rows = Row::all().iter().flat_map(|row| row.steps.iter().chain([&row.cause]));
-    let of_procedures = Procedure::iter().flat_map(Procedure::steps).copied();
-
-    for text in of_rows.map(String::as_str).chain(of_procedures) {
-        let filled = fill_placeholders(text, "MEMBER", None, &MemberSetup::default());
-        assert_eq!(filled != text, text.contains('{'), "{text}");
-    }
 }

@@ -1,10 +1,10 @@
 //! Replays the evidence that was saved on real processes.
 
+use laconic_doctor::Kind::*;
+use laconic_doctor::*;
 use laconic_history::{Evidence, Period};
 
 use super::world::diagnose;
-use crate::Kind::*;
-use crate::*;
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/incidents");
 

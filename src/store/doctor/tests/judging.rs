@@ -1,10 +1,10 @@
 //! Which cause is blamed, and what is said of it.
 
+use laconic_doctor::*;
 use laconic_history::*;
 use laconic_raft::Micros;
 
 use super::world::*;
-use crate::*;
 
 /// `change` gets the rank, the second at which a slice begins, and that slice.
 fn cluster(count: u64, length: u64, change: impl Fn(u8, u64, &mut Slice)) -> Diagnosis {

@@ -1,5 +1,7 @@
 //! Each kind of trouble fires at its threshold, and not just below it. Nothing else is accused.
 
+use laconic_doctor::Kind::{self, *};
+use laconic_doctor::Severity::{self, *};
 use laconic_history::{ErrorKind, Period};
 use strum::IntoEnumIterator;
 
@@ -8,8 +10,6 @@ use super::members::*;
 use super::own_settings::*;
 use super::requests::*;
 use super::world::{CLIENT, World, diagnose, time, verdicts};
-use crate::Kind::{self, *};
-use crate::Severity::{self, *};
 
 /// The doctor is asked about the time from this second on. What has no threshold nearly fires if it
 /// comes just before.

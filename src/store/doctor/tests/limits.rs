@@ -1,10 +1,10 @@
 //! The command that contains a writer, and what a limit means for the quota.
 
+use laconic_doctor::{Kind, Trouble};
 use laconic_history::counts::{Storage, Tally};
 use laconic_history::{ErrorKind, Level, Operation, Period, PrefixLimit, ResourceKind, UsageRow};
 
 use super::world::*;
-use crate::{Kind, Trouble};
 
 const QUOTA: u64 = 100_000_000;
 

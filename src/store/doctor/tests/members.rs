@@ -171,7 +171,8 @@ fn a_lost_history_does_not_make_another_member_distant() {
     world.evidence.members[2].slices.drain(..90);
 
     let troubles = world.diagnose().troubles;
-    let distant = troubles.iter().find(|it| it.kind == crate::Kind::DistantMember).unwrap();
+    let distant =
+        troubles.iter().find(|it| it.kind == laconic_doctor::Kind::DistantMember).unwrap();
     assert_eq!(distant.culprit.names(), ["m0"]);
     assert!(!distant.advice.contains("move-leader"));
 }
@@ -197,9 +198,9 @@ fn the_missing_member_and_not_the_distance_explains_the_lack_of_a_leader() {
     no_leader(&mut world, 2);
 
     let troubles = world.diagnose().troubles;
-    assert!(troubles.iter().any(|it| it.kind == crate::Kind::DistantMember));
+    assert!(troubles.iter().any(|it| it.kind == laconic_doctor::Kind::DistantMember));
     let cause = troubles.iter().find(|it| it.words.contains("No member leads")).unwrap();
-    assert_eq!(cause.kind, crate::Kind::MissingMember);
+    assert_eq!(cause.kind, laconic_doctor::Kind::MissingMember);
 }
 
 pub fn lagging_member(world: &mut World, snapshots: u64) {

@@ -6,7 +6,6 @@ mod incidents;
 mod judging;
 mod kinds;
 mod limits;
-mod manual;
 mod members;
 mod normal;
 mod own_settings;

@@ -1,5 +1,7 @@
 //! What the past makes normal, and when a trouble is over.
 
+use laconic_doctor::Severity::*;
+use laconic_doctor::*;
 use laconic_history::counts::Tally;
 use laconic_history::{
     AbsentMember, ErrorKind, Level, Link, Operation, Period, ResourceKind, Wait,
@@ -7,8 +9,6 @@ use laconic_history::{
 
 use super::members::remove;
 use super::world::*;
-use crate::Severity::*;
-use crate::*;
 
 #[test]
 fn waste_is_a_warning_only_while_it_is_new() {

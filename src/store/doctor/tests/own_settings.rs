@@ -1,5 +1,6 @@
 //! The cluster's own settings come before any client.
 
+use laconic_doctor::{Kind, Severity};
 use laconic_history::counts::{Storage, Tally};
 use laconic_history::{ErrorKind, Level, Link, Operation, ResourceKind};
 use laconic_raft::Micros;
@@ -7,7 +8,6 @@ use laconic_raft::Micros;
 use super::members::distant_member;
 use super::requests::{full_gate, unexplained};
 use super::world::*;
-use crate::{Kind, Severity};
 
 /// m0 has this `value` of the `flag`, and the others have 128.
 fn set_flag(world: &mut World, flag: &str, value: u64) {

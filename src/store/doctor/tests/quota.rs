@@ -1,11 +1,11 @@
 //! The advice for a full quota states only what was measured.
 
+use laconic_doctor::{Kind, Trouble};
 use laconic_history::counts::{Storage, Tally};
 use laconic_history::{Level, Operation, ResourceKind};
 use laconic_raft::Micros;
 
 use super::world::*;
-use crate::{Kind, Trouble};
 
 const MB: u64 = 1_000_000;
 const QUOTA: u64 = 100 * MB;

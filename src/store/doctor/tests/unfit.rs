@@ -1,10 +1,10 @@
 //! Members that run, but cannot take part in their cluster.
 
+use laconic_doctor::*;
 use laconic_history::*;
 
 use super::members::{no_leader, remove};
 use super::world::*;
-use crate::*;
 
 /// The released texts with which a member refuses an older one.
 const TOO_OLD: [&str; 3] = [

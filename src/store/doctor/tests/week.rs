@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
+use laconic_doctor::*;
 use laconic_history::counts::Tally;
 use laconic_history::*;
 use laconic_raft::Micros;
 
 use super::world::*;
-use crate::*;
 
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;

@@ -2,12 +2,11 @@
 
 use std::ops::Range;
 
+use laconic_doctor::SCREEN_LINES;
+use laconic_doctor::*;
 use laconic_history::counts::{Observation, Peer, Tally};
 use laconic_history::*;
 use laconic_raft::Micros;
-
-use crate::report::answer::SCREEN_LINES;
-use crate::*;
 
 /// A midnight.
 const START: u64 = 1_699_920_000;

@@ -4,17 +4,16 @@ use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::Fact;
 use laconic_replica::Replica;
 use laconic_replica::wire::fit_appends;
-
-use super::*;
-use crate::course::Over;
-use crate::scenario::{Fault, FaultKind, FaultTarget, Found};
+use laconic_sim::course::Over;
+use laconic_sim::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
+use laconic_sim::virtual_time::*;
 
 /// A run of `scenarios/disks.json` with these faults alone.
 fn run_with(faults: Vec<Fault>, seed: u64) -> VirtualRun {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../scenarios/disks.json");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/disks.json");
     let mut scenario = Scenario::load(file).unwrap();
     scenario.network.faults = faults;
-    let tuning = toml::from_str(include_str!("../../../../profiles/course.toml")).unwrap();
+    let tuning = laconic_model::tuning_file::load("course").unwrap().tuning;
     let options = VirtualOptions { precise: true, ..VirtualOptions::new(seed, tuning) };
     let run = run(&scenario, &options).unwrap();
     assert_eq!(run.broken, None, "seed {seed}");
@@ -128,7 +127,7 @@ fn a_long_catch_up_fits_the_default_send_buffer_of_macos() {
         "events": [{"type": "part_easy", "time": 1}, {"type": "part_end", "time": 8}]}"#;
     let scenario = Scenario::parse("own", "own.json", text).unwrap();
     let longest_datagram = |buffer_bytes| {
-        let mut tuning = Tuning::course();
+        let mut tuning = laconic_model::tuning_file::load("course").unwrap().tuning;
         fit_appends(&mut tuning, buffer_bytes);
         let run = run_of(&scenario, tuning, Keep::Memory);
         assert!(run.conclusion.passed());
@@ -148,6 +147,10 @@ fn slow_clients_that_retry_without_end_stop_the_run() {
     let text = r#"{"lifetime": 2000, "replicas": 3, "requests": 100000, "max_packets": 900000,
         "events": [{"type": "kill_leader", "time": 1}, {"type": "kill_leader", "time": 5}]}"#;
     let scenario = Scenario::parse("own", "own.json", text).unwrap();
-    let run = run_of(&scenario, Tuning::course(), Keep::Nothing);
+    let run = run_of(
+        &scenario,
+        laconic_model::tuning_file::load("course").unwrap().tuning,
+        Keep::Nothing,
+    );
     assert_eq!(run.conclusion.over, Some(Over::MaxRequests));
 }

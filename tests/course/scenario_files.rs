@@ -1,7 +1,8 @@
 //! For each rule of interface §3 a file that breaks it, and a comparison of the built-in files with
 //! the table of interface §6.
 
-use super::*;
+use laconic_raft::Micros;
+use laconic_sim::scenario::*;
 
 const SMALLEST: &str = r#"{
   "lifetime": 5, "replicas": 3, "requests": 1,
@@ -384,7 +385,7 @@ fn every_embedded_scenario_reads_back_from_what_a_run_keeps_of_it() {
 #[test]
 fn faults_of_disks_read_back_as_they_were() {
     for name in ["restarts", "disks"] {
-        let file = format!("{}/../../../scenarios/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        let file = format!("{}/../../scenarios/{name}.json", env!("CARGO_MANIFEST_DIR"));
         let scenario = Scenario::load(&file).unwrap();
         let text = scenario.to_json().to_string();
         assert_eq!(Scenario::parse(name, "run.json", &text).unwrap(), scenario);
