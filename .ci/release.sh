@@ -32,6 +32,8 @@ all_seeds() {
     cargo test --locked --no-fail-fast --config .ci/optimised.toml -- --ignored slow_
 }
 
+next_part
+
 step more_tools "tools" "installs etcd 3.6, the Rust clients, Perfetto, Grafana's SDK and Compose"
 more_tools() {
     tests/tools etcd-3.6 etcd-3.5 rust-client bench-client perfetto grafana-sdk compose
@@ -48,8 +50,6 @@ guides() {
     optimised_tests --test project guides:: -- --ignored
 }
 
-next_part
-
 step robustness "tools program" "etcd's robustness checks, and errors planted in their history"
 robustness() {
     gofmt -d tests/go/robustness | diff /dev/null -
@@ -65,6 +65,8 @@ real_clients() {
     tests/tools go-client java-client
     with_server "$laconic" tests/serve/run real_clients.py --numprocesses=0
 }
+
+next_part
 
 step guests "tools program" "real systemd, ssh, kubelet and kubeadm, on emulated machines"
 guests() {
@@ -143,6 +145,8 @@ model() {
     optimised_tests --test model -- --ignored --nocapture medium_bounds
 }
 
+next_part
+
 step heartbeats "" "the controller's heartbeats beside their rivals"
 heartbeats() {
     chosen_tests --release --test consensus heartbeats -- --ignored --nocapture
@@ -190,8 +194,6 @@ step foreign "" "other programs as replicas, each with a different fault"
 foreign() {
     optimised_tests --test program -- --ignored --nocapture many_programs
 }
-
-next_part
 
 step optimised "" "builds ./laconic with link-time optimisation"
 optimised() {
@@ -351,8 +353,22 @@ shipped() {
 
 next_part
 
-step long_campaigns "optimised" "100,000 seeds of the store, and a million of the course's replica"
-long_campaigns() {
-    ./laconic campaign --store --seeds 1..100001 --stories "$runs/stories" | tail -n 4
-    ./laconic campaign --seeds 600000000..601000000 --stories "$runs/stories" | tail -n 4
+# `long_campaign ARGUMENTS...` runs a campaign, and prints its summary.
+long_campaign() { ./laconic campaign "$@" --stories "$runs/stories" | tail -n 4; }
+
+step course_seeds "optimised" "a million seeds of the course's replica"
+course_seeds() {
+    long_campaign --seeds 600000000..601000000
+}
+
+step store_seeds "optimised" "the first 40,000 of the store's 100,000 seeds"
+store_seeds() {
+    long_campaign --store --seeds 1..40001
+}
+
+next_part
+
+step last_seeds "optimised" "the rest of the store's seeds"
+last_seeds() {
+    long_campaign --store --seeds 40001..100001
 }
