@@ -195,3 +195,19 @@ fn each_row_has_advice_and_no_pattern_is_hidden_by_an_earlier_row() {
         }
     }
 }
+
+/// `fill` panics at a name that it does not know.
+#[test]
+fn each_name_in_braces_can_be_filled_in() {
+    use laconic_history::MemberSetup;
+    use strum::IntoEnumIterator;
+
+    let of_rows = Row::all().iter().flat_map(|row| row.steps.iter().chain([&row.cause]));
+    let of_procedures = Procedure::iter().flat_map(Procedure::steps).copied();
+
+    for text in of_rows.map(String::as_str).chain(of_procedures) {
+        let filled =
+            super::procedures::fill_placeholders(text, "MEMBER", None, &MemberSetup::default());
+        assert_eq!(filled != text, text.contains('{'), "{text}");
+    }
+}

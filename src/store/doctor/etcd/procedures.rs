@@ -142,18 +142,3 @@ pub fn fill_for(context: &Context, rank: u8, peer: Option<u8>, text: &str) -> St
     let peer = peer.map(|peer| context.name(peer));
     fill_placeholders(text, &context.name(rank), peer.as_deref(), &setup.unwrap_or_default())
 }
-
-/// `fill` panics at a name that it does not know.
-#[test]
-fn each_name_in_braces_can_be_filled_in() {
-    use strum::IntoEnumIterator;
-
-    let of_rows =
-        crate::messages::Row::all().iter().flat_map(|row| row.steps.iter().chain([&row.cause]));
-    let of_procedures = Procedure::iter().flat_map(Procedure::steps).copied();
-
-    for text in of_rows.map(String::as_str).chain(of_procedures) {
-        let filled = fill_placeholders(text, "MEMBER", None, &MemberSetup::default());
-        assert_eq!(filled != text, text.contains('{'), "{text}");
-    }
-}
