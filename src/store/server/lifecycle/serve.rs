@@ -148,7 +148,7 @@ struct StartupResources {
     tokens: Tokens,
     client_ports: ClientPorts,
     peer_ports: Vec<Port>,
-    opened_member: OpenedMember,
+    stored: OpenedMember,
 }
 
 async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<StartupResources, Failure> {
@@ -168,15 +168,7 @@ async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<StartupResou
     marker::set(flags);
     let peer_ports = open_peer_ports()?;
     let tls = [client_tls, peer_tls];
-    Ok(StartupResources {
-        settings,
-        retention,
-        tls,
-        tokens,
-        client_ports,
-        peer_ports,
-        opened_member: stored,
-    })
+    Ok(StartupResources { settings, retention, tls, tokens, client_ports, peer_ports, stored })
 }
 
 /// Starts the parts of a member, and runs it until it stops.
@@ -185,15 +177,8 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     if let Err(failure) = &prepared {
         report_failed_start(&flags, failure).await;
     }
-    let StartupResources {
-        settings,
-        retention,
-        tls,
-        tokens,
-        client_ports,
-        peer_ports,
-        opened_member: stored,
-    } = prepared?;
+    let StartupResources { settings, retention, tls, tokens, client_ports, peer_ports, stored } =
+        prepared?;
     let OpenedMember { lock: _lock, identity, disk, recovered } = stored;
     let [client_tls, peer_tls] = tls;
 
