@@ -50,16 +50,14 @@ pub struct Disk {
 impl Disk {
     /// The empty disk of the replica `rank`.
     pub fn new(seed: u64, rank: usize) -> Disk {
-        let (names, synced_names) = (BTreeMap::new(), BTreeMap::new());
-        let random = RandomStream::new(seed, "disk", rank as u64);
         Disk {
             files: BTreeMap::new(),
             made: 0,
-            names,
-            synced_names,
+            names: BTreeMap::new(),
+            synced_names: BTreeMap::new(),
             is_full: false,
             page_bytes: PAGE_BYTES,
-            random,
+            random: RandomStream::new(seed, "disk", rank as u64),
         }
     }
 
@@ -95,6 +93,7 @@ impl Disk {
             names.remove(&newest);
         } else if let Some(file) = names.get(&newest).and_then(|file| files.get_mut(file)) {
             file.content.truncate(random.below(file.content.len().max(1) as u64) as usize);
+            file.settled = file.settled.min(Some(file.content.len()));
         }
         self.synced_names = self.names.clone();
     }
@@ -398,5 +397,18 @@ mod tests {
     #[ignore = "slow"]
     fn slow_stored_data_survives_every_crash() {
         check_crashes(2_000);
+    }
+}
+
+#[test]
+fn a_truncated_segment_rots_in_what_is_left() {
+    let name = "log-00000002";
+    for mut disk in (1..=8).map(|seed| Disk::new(seed, 0)) {
+        disk.create(name, 0).unwrap();
+        disk.write(name, 0, &[0; 4_000]).unwrap();
+        disk.sync(name).unwrap();
+        disk.lose_end(false);
+        disk.rot();
+        assert_eq!(disk.content(name).unwrap().iter().filter(|byte| **byte != 0).count(), 1);
     }
 }
