@@ -86,9 +86,9 @@ tests() {
 # The executables that have slow tests. To optimise all the others would take minutes. `laconic` is
 # among the packages so that the dependencies keep their features, and are not built again.
 slow_unit_tests=(--lib --package=laconic
-    --package=laconic-{campaign,doctor,sim,sources,store-budget,store-sim,tune})
+    --package=laconic-{campaign,sim,sources,store-budget,store-sim,tune})
 slow_suites=(--test={budget,consensus,course,foreign,html_report,lab,model,program,released}
-    --test=wrong_replicas)
+    --test={diagnoses,wrong_replicas})
 
 step slow_build "" "builds the slow tests, optimised"
 slow_build() {
