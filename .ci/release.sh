@@ -361,14 +361,23 @@ course_seeds() {
     long_campaign --seeds 600000000..601000000
 }
 
-step store_seeds "optimised" "the first 40,000 of the store's 100,000 seeds"
-store_seeds() {
-    long_campaign --store --seeds 1..40001
+next_part
+
+step first_seeds "optimised" "the first third of the store's 100,000 seeds"
+first_seeds() {
+    long_campaign --store --seeds 1..33334
 }
 
 next_part
 
-step last_seeds "optimised" "the rest of the store's seeds"
+step middle_seeds "optimised" "the second third"
+middle_seeds() {
+    long_campaign --store --seeds 33334..66667
+}
+
+next_part
+
+step last_seeds "optimised" "the last third"
 last_seeds() {
-    long_campaign --store --seeds 40001..100001
+    long_campaign --store --seeds 66667..100001
 }
