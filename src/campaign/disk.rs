@@ -398,17 +398,17 @@ mod tests {
     fn slow_stored_data_survives_every_crash() {
         check_crashes(2_000);
     }
-}
 
-#[test]
-fn a_truncated_segment_rots_in_what_is_left() {
-    let name = "log-00000002";
-    for mut disk in (1..=8).map(|seed| Disk::new(seed, 0)) {
-        disk.create(name, 0).unwrap();
-        disk.write(name, 0, &[0; 4_000]).unwrap();
-        disk.sync(name).unwrap();
-        disk.lose_end(false);
-        disk.rot();
-        assert_eq!(disk.content(name).unwrap().iter().filter(|byte| **byte != 0).count(), 1);
+    #[test]
+    fn a_truncated_segment_rots_in_what_is_left() {
+        let name = "log-00000002";
+        for mut disk in (1..=8).map(|seed| Disk::new(seed, 0)) {
+            disk.create(name, 0).unwrap();
+            disk.write(name, 0, &[0; 4_000]).unwrap();
+            disk.sync(name).unwrap();
+            disk.lose_end(false);
+            disk.rot();
+            assert_eq!(disk.content(name).unwrap().iter().filter(|byte| **byte != 0).count(), 1);
+        }
     }
 }
