@@ -345,6 +345,34 @@ def test_missing_members_and_a_lost_majority(lab: Lab, version: Store) -> None:
 
 @extended
 @each_version
+def test_a_timeout_at_the_client_is_told_from_its_exit(lab: Lab, version: Store) -> None:
+    leader, follower, _ = lab.cluster(store=version)
+    put_later = follower.client.method("Put").future
+
+    def cancel() -> None:
+        # At least one of these delays ends while the put is under way.
+        for delay in 0.0002, 0.0005, 0.001, 0.002:
+            call = put_later({"key": b"a"})
+            time.sleep(delay)
+            call.cancel()
+
+    with running(cancel):
+        healthy = doctor(endpoints(follower), "--for=4s")["verdict"]
+    assert follower.metric("etcd_server_proposals_failed_total") > 0
+    assert healthy["failed"] == 0
+
+    with ThreadPoolExecutor() as pool:
+        sample = pool.submit(doctor, endpoints(follower), "--for=14s")
+        time.sleep(3)
+        leader.process.signal(signal.SIGSTOP)
+        # The follower forwards these puts to the frozen leader, and never hears of them again.
+        for call in [put_later({"key": b"a"}, timeout=5) for _ in range(5)]:
+            assert call.exception().code() == grpc.StatusCode.DEADLINE_EXCEEDED
+    assert "and 5 failed. Of the doctor's own" in sample.result()["verdict"]["words"]
+
+
+@extended
+@each_version
 def test_a_slow_disk_is_told_from_a_pause(lab: Lab, version: Store) -> None:
     leader, follower, _ = lab.cluster(store=version)
 

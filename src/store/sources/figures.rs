@@ -16,6 +16,8 @@ use crate::registry::{Registry, parse_id};
 pub struct Pages<'a> {
     pub current: &'a Metrics,
     pub increase: &'a Metrics,
+    /// Whether the member has kept requests waiting, so that their clients may have given up.
+    pub has_stalled: bool,
 }
 
 /// The history's operation for a gRPC `method`, or `None` for the doctor's own calls.
@@ -42,7 +44,6 @@ fn operation(method: &str) -> Option<Operation> {
 }
 
 /// The error class for the gRPC `code` of an `operation`, or `None` if the cluster is not at fault.
-/// A client that gives up shows as Canceled or Unknown, and so does one that ends.
 fn error_kind(code: &str, operation: Operation, has_no_space: bool) -> Option<ErrorKind> {
     Some(match (code, operation) {
         (
@@ -53,7 +54,7 @@ fn error_kind(code: &str, operation: Operation, has_no_space: bool) -> Option<Er
             | Operation::Defragment,
         ) => return None,
         ("Unavailable", _) => ErrorKind::Unavailable,
-        ("DeadlineExceeded", _) => ErrorKind::TimedOut,
+        ("DeadlineExceeded" | "Canceled" | "Unknown", _) => ErrorKind::TimedOut,
         ("ResourceExhausted", _) if has_no_space => ErrorKind::NoSpace,
         ("ResourceExhausted", _) => ErrorKind::Overloaded,
         ("DataLoss", _) => ErrorKind::Corrupt,
@@ -116,8 +117,10 @@ impl Pages<'_> {
             }
             // A stream ends with an error whenever its client closes it.
             let is_unary = label(labels, "grpc_type") == "unary";
+            // A client that gives up shows as Canceled or Unknown, but so does one that exits.
+            let is_exit = matches!(code, "Canceled" | "Unknown") && !self.has_stalled;
             let kind = error_kind(code, operation, slice.standing.no_space_us > 0);
-            let Some(kind) = kind.filter(|_| is_unary) else { continue };
+            let Some(kind) = kind.filter(|_| is_unary && !is_exit) else { continue };
             // etcd also counts the doctor's failed reads, which have their own rows already.
             let own = slice.count_errors(|row| {
                 row.who == Etcd::OWN_CLIENT && (row.kind, row.operation) == (kind, operation)

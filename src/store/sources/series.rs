@@ -123,7 +123,9 @@ impl<'a> Interval<'a> {
         let mut slice = Slice { period: self.period, ..Slice::default() };
         let peers = || self.after.by_peer(ACTIVE_PEERS).filter(|it| !self.after.is_removed(it.0));
         slice.links = peers().map(|(id, _)| (registry.rank_of(id), Link::default())).collect();
-        Pages { current: self.after, increase: &self.increase }.fill(&mut slice, 0, registry);
+        // An interval is too long to tie a cancelled call to a stall. The failed proposals count.
+        let pages = Pages { current: self.after, increase: &self.increase, has_stalled: false };
+        pages.fill(&mut slice, 0, registry);
         for (id, _) in peers() {
             if !member.misses(id, self.period) {
                 slice.links.entry(registry.rank_of(id)).or_default().down_us = 0;

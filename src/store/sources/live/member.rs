@@ -19,6 +19,8 @@ use crate::registry::Registry;
 
 /// Watchers count as late only after this time, because each new watcher is behind for a moment.
 const LATE_WATCHER_GRACE_PERIOD: Micros = Micros::from_seconds(5);
+/// How long etcd lets a request wait that a leader has lost, with its default timers.
+const REQUEST_TIMEOUT: Micros = Micros::from_seconds(7);
 
 /// One sampling round: the facts that the slices of all members have in common.
 pub struct Round {
@@ -50,6 +52,8 @@ pub struct SampledMember {
     /// The last leader that the member knew, with the term.
     leader: Option<(u8, u64)>,
     leaderless_time: Micros,
+    /// The end of the last slice with a delayed read, no leader or a new one.
+    stalled_at: Option<Micros>,
     /// Since when a sync, a defragmentation and the delay of some watchers have lasted.
     syncing_since: Option<Micros>,
     defragmenting_since: Option<Micros>,
@@ -115,6 +119,10 @@ impl SampledMember {
         let mut slice = std::mem::take(&mut recent.slice);
         slice.period = Period::new(from, round.period.until);
         self.add_statuses(&mut slice, &recent, round, registry);
+        let has_election = slice.standing.leaderless_us > 0 || !slice.events.is_empty();
+        if has_election || slice.shows_client_impact() {
+            self.stalled_at = Some(slice.period.until);
+        }
         if has_restarted {
             let number = page.as_ref().and_then(|it| it.count(START_TIME)).unwrap_or(0) as u32;
             let started = Event::Started { after: ExitKind::Unknown, number, memory_kills: None };
@@ -124,7 +132,8 @@ impl SampledMember {
         if let Some((current, before)) = page.as_ref().zip(self.page.take_if(|_| page.is_some())) {
             let others = round.ranks.iter().filter(|rank| **rank != self.rank);
             slice.links = others.map(|rank| (*rank, Default::default())).collect();
-            let pages = Pages { current, increase: &current.since(&before) };
+            let has_stalled = self.stalled_at.is_some_and(|at| from < at + REQUEST_TIMEOUT);
+            let pages = Pages { current, increase: &current.since(&before), has_stalled };
             pages.fill(&mut slice, recent.reads, registry);
             add_slow_requests(&mut slice, &pages);
             self.add_unfinished_work(&mut slice, &pages, &before);

@@ -197,7 +197,8 @@ fn a_failed_read_counts_once_however_many_sources_show_it() {
     let (kind, who) = (ErrorKind::Unavailable, Etcd::OWN_CLIENT.to_owned());
     let own = Failures { kind, who, operation: Operation::Range, count: 1, ..Failures::default() };
     let mut slice = Slice { errors: vec![own], ..Slice::default() };
-    Pages { current: &page, increase: &page }.fill(&mut slice, 1, &mut Registry::default());
+    let pages = Pages { current: &page, increase: &page, has_stalled: false };
+    pages.fill(&mut slice, 1, &mut Registry::default());
     assert_eq!((slice.total.failed, slice.failed_requests()), (2, 3));
 }
 
