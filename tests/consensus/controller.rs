@@ -218,10 +218,9 @@ fn limits_on_idle_messages_are_kept() {
         };
         let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
         cluster.run_for(ms(120_000));
-        let mark = cluster.records.len();
-        cluster.run_for(ms(60_000));
+        let messages = cluster.messages_during(ms(60_000));
         let interval = cluster.replica(leader).raft().tuning().heartbeat_interval_us;
-        (cluster.messages(mark), interval)
+        (messages, interval)
     };
     let (free, few, many) = (idle(0, 0), idle(0, 80), idle(400, 0));
     println!("messages a minute and heartbeat interval: {free:?}, {few:?}, {many:?}");

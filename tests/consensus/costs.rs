@@ -168,16 +168,12 @@ fn eager_commit_doubles_an_isolated_command() {
 #[test]
 fn an_idle_cluster_says_little() {
     let (mut cluster, leader) = Cluster::elected(5, 1, fast());
-    let mark = cluster.records.len();
-    cluster.run_for(ms(40_000));
-    let messages = cluster.messages(mark);
+    let messages = cluster.messages_during(ms(40_000));
     assert!((550..=620).contains(&messages), "{messages} in 100 intervals");
     assert_eq!(cluster.leader(), Some(leader));
     let (mut cluster, leader) = Cluster::elected(5, 1, fast());
     cost_of_puts(&mut cluster, leader, 7, 70);
-    let mark = cluster.records.len();
-    cluster.run_for(ms(40_000));
-    let messages = cluster.messages(mark);
+    let messages = cluster.messages_during(ms(40_000));
     assert!(messages <= 820, "{messages} in 100 intervals after puts that spread the heartbeats");
 }
 
@@ -187,9 +183,7 @@ fn a_dead_follower_costs_an_idle_cluster_little() {
         let (mut cluster, leader) = Cluster::elected(5, 1, fast());
         cluster.others(leader).into_iter().take(dead).for_each(|member| cluster.kill(member));
         cluster.run_for(ms(2_000));
-        let mark = cluster.records.len();
-        cluster.run_for(ms(40_000));
-        let messages = cluster.messages(mark);
+        let messages = cluster.messages_during(ms(40_000));
         assert!(messages <= 620, "{messages} in 100 intervals with {dead} dead");
     }
 }

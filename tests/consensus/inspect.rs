@@ -132,6 +132,13 @@ impl Cluster {
         self.count(mark, |_, _| true)
     }
 
+    /// Runs the cluster for `span`, and returns the number of messages sent meanwhile.
+    pub fn messages_during(&mut self, span: Micros) -> usize {
+        let mark = self.records.len();
+        self.run_for(span);
+        self.messages(mark)
+    }
+
     /// The number of messages sent for `cause` since `mark`, without answers and relays.
     pub fn caused(&self, mark: usize, cause: Cause) -> usize {
         self.count(mark, |_, why| why == Why::Own(cause))

@@ -499,9 +499,7 @@ fn r30_in_the_quiet_nothing_is_sent_and_the_first_request_is_served_soon() {
     for seed in 0..test_seeds::count(20) {
         let (mut cluster, leader) = Cluster::elected(5, seed, quiet());
         cluster.run_for(ms(1_000));
-        let mark = cluster.records.len();
-        cluster.run_for(ms(40_000));
-        assert_eq!(cluster.messages(mark), 0, "seed {seed}");
+        assert_eq!(cluster.messages_during(ms(40_000)), 0, "seed {seed}");
         assert_eq!(cluster.leader(), Some(leader));
         let name = cluster.put(leader, "k", "still there");
         cluster.run_for(ms(3));

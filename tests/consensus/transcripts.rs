@@ -32,8 +32,9 @@ impl Transcript {
         self.told = cluster.records.len();
     }
 
-    /// Compares the transcript with the file of its name.
-    fn check(self) {
+    /// Adds the last note, and compares the transcript with the file of its name.
+    fn end_with(mut self, cluster: &Cluster, what: &str) {
+        self.note(cluster, what);
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
         let path = directory.join(format!("{}.txt", self.name));
         if std::env::var_os("UPDATE").is_some() {
@@ -52,21 +53,19 @@ impl Transcript {
 #[test]
 fn transcripts_of_an_election() {
     let mut cluster = Cluster::new(3, 1, fast());
-    let mut transcript = Transcript::of("election", &cluster);
+    let transcript = Transcript::of("election", &cluster);
     cluster.elect();
-    transcript.note(&cluster, "three members are switched on");
-    transcript.check();
+    transcript.end_with(&cluster, "three members are switched on");
 }
 
 #[test]
 fn transcripts_of_a_put() {
     for (name, fan_out) in [("put_thrifty", FanOut::Thrifty), ("put_chain", FanOut::Chain)] {
         let (mut cluster, leader) = Cluster::elected(5, 1, Tuning { fan_out, ..fast() });
-        let mut transcript = Transcript::of(name, &cluster);
+        let transcript = Transcript::of(name, &cluster);
         cluster.put(leader, "k", "v");
         cluster.run_for(ms(5));
-        transcript.note(&cluster, "the leader is asked to put k");
-        transcript.check();
+        transcript.end_with(&cluster, "the leader is asked to put k");
     }
 }
 
@@ -80,22 +79,20 @@ fn transcripts_of_a_batch_that_is_lost() {
     transcript.note(&cluster, "all that the leader sends for a put is lost");
     cluster.calm();
     cluster.run_for(ms(20));
-    transcript.note(&cluster, "from then on everything passes");
-    transcript.check();
+    transcript.end_with(&cluster, "from then on everything passes");
 }
 
 #[test]
 fn transcripts_of_a_follower_that_dies() {
     let (mut cluster, leader) = Cluster::elected(3, 1, fast());
-    let mut transcript = Transcript::of("dead_follower", &cluster);
+    let transcript = Transcript::of("dead_follower", &cluster);
     let dead = cluster.others(leader)[0];
     cluster.kill(dead);
     for put in ["v", "w"] {
         cluster.put(leader, "k", put);
         cluster.run_for(ms(50));
     }
-    transcript.note(&cluster, &format!("{dead} is dead; two puts, 50 ms apart"));
-    transcript.check();
+    transcript.end_with(&cluster, &format!("{dead} is dead; two puts, 50 ms apart"));
 }
 
 /// The first candidate has a shorter log than another member, which then campaigns itself (rules
@@ -105,11 +102,10 @@ fn transcripts_of_a_leaders_death() {
     let (mut cluster, leader) = Cluster::elected(5, 2, fast());
     cluster.put(leader, "k", "v");
     cluster.run_for(ms(5));
-    let mut transcript = Transcript::of("dead_leader", &cluster);
+    let transcript = Transcript::of("dead_leader", &cluster);
     cluster.kill(leader);
     cluster.elect();
-    transcript.note(&cluster, &format!("{leader}, which led, dies after a put"));
-    transcript.check();
+    transcript.end_with(&cluster, &format!("{leader}, which led, dies after a put"));
 }
 
 #[test]
@@ -126,19 +122,17 @@ fn transcripts_of_a_leader_that_was_cut_off() {
     transcript.note(&cluster, "until the others have elected one of them");
     cluster.heal();
     cluster.run_for(ms(900));
-    transcript.note(&cluster, "the cut ends");
-    transcript.check();
+    transcript.end_with(&cluster, "the cut ends");
 }
 
 #[test]
 fn transcripts_of_a_read_by_a_round() {
     let (mut cluster, leader) = Cluster::elected(3, 1, Tuning { reads: Reads::Confirm, ..fast() });
-    let mut transcript = Transcript::of("read_by_a_round", &cluster);
+    let transcript = Transcript::of("read_by_a_round", &cluster);
     cluster.get(leader, "k");
     cluster.get(leader, "l");
     cluster.run_for(ms(5));
-    transcript.note(&cluster, "two gets, no leases: one round for both");
-    transcript.check();
+    transcript.end_with(&cluster, "two gets, no leases: one round for both");
 }
 
 #[test]
@@ -146,12 +140,11 @@ fn transcripts_of_one_acknowledgement_for_a_drain() {
     let star = Tuning { fan_out: FanOut::Star, ..fast() };
     let tuning = Tuning { shared_acknowledgements: true, batch_most_entries: 1, ..star };
     let (mut cluster, leader) = Cluster::elected(3, 1, tuning);
-    let mut transcript = Transcript::of("shared_acknowledgement", &cluster);
+    let transcript = Transcript::of("shared_acknowledgement", &cluster);
     cluster.put(leader, "k", "v");
     cluster.put(leader, "l", "w");
     cluster.run_for(ms(5));
-    transcript.note(&cluster, "two puts, one entry a batch; each drain is acknowledged once");
-    transcript.check();
+    transcript.end_with(&cluster, "two puts, one entry a batch; each drain is acknowledged once");
 }
 
 #[test]
@@ -165,6 +158,5 @@ fn transcripts_of_a_request_at_a_follower() {
     cluster.get(follower, "k");
     transcript.note(&cluster, "the same client comes back with the same question");
     cluster.run_for(ms(500));
-    transcript.note(&cluster, "until the leader is heard again");
-    transcript.check();
+    transcript.end_with(&cluster, "until the leader is heard again");
 }

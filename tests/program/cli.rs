@@ -26,9 +26,11 @@ fn first_line(workdir: &Workdir, words: &str) -> (String, Done) {
     (line, Done::of(child.wait_with_output().unwrap()))
 }
 
-/// Does a run whose records are kept in `run`.
-fn keep_run(workdir: &Workdir) {
+/// A new directory with the records of a run in `run`.
+fn with_kept_run() -> Workdir {
+    let workdir = Workdir::new();
     assert_eq!(workdir.run("sim simple-2 --seed 1 --set requests=150 --out run").status, 0);
+    workdir
 }
 
 /// The keys that `sim --help` documents, with the parts of `messages`.
@@ -180,8 +182,7 @@ fn wrong_usage_is_refused_in_one_line_that_names_what_may_be_meant() {
 /// An output must not overwrite another output or an input.
 #[test]
 fn no_output_takes_the_place_of_another_file_of_the_command() {
-    let workdir = Workdir::new();
-    keep_run(&workdir);
+    let workdir = with_kept_run();
     let scenario = fs::read_to_string("scenarios/simple-1.json").unwrap();
     workdir.write("mine.json", &scenario);
     workdir.write("mine.toml", "base = \"course\"\n");
@@ -208,8 +209,7 @@ fn no_output_takes_the_place_of_another_file_of_the_command() {
 
 #[test]
 fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
-    let workdir = Workdir::new();
-    keep_run(&workdir);
+    let workdir = with_kept_run();
     let scenario = include_str!("../../scenarios/simple-1.json");
     workdir.write("mine.json", format!("\u{feff}{scenario}"));
     workdir.write("mine.toml", "\u{feff}base = \"course\"\n");
@@ -242,8 +242,7 @@ fn text_from_a_file_cannot_control_the_terminal() {
 
 #[test]
 fn a_record_file_that_is_missing_is_named_by_every_reader() {
-    let workdir = Workdir::new();
-    keep_run(&workdir);
+    let workdir = with_kept_run();
     for name in ["run/records/0003.bin", "run/simulator.bin"] {
         let whole = fs::read(workdir.join(name)).unwrap();
         fs::remove_file(workdir.join(name)).unwrap();
@@ -397,8 +396,7 @@ fn a_directory_that_cannot_be_written_is_named() {
 /// A wrong name is reported before anything runs or is written.
 #[test]
 fn all_names_are_tried_before_anything_runs() {
-    let workdir = Workdir::new();
-    keep_run(&workdir);
+    let workdir = with_kept_run();
     workdir.write("file", "");
     let long = "sim simple-2 --real --out kept";
     for (words, variable, status, named) in [
@@ -489,8 +487,7 @@ fn slow_a_series_of_all_scenarios_fits_a_terminal() {
 }
 
 fn check_early_reader(commands: &[&str]) {
-    let workdir = Workdir::new();
-    keep_run(&workdir);
+    let workdir = with_kept_run();
     for words in commands {
         let (line, done) = first_line(&workdir, words);
         assert!(!line.is_empty(), "{words}");
@@ -534,8 +531,7 @@ fn slow_twelve_runs_are_printed_in_the_order_of_seeds() {
 
 #[test]
 fn records_are_json_lines_in_the_order_of_time() {
-    let workdir = Workdir::new();
-    keep_run(&workdir);
+    let workdir = with_kept_run();
     let all = workdir.run_cleanly("records run");
     let times: Vec<u64> =
         all.json_lines().iter().map(|line| line["at_us"].as_u64().unwrap()).collect();
@@ -546,8 +542,7 @@ fn records_are_json_lines_in_the_order_of_time() {
 
 #[test]
 fn of_damaged_records_what_can_be_read_is_printed() {
-    let workdir = Workdir::new();
-    keep_run(&workdir);
+    let workdir = with_kept_run();
     let whole = fs::read(workdir.join("run/simulator.bin")).unwrap();
     workdir.write("torn.bin", &whole[..64 * 5 + 40]);
     let torn = workdir.run("records torn.bin");
