@@ -346,7 +346,7 @@ def test_missing_members_and_a_lost_majority(lab: Lab, version: Store) -> None:
 @extended
 @each_version
 def test_a_timeout_at_the_client_is_told_from_its_exit(lab: Lab, version: Store) -> None:
-    leader, follower, _ = lab.cluster(store=version)
+    former, follower, leader = lab.cluster(store=version)
     put_later = follower.client.method("Put").future
 
     def cancel() -> None:
@@ -356,10 +356,12 @@ def test_a_timeout_at_the_client_is_told_from_its_exit(lab: Lab, version: Store)
             time.sleep(delay)
             call.cancel()
 
-    with running(cancel):
-        healthy = doctor(endpoints(follower), "--for=4s")["verdict"]
+    with running(cancel), ThreadPoolExecutor() as pool:
+        sample = pool.submit(doctor, endpoints(follower), "--for=6s")
+        time.sleep(3)
+        former.client.call("MoveLeader", targetID=leader.client.call("Status").header.member_id)
+        assert (accused(sample.result()), sample.result()["verdict"]["failed"]) == ([], 0)
     assert follower.metric("etcd_server_proposals_failed_total") > 0
-    assert healthy["failed"] == 0
 
     with ThreadPoolExecutor() as pool:
         sample = pool.submit(doctor, endpoints(follower), "--for=14s")
@@ -367,8 +369,22 @@ def test_a_timeout_at_the_client_is_told_from_its_exit(lab: Lab, version: Store)
         leader.process.signal(signal.SIGSTOP)
         # The follower forwards these puts to the frozen leader, and never hears of them again.
         for call in [put_later({"key": b"a"}, timeout=5) for _ in range(5)]:
-            assert call.exception().code() == grpc.StatusCode.DEADLINE_EXCEEDED
+            # etcd knows the deadline too, and can be the first to notice it.
+            assert re.search("Deadline Exceeded|timed out", call.exception().details())
     assert "and 5 failed. Of the doctor's own" in sample.result()["verdict"]["words"]
+
+
+@extended
+def test_the_doctors_own_timeout_is_no_failure_of_a_client(lab: Lab) -> None:
+    leader, frozen, _ = lab.cluster(store="etcd")
+    with ThreadPoolExecutor() as pool:
+        sample = pool.submit(doctor, endpoints(leader), "--for=15s")
+        time.sleep(3)
+        frozen.process.signal(signal.SIGSTOP)
+        time.sleep(8)
+        frozen.process.signal(signal.SIGCONT)
+    words = sample.result()["verdict"]["words"]
+    assert re.search(r"and 0 failed. Of the doctor's own \d+ reads, 1 failed", words), words
 
 
 @extended

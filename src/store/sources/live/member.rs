@@ -52,8 +52,8 @@ pub struct SampledMember {
     /// The last leader that the member knew, with the term.
     leader: Option<(u8, u64)>,
     leaderless_time: Micros,
-    /// The end of the last slice with a delayed read, no leader or a new one.
-    stalled_at: Option<Micros>,
+    /// Until when the requests can wait that a failed leader has lost.
+    stalled_until: Micros,
     /// Since when a sync, a defragmentation and the delay of some watchers have lasted.
     syncing_since: Option<Micros>,
     defragmenting_since: Option<Micros>,
@@ -119,10 +119,6 @@ impl SampledMember {
         let mut slice = std::mem::take(&mut recent.slice);
         slice.period = Period::new(from, round.period.until);
         self.add_statuses(&mut slice, &recent, round, registry);
-        let has_election = slice.standing.leaderless_us > 0 || !slice.events.is_empty();
-        if has_election || slice.shows_client_impact() {
-            self.stalled_at = Some(slice.period.until);
-        }
         if has_restarted {
             let number = page.as_ref().and_then(|it| it.count(START_TIME)).unwrap_or(0) as u32;
             let started = Event::Started { after: ExitKind::Unknown, number, memory_kills: None };
@@ -132,7 +128,7 @@ impl SampledMember {
         if let Some((current, before)) = page.as_ref().zip(self.page.take_if(|_| page.is_some())) {
             let others = round.ranks.iter().filter(|rank| **rank != self.rank);
             slice.links = others.map(|rank| (*rank, Default::default())).collect();
-            let has_stalled = self.stalled_at.is_some_and(|at| from < at + REQUEST_TIMEOUT);
+            let has_stalled = from < self.stalled_until || slice.shows_client_impact();
             let pages = Pages { current, increase: &current.since(&before), has_stalled };
             pages.fill(&mut slice, recent.reads, registry);
             add_slow_requests(&mut slice, &pages);
@@ -165,6 +161,9 @@ impl SampledMember {
             if let Some((from, _)) = self.leader.replace((to, term)).filter(|(_, it)| *it < term) {
                 let at = slice.period.from + Micros(each * place - each / 2);
                 let was_announced = round.has_leader_transfer;
+                if !was_announced {
+                    self.stalled_until = at + REQUEST_TIMEOUT;
+                }
                 let change = LeaderChange {
                     term,
                     from,

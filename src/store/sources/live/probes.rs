@@ -108,6 +108,10 @@ impl ProbeResults {
     /// Returns the results since the last call of this function. A call to the member that has not
     /// ended counts with its age.
     pub fn take(&mut self) -> RecentResults {
+        // A silent member gets no slice, so its results wait for the slice that covers this time.
+        if !self.recent.has_answered && !self.recent.has_failed {
+            return RecentResults::default();
+        }
         let mut recent = std::mem::take(&mut self.recent);
         let network_us = self.min_round_trip_us.unwrap_or(0);
         let longest = &mut recent.slice.processor.longest_pause_us;
