@@ -64,9 +64,10 @@ fn current_outage(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect
     }
     let names = |ranks: &[u8]| Vec::from_iter(ranks.iter().map(|it| context.name(*it)));
     let is_current = |it: &&Suspect| it.resource != Resource::None && it.was_seen_in(context.end());
-    let causes = Vec::from_iter(suspects.iter().filter(is_current).map(Suspect::span));
+    let causes = Vec::from_iter(suspects.iter().filter(is_current));
     let mut suspect = if present.len() <= missing.len() {
-        let since = causes.iter().map(|cause| cause.from).max().unwrap_or(context.end().from);
+        let absences = causes.iter().filter(|it| it.members.iter().any(is_absent));
+        let since = absences.map(|it| it.span().from).max().unwrap_or(context.end().from);
         let period = Period::new(since, context.period.until);
         let mut suspect = Suspect::warning(Kind::LostMajority, names(&missing), period);
         suspect.description = format!(
@@ -144,11 +145,11 @@ fn past_outages(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
         down.retain(|(_, period)| (period.from..period.until).contains(from));
         let ranks = BTreeSet::from_iter(down.iter().map(|(rank, _)| *rank));
         let period = Period::new(*from, down.iter().map(|(_, period)| period.until).min()?);
-        let is_over = period.until + SECOND < context.period.until;
+        let is_past = period.until + SECOND < context.period.until || !context.reaches_the_end();
         // With only etcd's logs, count an outage even if it has not ended. No running member is
         // there to report it as a current one.
         let is_logged = context.etcd().is_some() && !context.is_now();
-        let counts = (is_over || is_logged) && period.overlaps(context.period);
+        let counts = (is_past || is_logged) && period.overlaps(context.period);
         let is_majority = ranks.len() > context.spare_voters().max(1);
         let is_lost = is_majority && counts && is_proven(context, suspects, period, &ranks);
         is_lost.then_some((period, ranks))

@@ -83,3 +83,12 @@ fn the_lost_directory_of_the_last_member_comes_before_the_lost_majority() {
     let expected = [(Kind::LostFolder, Severity::Hurt), (Kind::LostMajority, Severity::Hurt)];
     assert_eq!(verdicts(&world.diagnose())[..2], expected);
 }
+
+#[test]
+fn a_lost_majority_shows_in_a_period_that_ends_before_now() {
+    let mut world = World::new();
+    remove(&mut world, 2);
+    remove(&mut world, 1);
+    let troubles = diagnose(&world.evidence, Period::new(time(0), time(90))).troubles;
+    assert!(troubles.iter().any(|trouble| trouble.kind == Kind::LostMajority));
+}
