@@ -94,7 +94,7 @@ def test_a_console_that_follows_a_crash_on_a_busy_machine_agrees_with_the_doctor
         leader.process.kill()
         outage = follow(4)
         assert "the members that answer got" in outage
-        assert re.search(r"charts also have \d+ requests that the others had reported", outage)
+        assert re.search(r"charts also have \d+ requests that members reported before", outage)
         leader.start()
         leader.wait_until_ready()
         follow(10)

@@ -56,6 +56,12 @@ impl Period {
     pub const fn widened(self, before: Micros, after: Micros) -> Period {
         Period::new(self.from.since(before), Micros(self.until.0.saturating_add(after.0)))
     }
+
+    /// The moment in the middle, as a period without length.
+    pub const fn middle(self) -> Period {
+        let middle = Micros(self.from.0.midpoint(self.until.0));
+        Period::new(middle, middle)
+    }
 }
 
 /// A Unix time as `2026-01-31 09:41:07 UTC`.

@@ -1,6 +1,6 @@
-//! What the members that do not answer have reported before.
+//! What the members had reported before they stopped answering.
 //!
-//! Only a member has its own history, so the doctor knows nothing of an absent member.
+//! The doctor knows nothing of an absent member, or of the slices that a crash has lost.
 //! The console's verdict must equal the doctor's. But the charts keep what the console has fetched,
 //! because the time before an outage is what an operator looks at first.
 
@@ -15,24 +15,32 @@ pub struct AbsentHistories(Vec<MemberHistory>);
 
 impl AbsentHistories {
     /// Keeps those of the `earlier` histories whose members are absent from the `fresh` evidence.
-    /// Forgets the members that are back or were removed.
+    /// Forgets the members that were removed, and the slices that a returned member still has.
     pub fn update(&mut self, earlier: Vec<MemberHistory>, fresh: &Evidence) {
-        self.0.extend(earlier);
-        self.0.retain(|member| {
-            let rank = member.state.rank;
-            fresh.member(rank).is_none() && fresh.absent.iter().any(|absent| absent.rank == rank)
+        self.0.extend(earlier.into_iter().filter(|it| fresh.member(it.state.rank).is_none()));
+        self.0.retain_mut(|kept| {
+            // Otherwise a former leader's list of members would be trusted more than a present one.
+            kept.state.is_leader = false;
+            let Some(returned) = fresh.member(kept.state.rank) else {
+                return fresh.absent.iter().any(|absent| absent.rank == kept.state.rank);
+            };
+            // The borders of a slice can move a little between two answers.
+            kept.slices.retain(|slice| returned.during(slice.period.middle()).is_empty());
+            !kept.slices.is_empty()
         });
-        // Otherwise a former leader's list of members would be trusted more than a present one.
-        for member in &mut self.0 {
-            member.state.is_leader = false;
-        }
     }
 
     /// The `evidence` together with these histories.
     pub fn added_to<'a>(&self, evidence: &'a Evidence) -> Cow<'a, Evidence> {
         let mut all = Cow::Borrowed(evidence);
-        if !self.0.is_empty() {
-            all.to_mut().members.extend_from_slice(&self.0);
+        for kept in &self.0 {
+            let members = &mut all.to_mut().members;
+            if let Some(own) = members.iter_mut().find(|it| it.state.rank == kept.state.rank) {
+                own.slices.extend_from_slice(&kept.slices);
+                own.slices.sort_by_key(|slice| slice.period.from);
+            } else {
+                members.push(kept.clone());
+            }
         }
         all
     }
@@ -42,8 +50,8 @@ impl AbsentHistories {
         let sum = Slice::sum(self.0.iter().flat_map(|member| member.during(period)));
         (sum.all_requests() > 0).then(|| {
             format!(
-                " The charts also have {} that the others had reported before: {} failed, and {} \
-                 slow.",
+                " The charts also have {} that members reported before an absence: {} failed, and \
+                 {} slow.",
                 counted(sum.all_requests(), "request", "requests"),
                 count(sum.failed_requests()),
                 counted(sum.total.slow, "was", "were"),

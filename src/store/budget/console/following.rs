@@ -55,7 +55,7 @@ pub(crate) fn join(mut earlier: MemberHistory, later: &mut MemberHistory) {
     earlier.align(Period::new(now, now));
     let first = later.slices.first().map_or(Micros::NEVER, |slice| slice.period.from);
     // A member converts its times anew for each answer, so the same border can move a little.
-    earlier.slices.retain(|slice| slice.period.from.0.midpoint(slice.period.until.0) < first.0);
+    earlier.slices.retain(|slice| slice.period.middle().from < first);
     if let Some(last) = earlier.slices.last_mut().filter(|_| first < Micros::NEVER) {
         last.period.until = last.period.until.min(first);
     }

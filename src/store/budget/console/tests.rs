@@ -110,11 +110,14 @@ fn the_charts_keep_the_history_of_a_member_while_it_is_absent() {
     removed.members.pop();
     let outage =
         Evidence { absent: vec![AbsentMember { rank: 1, reason: "".into() }], ..removed.clone() };
+    let mut restarted = whole.clone();
+    restarted.members[1].slices.clear();
 
     let mut absent = AbsentHistories::default();
     let mut earlier = Vec::new();
     let states = [(&whole, 39.0, 0), (&outage, 39.0, 1), (&outage, 39.0, 1), (&whole, 39.0, 0)];
-    for (fresh, rate, notes) in states.into_iter().chain([(&outage, 39.0, 1), (&removed, 9.0, 0)]) {
+    let later = [(&outage, 39.0, 1), (&restarted, 39.0, 1), (&removed, 9.0, 0)];
+    for (fresh, rate, notes) in states.into_iter().chain(later) {
         absent.update(earlier, fresh);
         earlier = fresh.members.clone();
         let charted = rates(&absent.added_to(fresh), Grid::of(period), Slice::all_requests);
