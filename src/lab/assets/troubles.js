@@ -23,6 +23,13 @@ function nameOf({ type, lasts }) {
   return catalogue.troubles.find(([, known]) => known.type === type)?.[0] ?? words(type);
 }
 
+/** Whether the fault `later` restarts the server that `earlier` has crashed. */
+const endsCrash = (later, earlier) =>
+  nameOf(later) === "restart" &&
+  earlier.type === "crash" &&
+  later.replica === earlier.replica &&
+  later.time > earlier.time;
+
 /** The timeline. `momentOf` returns the player's moment, and `seek` moves it. */
 function timeline(momentOf, seek) {
   const section = document.getElementById("troubles");
@@ -101,8 +108,11 @@ function timeline(momentOf, seek) {
       name,
     );
     Object.assign(button.style, { left: percent(from), top: `${lane * LANE_PX}px` });
+    const delays = listed(entry.list)
+      .filter((later) => endsCrash(later, trouble))
+      .map((restart) => restart.time - trouble.time);
     if (trouble.lasts != null)
-      button.style.minWidth = percent(Math.min(trouble.lasts, length - from));
+      button.style.minWidth = percent(Math.min(trouble.lasts, length - from, ...delays));
     const secondsAt = (event) => {
       const box = bar.getBoundingClientRect();
       return ((event.clientX - box.left) / box.width) * length;

@@ -72,6 +72,8 @@ for (const type of ["pointermove", "pointerdown"]) {
   });
 }
 addEventListener("focusin", ({ target }) => {
+  // A tap also moves the focus, after it has shown its own tip.
+  if (!target.matches(":focus-visible")) return;
   if (target.dataset?.tip == null) return showTip(null);
   const { x, y, width } = target.getBoundingClientRect();
   showTip(target.dataset.tip, x + width / 2, y);

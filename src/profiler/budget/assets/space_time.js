@@ -119,7 +119,7 @@ function inWindow(report, from, to) {
 
 /**
  * Half of the window around an event: as far as to what it leads to, an election or an answer. An answer that comes
- * much later has little to do with it; and the event stays in the middle.
+ * much later has little to do with it; and the event stays in the middle. An election also shows the winner's pre-vote.
  */
 function reach(report, event, end) {
   const hop = report.trade_off.one_way_us || USUAL_HOP_US;
@@ -129,7 +129,12 @@ function reach(report, event, end) {
   const election = () =>
     report.events.find((later) => later.kind === "leader" && later.at_us > event.at_us)?.at_us;
   const next = ["leader", "healed"].includes(event.kind) ? answer() : (election() ?? answer());
-  const half = Math.max(8 * hop, next == null ? 0 : 1.15 * (next - event.at_us));
+  const isPreVote = (message) =>
+    message.from === event.member && message.kind === "pre_vote" && message.cause === "campaign";
+  const lately = () => inWindow(report, event.at_us - 200_000, event.at_us).messages;
+  const began = event.kind === "leader" ? lately().findLast(isPreVote)?.sent : null;
+  const distances = [next, began].map((at) => 1.15 * Math.abs((at ?? event.at_us) - event.at_us));
+  const half = Math.max(8 * hop, ...distances);
   return Math.max(MIN_US, Math.min(2e6, half, event.at_us, end - event.at_us));
 }
 

@@ -234,7 +234,8 @@ impl Panel {
     /// Ticks below the height `y`, each at a share of the width, with words. Where there is little
     /// room, every second one is hidden.
     pub fn ticks_below(&mut self, y: f64, ticks: &[(f64, String)]) {
-        let is_crowded = ticks.windows(2).any(|pair| pair[1].0 - pair[0].0 < 0.2);
+        let width = |words: &str| (0.035 * words.len() as f64).max(0.2);
+        let is_crowded = ticks.windows(2).any(|pair| pair[1].0 - pair[0].0 < width(&pair[0].1));
         for (place, (x, words)) in ticks.iter().enumerate() {
             self.add(segment((*x, y), (*x, y + 4.0), "stroke-line"));
             let class = if place % 2 == 1 && is_crowded { " roomy" } else { "" };
