@@ -365,10 +365,8 @@ impl Leader {
         let first = self.progress[member.rank()].next;
         let route = Route::direct(member);
         let last = self.batched_through;
-        self.send_append(
-            context,
-            AppendPlan { route, first, last, cause, wants_answer, question: 0 },
-        );
+        let what = AppendPlan { route, first, last, cause, wants_answer, question: 0 };
+        self.send_append(context, what);
     }
 
     /// Sends an empty append after the last entry sent to `member`. The reply shows that the member
@@ -377,10 +375,8 @@ impl Leader {
         let first = self.progress[member.rank()].next;
         let route = Route::direct(member);
         let last = first - 1;
-        self.send_append(
-            context,
-            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
-        );
+        let what = AppendPlan { route, first, last, cause, wants_answer: true, question: 0 };
+        self.send_append(context, what);
     }
 
     /// Sends the missing entries to each healthy follower that lags too far for one append to hold
@@ -442,10 +438,8 @@ impl Leader {
         let cause = Cause::Commit;
         let wants_answer = progress.pending_reply.is_none()
             && progress.stream.is_window_filling(&context.core.tuning);
-        self.send_append(
-            context,
-            AppendPlan { route, first, last, cause, wants_answer, question: 0 },
-        );
+        let what = AppendPlan { route, first, last, cause, wants_answer, question: 0 };
+        self.send_append(context, what);
     }
 
     /// With `eager_commit`, sends each member a message for the commit index alone, as etcd does.

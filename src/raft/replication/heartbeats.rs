@@ -202,10 +202,8 @@ impl Leader {
         let last = self.batched_through;
         let cause = Cause::Heartbeat;
         context.mark(Mark::WatchersBeat);
-        self.send_append(
-            context,
-            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
-        );
+        let what = AppendPlan { route, first, last, cause, wants_answer: true, question: 0 };
+        self.send_append(context, what);
 
         let responsive = self.responsive_followers(context.core);
         self.expect_replies(context, responsive, round, watchers);

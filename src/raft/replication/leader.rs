@@ -168,10 +168,8 @@ impl Leader {
             let last = leader.noop_index;
             let route = Route::EVERYONE;
             let cause = Cause::Heartbeat;
-            leader.send_append(
-                context,
-                AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
-            );
+            let what = AppendPlan { route, first, last, cause, wants_answer: true, question: 0 };
+            leader.send_append(context, what);
         } else {
             let trusted = |member: &Member| Some(*member) != suspect;
             for member in context.core.other_voters().iter().filter(trusted) {

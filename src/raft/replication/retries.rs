@@ -243,10 +243,8 @@ impl Leader {
                 pending.resend_round = self.rounds.newest + 1;
             }
         }
-        self.send_append(
-            context,
-            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
-        );
+        let what = AppendPlan { route, first, last, cause, wants_answer: true, question: 0 };
+        self.send_append(context, what);
     }
 
     /// Resends the oldest uncommitted batch to a silent member whose acknowledgement would commit
@@ -259,10 +257,8 @@ impl Leader {
         let route = Route::direct(member);
         let last = oldest.min(progress.next - 1);
         let cause = if first <= last { Cause::Resend } else { Cause::Probe };
-        self.send_append(
-            context,
-            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
-        );
+        let what = AppendPlan { route, first, last, cause, wants_answer: true, question: 0 };
+        self.send_append(context, what);
     }
 
     /// How many times a batch is sent along a chain of followers on a lossy network, before the

@@ -81,10 +81,8 @@ impl Leader {
         let route = Route::direct(member);
         let cause = Cause::Confirm;
         let first = last + 1;
-        self.send_append(
-            context,
-            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
-        );
+        let what = AppendPlan { route, first, last, cause, wants_answer: true, question: 0 };
+        self.send_append(context, what);
         // The follower commits no further than this append reaches (rule R11).
         self.progress[member.rank()].sent_commit = sent_commit.max(last.min(context.core.commit));
     }
