@@ -201,7 +201,7 @@ pub fn decode_any(bytes: &[u8], id: u64) -> Option<(Batch, usize)> {
         number: incarnation as u32,
         mark: (incarnation >> 32) as u32,
     };
-    let extension_at = 2 + word(rest, 1) as usize;
+    let extension_at = 2 + (word(rest, 1) as usize).min(rest.len() / 8);
     let incarnations = (2..extension_at).map(|place| unpack(word(rest, place))).collect();
     let lost = Position { term: word(rest, extension_at), index: word(rest, extension_at + 1) };
     let extension = match (rest.len() / 8).saturating_sub(extension_at) {
