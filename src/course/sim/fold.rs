@@ -104,8 +104,8 @@ pub struct RunFold {
     pub committed_puts: u64,
     /// Answers `ok` to puts that came too early.
     pub early: Vec<EarlyOk>,
-    /// The first answer `ok` to a put by a replica that did not lead (rule R2): when, and by whom.
-    pub unled: Option<(Micros, Member)>,
+    /// Each `ok` to a put by a follower (R2): when, by whom, and the put if it had an `ok` before.
+    pub unled: Vec<(Micros, Member, Option<RequestId>)>,
     /// The first refusal of a put that came too early.
     pub early_refusal: Option<EarlyRefusal>,
     /// The newest term that any replica has entered, and when the first did, by its own clock.
@@ -219,23 +219,18 @@ impl RunFold {
         voters.without(MemberSet::only(leader)).iter().filter(holds).count()
     }
 
-    fn on_put_ok(&mut self, record: &Record, index: Index, term: Term) {
+    fn on_put_ok(&mut self, record: &Record, request: RequestId, index: Index, term: Term) {
         if self.answered.len() < index as usize {
             self.answered.resize(index as usize, false);
         }
         let first = !std::mem::replace(&mut self.answered[index as usize - 1], true);
-        // Only the first `ok` must come from a leader. Any replica may repeat it (rule R42).
-        if first && !self.leads[record.source.rank()] {
-            self.unled.get_or_insert((record.at, record.source));
+        if !self.leads[record.source.rank()] {
+            self.unled.push((record.at, record.source, (!first).then_some(request)));
         }
         self.committed_puts += u64::from(first);
         let [current, before] = self.voters[record.source.rank()];
         let holders = |voters| self.holders(record.source, voters, index, term);
-        if let Fact::Answered { request, .. } = record.fact
-            && first
-            && holders(current) < current.len() / 2
-            && holders(before) < before.len() / 2
-        {
+        if first && holders(current) < current.len() / 2 && holders(before) < before.len() / 2 {
             let holders = holders(current);
             let (at, by) = (record.at, record.source);
             self.early.push(EarlyOk { at, by, request, holders });
@@ -259,7 +254,7 @@ impl Sink for RunFold {
             }
             Fact::Answered { outcome: AnswerKind::Ok, index, term, request, .. } if index > 0 => {
                 self.taken.remove(&(record.source, request));
-                self.on_put_ok(record, index, term);
+                self.on_put_ok(record, request, index, term);
             }
             Fact::Taken { request, index, term, .. } => {
                 self.taken.insert((record.source, request), (index, term));

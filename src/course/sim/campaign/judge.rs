@@ -5,7 +5,7 @@ use std::fmt;
 
 use laconic_raft::invariants::Broken;
 use laconic_raft::{Micros, Raft};
-use laconic_records::{Address, Text};
+use laconic_records::{Address, Text, request_id};
 use strum::{EnumString, IntoStaticStr};
 
 use super::case::Case;
@@ -254,8 +254,10 @@ fn judge_messages(run: &VirtualRun) -> Result<(), Violation> {
     if let Some(early) = run.fold.early_refusal {
         return seen(early.at, ViolationKind::EarlyRefusal, format!("{early:?}"));
     }
-    if let Some((at, by)) = run.fold.unled {
-        return seen(at, ViolationKind::UnledOk, format!("{by:?}"));
+    // A follower may only repeat an `ok`, and only for a request that came again (rule R42).
+    let came_again = |request| run.repeated.iter().any(|mid| request_id(mid) == request);
+    if let Some((at, by, _)) = run.fold.unled.iter().find(|it| !it.2.is_some_and(came_again)) {
+        return seen(*at, ViolationKind::UnledOk, format!("{by:?}"));
     }
     // Two leaders may answer the same put (rule R3). One replica may do so only after a restart,
     // when it has forgotten its last answers.
