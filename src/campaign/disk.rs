@@ -92,8 +92,7 @@ impl Disk {
         if is_removed {
             names.remove(&newest);
         } else if let Some(file) = names.get(&newest).and_then(|file| files.get_mut(file)) {
-            // Batches are aligned to 8 bytes, and only a cut between two looks like a whole log.
-            file.content.truncate(random.below(file.content.len().max(1) as u64) as usize / 8 * 8);
+            file.content.truncate(random.below(file.content.len().max(1) as u64) as usize);
             file.settled = file.settled.min(Some(file.content.len()));
         }
         self.synced_names = self.names.clone();
