@@ -370,7 +370,7 @@ def test_a_timeout_at_the_client_is_told_from_its_exit(lab: Lab, version: Store)
         # The follower forwards these puts to the frozen leader, and never hears of them again.
         for call in [put_later({"key": b"a"}, timeout=5) for _ in range(5)]:
             # The error depends on who notices the deadline first: the client, gRPC or etcd.
-            assert call.exception()
+            assert call.exception().code().name in {"DEADLINE_EXCEEDED", "CANCELLED", "UNAVAILABLE"}
     assert "and 5 failed. Of the doctor's own" in sample.result()["verdict"]["words"]
 
 
