@@ -74,11 +74,28 @@ fn started(incarnation: u32, stored: Stored, known: Arc<[Incarnation]>, is_in_do
     raft
 }
 
-/// Another member's reply that it has no objection to a start.
-fn confirmation(raft: &Raft) -> Message {
+/// The other member replies that it has no objection to the start of `raft`.
+fn confirm_start(raft: &mut Raft, now: Micros) -> Vec<Output> {
     let (term, cause) = (raft.term(), Cause::Inquiry);
     let reply = PreVoteReply { term, campaign_term: term + 1, granted: false, cause, leader: None };
-    Message::PreVoteReply(reply)
+    deliver(raft, now, OTHER, Message::PreVoteReply(reply))
+}
+
+/// Whether `raft` grants a pre-vote to the other member, whose log ends at `index`.
+fn supports(raft: &mut Raft, now: Micros, index: Index) -> bool {
+    let last = Position { term: 1, index };
+    let request = Message::PreVote(PreVote { term: 2, last, cause: Cause::Campaign, question: 0 });
+    electing::answers(&deliver(raft, now, OTHER, request)) == [(OTHER.0, 1, true)]
+}
+
+#[test]
+fn r79_a_starting_member_supports_a_candidate_that_confirmed_it_and_has_the_known_commits() {
+    let mut raft = started(2, Stored { term: 1, ..Stored::default() }, Arc::default(), false);
+    assert!(!supports(&mut raft, ms(9_000), 1));
+    confirm_start(&mut raft, ms(9_000));
+    assert!(supports(&mut raft, ms(9_000), 1));
+    raft.core.highest_known_commit = 2;
+    assert!(!supports(&mut raft, ms(19_000), 1));
 }
 
 /// The leader's entries can reach an outdated directory just before its objection does.
@@ -91,8 +108,7 @@ fn r80_a_starting_member_takes_no_entries_before_the_leader_has_confirmed_its_st
     deliver(&mut raft, ms(1), OTHER, append.clone());
     assert_eq!(raft.log().last_index(), 0);
 
-    let confirmation = confirmation(&raft);
-    deliver(&mut raft, ms(2), OTHER, confirmation);
+    confirm_start(&mut raft, ms(2));
     deliver(&mut raft, ms(3), OTHER, append);
     assert_eq!(raft.log().last_index(), 1);
 }
@@ -105,8 +121,7 @@ fn r80_a_repeated_announcement_is_followed_by_a_higher_one() {
     let mut second = started(2, Stored::default(), first.lives().clone(), false);
     assert_eq!(second.core.incarnations.announced_to(OTHER), Incarnation { number: 1, mark: 1 });
 
-    let confirmation = confirmation(&second);
-    let sent = deliver(&mut second, ms(1), OTHER, confirmation);
+    let sent = confirm_start(&mut second, ms(1));
     let higher = PreVoteKind::Started(Incarnation { number: 2, mark: 2 }).encode();
     let is_higher = |output: &Output| match output {
         Output::Send { message: Message::PreVote(request), .. } => request.question == higher,
@@ -127,16 +142,8 @@ fn r80_a_new_member_with_the_rank_of_a_lone_founder_announces_its_own_incarnatio
 #[test]
 fn r79_a_longer_log_does_not_renew_the_wait_for_an_absent_voter() {
     let mut raft = started(2, Stored { term: 1, ..Stored::default() }, Arc::default(), true);
-    let confirmation = confirmation(&raft);
-    deliver(&mut raft, Micros(0), OTHER, confirmation);
+    confirm_start(&mut raft, Micros(0));
 
-    let mut supports = |seconds, index| {
-        let last = Position { term: 1, index };
-        let request =
-            Message::PreVote(PreVote { term: 2, last, cause: Cause::Campaign, question: 0 });
-        let sent = deliver(&mut raft, Micros::from_seconds(seconds), OTHER, request);
-        electing::answers(&sent) == [(OTHER.0, 1, true)]
-    };
-    assert!(!supports(9, 1), "the third member may yet appear");
-    assert!(supports(11, 2));
+    assert!(!supports(&mut raft, ms(9_000), 1), "the third member may yet appear");
+    assert!(supports(&mut raft, ms(11_000), 2));
 }
