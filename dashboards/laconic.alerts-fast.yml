@@ -1,4 +1,4 @@
-# Generated from laconic.alerts.yml by `UPDATE=1 cargo test --test program fast_alerts`.
+# Generated from laconic.alerts.yml by `UPDATE_EXPECT=1 cargo test --test program fast_alerts`.
 # Alerts for simulator runs, which last half a minute. They fire within seconds. In production load
 # laconic.alerts.yml instead, never both. That file also explains the annotations.
 

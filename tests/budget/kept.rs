@@ -1,6 +1,6 @@
 //! Snapshot tests of reports. Small runs are stored here as files, so a report changes only if the
-//! analysis does. `UPDATE=1 cargo test --test budget kept` regenerates the reports; review the
-//! diff. If the record format changes, first run the ignored test `regenerate_the_runs`.
+//! analysis does. `UPDATE_EXPECT=1 cargo test --test budget kept` regenerates the reports; review
+//! the diff. If the record format changes, first run the ignored test `regenerate_the_runs`.
 //!
 //! The snapshots are checked by counting the same records independently. In addition,
 //! `accounting.rs` checks the accounting, and `costs.rs` and `verification.rs` compare the figures
@@ -213,7 +213,7 @@ fn lines_of(report: &BudgetReport) -> String {
 /// Compares a text with its snapshot, or updates the snapshot.
 fn assert_kept(path: &Path, is: &str) {
     let is_packed = path.extension().is_some_and(|ending| ending == "gz");
-    if std::env::var_os("UPDATE").is_some() {
+    if std::env::var_os("UPDATE_EXPECT").is_some() {
         let bytes = if is_packed { packed(is) } else { is.as_bytes().to_owned() };
         return fs::write(path, bytes).unwrap();
     }

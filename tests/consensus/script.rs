@@ -1,7 +1,7 @@
 //! Runs the protocol scenarios in `tests/consensus/scripts/`.
 //!
 //! A script sends messages to replica 0 of five. Each command is followed by its expected output,
-//! indented. `UPDATE=1 cargo test --test consensus` rewrites the output; review the difference.
+//! indented. `UPDATE_EXPECT=1 cargo test --test consensus` rewrites the output.
 //!
 //! | command | arguments |
 //! | --- | --- |
@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use expect_test::expect_file;
 use laconic_raft::message::{Append, AppendReply};
 use laconic_raft::{Event, Message, Term};
 use laconic_records::Fact;
@@ -34,13 +35,7 @@ pub fn run(name: &str) {
             actual.extend(execute(&mut solo, line).iter().map(|output| format!("    {output}\n")));
         }
     }
-    if std::env::var_os("UPDATE").is_some() {
-        return fs::write(&path, actual).expect("a writable script");
-    }
-    for (number, (actual, expected)) in (1..).zip(actual.lines().zip(expected.lines())) {
-        assert_eq!(actual, expected, "{path}:{number}");
-    }
-    assert_eq!(actual, expected, "{path}");
+    expect_file![path].assert_eq(&actual);
 }
 
 /// The `key=value` arguments of a command that have not been used yet.

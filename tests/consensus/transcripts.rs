@@ -1,11 +1,10 @@
 //! Stories as transcripts, in `tests/consensus/transcripts/`. Each can be read from its first line
-//! to its last, and a change of the protocol shows as a difference. `UPDATE=1 cargo test --test
-//! consensus transcripts` writes them again.
+//! to its last, and a change of the protocol shows as a difference. `UPDATE_EXPECT=1 cargo test
+//! --test consensus transcripts` writes them again.
 
 use std::fmt::Write;
-use std::fs;
-use std::path::Path;
 
+use expect_test::expect_file;
 use laconic_raft::tuning::{FanOut, Reads};
 use laconic_raft::{Micros, Tuning};
 
@@ -35,18 +34,8 @@ impl Transcript {
     /// Adds the last note, and compares the transcript with the file of its name.
     fn end_with(mut self, cluster: &Cluster, what: &str) {
         self.note(cluster, what);
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
-        let path = directory.join(format!("{}.txt", self.name));
-        if std::env::var_os("UPDATE").is_some() {
-            fs::create_dir_all(&directory).expect("a directory");
-            fs::write(&path, &self.text).expect("a transcript");
-        }
-        let held = fs::read_to_string(&path).unwrap_or_default();
-        let lines = held.lines().zip(self.text.lines()).enumerate();
-        for (number, (held, told)) in lines {
-            assert_eq!(held, told, "{}, line {}; UPDATE=1 rewrites it", self.name, number + 1);
-        }
-        assert_eq!(held.lines().count(), self.text.lines().count(), "{}", self.name);
+        let path = format!("{}/transcripts/{}.txt", env!("CARGO_MANIFEST_DIR"), self.name);
+        expect_file![path].assert_eq(&self.text);
     }
 }
 

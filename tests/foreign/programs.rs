@@ -21,7 +21,7 @@ fn check_lexicons(programs: &[(&str, Option<SymptomKind>)]) {
     for (program, _) in programs {
         let found = suggest(&datagrams_of(program), REPLICAS);
         let kept = place(&format!("kept/{program}.toml"));
-        if std::env::var_os("UPDATE").is_some() {
+        if std::env::var_os("UPDATE_EXPECT").is_some() {
             std::fs::write(&kept, found.toml()).unwrap();
         }
         let right = Lexicon::parse(&std::fs::read_to_string(&kept).unwrap()).unwrap();

@@ -1,5 +1,5 @@
 //! `laconic top` on recorded answers of five replicas of a real run, one of them dead: golden
-//! screens, and how it treats wrong answers. `UPDATE=1 cargo test --test program top::`
+//! screens, and how it treats wrong answers. `UPDATE_EXPECT=1 cargo test --test program top::`
 //! rewrites the screens.
 
 use std::fs::{self, File, OpenOptions};
@@ -8,6 +8,7 @@ use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use expect_test::expect_file;
 use laconic_top::{Reading, Scrape, Target, View, Viewport, draw, scrape, targets_of};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
@@ -69,13 +70,9 @@ fn five_replicas_with_one_dead_look_like_this() {
     }
 }
 
-/// Compares what `screen` shows with a file that `UPDATE=1` rewrites.
+/// Compares what `screen` shows with a file that `UPDATE_EXPECT=1` rewrites.
 fn assert_golden(name: &str, drawn: &str) {
-    let path = project("tests/top").join(name);
-    if std::env::var_os("UPDATE").is_some() {
-        fs::write(&path, drawn).unwrap();
-    }
-    assert_eq!(drawn, fs::read_to_string(&path).unwrap(), "{name}");
+    expect_file![project("tests/top").join(name)].assert_eq(drawn);
 }
 
 /// A cluster of as many replicas as Laconic can have. All but one are followers.

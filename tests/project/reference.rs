@@ -1,10 +1,11 @@
 //! The generated parts of the reference are up to date. This command writes them again:
 //!
-//!     UPDATE=1 cargo test --test project reference
+//!     UPDATE_EXPECT=1 cargo test --test project reference
 
 use std::collections::BTreeSet;
-use std::{env, fs};
+use std::fs;
 
+use expect_test::expect_file;
 use laconic_model::tuning_file;
 use laconic_util::words::count;
 
@@ -13,21 +14,16 @@ use crate::documents::{first_cells, table};
 use crate::{read, root};
 
 /// Checks the named parts of `page`, each of which stands between `<!-- begin NAME -->` and
-/// `<!-- end NAME -->`. With `UPDATE` set, it replaces them instead.
+/// `<!-- end NAME -->`. With `UPDATE_EXPECT` set, it replaces them instead.
 fn check_generated(page: &str, parts: &[(&str, String)]) {
-    let old = read(page);
-    let mut new = old.clone();
+    let mut new = read(page);
     for (name, text) in parts {
         let (begin, end) = (format!("<!-- begin {name} -->\n"), format!("<!-- end {name} -->"));
         let from = new.find(&begin).expect(&begin) + begin.len();
         let to = new.find(&end).expect(&end);
         new.replace_range(from..to, &format!("\n{}\n\n", text.trim()));
     }
-    if env::var_os("UPDATE").is_some() {
-        fs::write(root().join(page), new).unwrap();
-    } else {
-        assert!(new == old, "{page} is stale; run UPDATE=1 cargo test --test project reference");
-    }
+    expect_file![root().join(page)].assert_eq(&new);
 }
 
 /// The string literals in `source`, which has no escaped quotes.

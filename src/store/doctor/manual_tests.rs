@@ -1,7 +1,8 @@
-//! Generates the manual's table of troubles. `UPDATE=1` writes it.
+//! Generates the manual's table of troubles. `UPDATE_EXPECT=1` writes it.
 
 use std::fs;
 
+use expect_test::expect_file;
 use strum::IntoEnumIterator;
 
 use crate::model::kind::Kind;
@@ -125,13 +126,7 @@ fn check(name: &str, head: &str, body: &str) {
     let path = format!("{DIR}/{name}");
     let page = fs::read_to_string(&path).unwrap();
     let (before, _) = page.split_once(head).expect("the page ends with the table");
-
-    let wanted = format!("{before}{head}{body}");
-    if std::env::var_os("UPDATE").is_some() {
-        fs::write(path, wanted).unwrap();
-    } else {
-        assert!(page == wanted, "run `UPDATE=1 cargo test -p laconic-doctor manual`");
-    }
+    expect_file![path].assert_eq(&format!("{before}{head}{body}"));
 }
 
 #[test]

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use expect_test::expect_file;
+
 use super::dashboards::boards;
 use crate::workdir::project;
 
@@ -91,7 +93,7 @@ fn every_rule_keeps_the_clusters_of_every_job_apart() {
 /// The text of the alerts for simulator runs. They differ from those for operations only in times.
 fn fast_alerts() -> String {
     let head = "\
-# Generated from laconic.alerts.yml by `UPDATE=1 cargo test --test program fast_alerts`.
+# Generated from laconic.alerts.yml by `UPDATE_EXPECT=1 cargo test --test program fast_alerts`.
 # Alerts for simulator runs, which last half a minute. They fire within seconds. In production load
 # laconic.alerts.yml instead, never both. That file also explains the annotations.
 
@@ -118,10 +120,7 @@ fn fast_alerts() -> String {
 
 #[test]
 fn the_fast_alerts_are_generated_from_those_for_operations() {
-    if std::env::var_os("UPDATE").is_some() {
-        fs::write(project("dashboards").join(FAST_ALERTS), fast_alerts()).unwrap();
-    }
-    assert_eq!(read(FAST_ALERTS), fast_alerts(), "UPDATE=1 rewrites {FAST_ALERTS}");
+    expect_file![project("dashboards").join(FAST_ALERTS)].assert_eq(&fast_alerts());
 }
 
 #[test]
