@@ -1,12 +1,21 @@
 //! A small campaign.
 
+use expect_test::expect_file;
 use laconic_campaign::test_seeds;
 
 use crate::case::Case;
 
+/// A needless message or sync breaks no rule, so it shows only as a difference in these counts.
 #[test]
-fn a_random_cluster_survives_random_faults() {
-    Case::draw(3).run().unwrap();
+fn random_clusters_survive_random_faults_at_the_expected_cost() {
+    let mut lines = String::new();
+    // Seeds 2 and 7 would take longer than these together.
+    for seed in [1, 3, 4, 5, 6, 8] {
+        for (name, count) in Case::draw(seed).run().unwrap() {
+            lines += &format!("seed {seed}, {name}: {count}\n");
+        }
+    }
+    expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/cases/seeds.txt")].assert_eq(&lines);
 }
 
 #[test]
