@@ -1,6 +1,5 @@
 //! `laconic trace`: a kept run, or a served cluster, as one Chrome trace file.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -9,10 +8,10 @@ use std::time::Duration;
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use laconic_instruments::trace::{Arrows, Labels, SpanFile, Window, draw_named};
+use laconic_instruments::trace::{Arrows, Labels, SpanFile, Window, draw};
 use laconic_model::faults::AppliedFault;
 use laconic_model::run_info::read_run;
-use laconic_raft::{Member, Micros};
+use laconic_raft::Micros;
 use laconic_records::archive::{RunFiles, RunRecords, read_history};
 use laconic_records::{ClientRequest, Record, SIMULATOR};
 use laconic_sim::directory::files_of_a_run;
@@ -195,7 +194,7 @@ fn draw_recent(
     let sources = records.iter().map(|record| record.source.0);
     let ranks = sources.chain(spans.iter().map(SpanFile::rank)).chain(names.keys().copied());
     let members = ranks.max().unwrap_or(0).saturating_add(1);
-    let labels = Labels { origin: Some(start), ..labels(names, members) };
+    let labels = Labels { origin: Some(start), ..Labels::new(names, members) };
     let arrows = write(records, labels, Vec::new(), spans, &arguments.output, drawing)?;
     let output = arguments.output.display();
     let part = if drawing.window == Window::ALL { "" } else { "a part of " };
@@ -255,7 +254,7 @@ pub(super) fn draw_run(
         Vec::new()
     });
     let faults = read_run(run).map(|json| AppliedFault::all_of(&json)).unwrap_or_default();
-    let labels = Labels { faults, ..labels(names_in(run), highest.saturating_add(1)) };
+    let labels = Labels { faults, ..Labels::new(names_in(run), highest.saturating_add(1)) };
     // Without `run.json`, only the other replicas' metrics show that a replica's file is missing.
     if !labels.is_store && ExternalRun::is_in(run) {
         problems.extend(ExternalRun::read(run).map_err(Failure::input)?.missing_records);
@@ -263,13 +262,6 @@ pub(super) fn draw_run(
     let arrows = write(records.by_ref(), labels, requests, spans, output, drawing)?;
     problems.extend_from_slice(records.problems());
     Ok((arrows, problems))
-}
-
-/// Calls each replica by its name, or else by its ID. Only the members of a store have names.
-fn labels(mut names: BTreeMap<u8, String>, replicas: u8) -> Labels {
-    let is_store = !names.is_empty();
-    let name = |rank| names.remove(&rank).unwrap_or_else(|| Member(rank).to_string());
-    Labels { names: (0..replicas).map(name).collect(), is_store, ..Labels::default() }
 }
 
 fn write(
@@ -284,10 +276,10 @@ fn write(
     let mut out = BufWriter::with_capacity(1 << 16, File::create(output).map_err(failed)?);
     let arrows = if gzip {
         let mut out = GzEncoder::new(out, Compression::default());
-        let drawn = draw_named(records, labels, requests, spans, window, &mut out);
+        let drawn = draw(records, labels, requests, spans, window, &mut out);
         drawn.and_then(|arrows| out.finish()?.flush().map(|()| arrows))
     } else {
-        draw_named(records, labels, requests, spans, window, &mut out)
+        draw(records, labels, requests, spans, window, &mut out)
     };
     arrows.map_err(failed)
 }

@@ -1,7 +1,7 @@
 //! The run as a file that the browser saves.
 
 use laconic_budget::html;
-use laconic_instruments::trace::{Window, draw};
+use laconic_instruments::trace::{Labels, Window, draw};
 use laconic_sim::directory::client_requests;
 use serde_json::to_string_pretty;
 
@@ -62,8 +62,9 @@ fn trace(settings: &Settings) -> Result<Vec<u8>, String> {
     let mut run = settings.run(&mut ())?;
     run.records.sort_by_key(|record| (record.at, record.source));
     let requests = client_requests(&run.conclusion.history);
-    let (mut content, replicas) = (Vec::new(), settings.experiment.scenario.replicas as u8);
-    draw(run.records, replicas, requests, Vec::new(), Window::ALL, &mut content)
+    let labels = Labels::new(Default::default(), settings.experiment.scenario.replicas as u8);
+    let mut content = Vec::new();
+    draw(run.records, labels, requests, Vec::new(), Window::ALL, &mut content)
         .map_err(|error| error.to_string())?;
     Ok(content)
 }

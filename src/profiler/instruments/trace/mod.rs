@@ -58,6 +58,7 @@ mod tests;
 mod traffic;
 mod transit;
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use laconic_model::faults::AppliedFault;
@@ -78,26 +79,6 @@ pub use arrows::Arrows;
 pub use chrome::Window;
 pub use spans::{BadSpans, ClosedSpan, SpanFile};
 
-/// Draws a run of `replicas` replicas into `out`. It needs the `records` on the run's clock, in
-/// time order and then of source, the simulator last; the requests of the clients, in any order;
-/// and the spans of those replicas that have left some. Only what is in `window` is drawn. The
-/// returned arrows are those of the whole run.
-///
-/// # Errors
-/// If `out` cannot be written.
-pub fn draw(
-    records: impl IntoIterator<Item = Record>,
-    replicas: u8,
-    requests: Vec<ClientRequest>,
-    spans: Vec<SpanFile>,
-    window: Window,
-    out: impl Write,
-) -> io::Result<Arrows> {
-    let names = (0..replicas).map(|rank| Member(rank).to_string()).collect();
-    let labels = Labels { names, ..Labels::default() };
-    draw_named(records, labels, requests, spans, window, out)
-}
-
 /// What a trace shows in place of the numbers in records.
 #[derive(Clone, Debug, Default)]
 pub struct Labels {
@@ -111,11 +92,22 @@ pub struct Labels {
     pub faults: Vec<AppliedFault>,
 }
 
-/// Like [`draw`], with `labels`.
+impl Labels {
+    /// Calls each replica by its name, or else by its ID. Only the members of a store have names.
+    pub fn new(mut names: BTreeMap<u8, String>, replicas: u8) -> Labels {
+        let is_store = !names.is_empty();
+        let name = |rank| names.remove(&rank).unwrap_or_else(|| Member(rank).to_string());
+        Labels { names: (0..replicas).map(name).collect(), is_store, ..Labels::default() }
+    }
+}
+
+/// Draws a run into `out`. It needs the `records` on the run's clock, in time order and then of
+/// source, the simulator last; the clients' requests, in any order; and the replicas' spans, if
+/// any. Only what is in `window` is drawn. The returned arrows are those of the whole run.
 ///
 /// # Errors
 /// If `out` cannot be written.
-pub fn draw_named(
+pub fn draw(
     records: impl IntoIterator<Item = Record>,
     labels: Labels,
     requests: Vec<ClientRequest>,

@@ -7,6 +7,10 @@ use laconic_records::{Address, AnswerKind, Fate, OperationKind};
 
 use super::*;
 
+fn ids(replicas: u8) -> Labels {
+    Labels::new(BTreeMap::new(), replicas)
+}
+
 fn sent(at: u64, to: To, number: u64) -> Record {
     let (kind, why) = (Kind::Append, Why::Own(Cause::Replicate));
     let fact = Fact::Sent { to, number, kind, why, term: 1, first: 1, entries: 0, bytes: 9 };
@@ -37,7 +41,7 @@ fn messages_that_come_too_early_twice_or_never_are_told_apart() {
         sent(11, to, 5),
     ];
     let mut out = Vec::new();
-    let arrows = draw(records, 3, Vec::new(), Vec::new(), Window::ALL, &mut out).unwrap();
+    let arrows = draw(records, ids(3), Vec::new(), Vec::new(), Window::ALL, &mut out).unwrap();
     let wanted = Arrows {
         taken_in: 2,
         not_taken_in: 1,
@@ -63,7 +67,8 @@ fn a_message_and_its_reply_can_share_a_microsecond() {
         *from = Member(1);
     }
     let arrows_of = |records: [Record; 4]| {
-        let arrows = draw(records, 3, Vec::new(), Vec::new(), Window::ALL, Vec::new()).unwrap();
+        let arrows =
+            draw(records, ids(3), Vec::new(), Vec::new(), Window::ALL, Vec::new()).unwrap();
         (arrows.taken_in, arrows.against_the_clock)
     };
 
@@ -87,7 +92,7 @@ fn slices_of_requests(times: &[(u64, Option<u64>)]) -> Vec<(u64, u64, u64)> {
         answer: answered.map(|_| AnswerKind::Ok),
     });
     let mut out = Vec::new();
-    draw([received(99, 1)], 2, requests.collect(), Vec::new(), Window::ALL, &mut out).unwrap();
+    draw([received(99, 1)], ids(2), requests.collect(), Vec::new(), Window::ALL, &mut out).unwrap();
 
     let file: serde_json::Value = serde_json::from_slice(&out).unwrap();
     let events = file["traceEvents"].as_array().unwrap().iter();
@@ -127,7 +132,7 @@ fn a_full_disk_is_told() {
         }
     }
     let draw_into =
-        |room| draw([received(1, 1)], 2, Vec::new(), Vec::new(), Window::ALL, Full(room));
+        |room| draw([received(1, 1)], ids(2), Vec::new(), Vec::new(), Window::ALL, Full(room));
     assert!(draw_into(10_000).is_ok());
     for room in [0, 40, 700] {
         assert_eq!(draw_into(room).unwrap_err().kind(), io::ErrorKind::StorageFull, "{room}");
@@ -154,7 +159,7 @@ fn spans_stand_where_the_closest_anchor_says() {
     let file = SpanFile::open(span_file(&anchors), 1_000_000).unwrap().expect("spans");
     assert_eq!(file.rank(), 1);
     let mut out = Vec::new();
-    draw([received(1, 1)], 2, Vec::new(), vec![file], Window::ALL, &mut out).unwrap();
+    draw([received(1, 1)], ids(2), Vec::new(), vec![file], Window::ALL, &mut out).unwrap();
     let file: serde_json::Value = serde_json::from_slice(&out).unwrap();
     let slices = file["traceEvents"].as_array().unwrap().iter();
     let steps = slices.filter(|event| event["ph"] == "X" && event["name"] == "step");
