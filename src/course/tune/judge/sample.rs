@@ -54,7 +54,7 @@ pub struct Sample {
     pub failed: Vec<String>,
     /// The stated limits that it exceeded.
     pub exceeded: Vec<String>,
-    /// The stated limits that it exceeded or came close to.
+    /// The stated limits that it exceeded or came close to, once for each sign of that.
     pub strained: Vec<String>,
     /// The share of its requests that came close to a stated limit on the 99th percentile.
     pub slow_share: f64,
@@ -137,7 +137,7 @@ impl Sample {
         }
         let (sample, outcome) = if is_analysed {
             let examined = experiment.analyse(tuning, run).expect("the scenario is valid");
-            (sample.with_analysis(limits, &examined), examined.outcome)
+            (sample.with_analysis(limits, scenario.lifetime, &examined), examined.outcome)
         } else {
             (sample, experiment.judge(run).0)
         };
@@ -146,16 +146,25 @@ impl Sample {
     }
 
     /// Adds what the run has spent of its scenario's limits, and of the profile's `limits`.
-    fn with_analysis(self, limits: &Limits, examined: &Rerun) -> Sample {
+    fn with_analysis(self, limits: &Limits, lifetime: Micros, examined: &Rerun) -> Sample {
         let report = &examined.report;
         let spent = spent(&report.figures, &report.latency, report.run.leaderless_us);
         let rows = [limits.rows(StatedBy::Profile, &spent), report.limits.clone()].concat();
         let messages = report.run.messages.max(1) as f64;
+        let p99_limits = rows.iter().filter(|row| row.name == P99_LIMIT).map(|row| row.allowed);
+        let p99_limit_us = p99_limits.fold(f64::INFINITY, f64::min);
+        let slow_share = slow_share(p99_limit_us, &examined.outcome.conclusion.history);
+
+        // A stall delays all requests that arrive in it. If the limit is 1 % of the lifetime, one
+        // stall of twice the limit exceeds it, so even a single slow request is a warning.
+        let has_stalled = slow_share > 0.0 && p99_limit_us >= 0.01 * lifetime.0 as f64;
+        let mut strained = above(&rows, CLOSE);
+        strained.extend(has_stalled.then(|| P99_LIMIT.to_owned()));
         Sample {
             minimum_share: report.minimum().map(|minimum| minimum / messages),
             exceeded: above(&rows, 1.0),
-            strained: above(&rows, CLOSE),
-            slow_share: slow_share(&rows, &examined.outcome.conclusion.history),
+            strained,
+            slow_share,
             ..self
         }
     }
@@ -167,10 +176,7 @@ fn above(rows: &[LimitRow], share: f64) -> Vec<String> {
     rows.map(|row| row.name.to_owned()).collect()
 }
 
-fn slow_share(rows: &[LimitRow], history: &[ClientOperation]) -> f64 {
-    let limits = rows.iter().filter(|row| row.name == P99_LIMIT).map(|row| row.allowed);
-    let Some(limit_us) = limits.reduce(f64::min) else { return 0.0 };
-
+fn slow_share(limit_us: f64, history: &[ClientOperation]) -> f64 {
     let latencies = history.iter().filter_map(|it| Some(it.answered?.0.since(it.invoked_at)));
     let slow = latencies.filter(|latency| latency.0 as f64 > limit_us * CLOSE).count();
     slow as f64 / history.len().max(1) as f64

@@ -1,4 +1,4 @@
-//! Failovers with long timers, and with settings that have none.
+//! The judge with long timers, with heavy loss, and with settings that have no failover.
 
 use laconic_advice::{Evaluator, Measure};
 use laconic_budget::adjust;
@@ -23,13 +23,15 @@ fn with_timeout(name: &str, timeout_us: u64) -> Tuning {
     adjust(&tuning_file::load(name).unwrap().tuning, &timers).unwrap().tuning
 }
 
+fn experiment(scenario: Scenario, tuning: &Tuning) -> Experiment {
+    Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] }
+}
+
 /// A judge for a short scenario with these further `keys`.
 fn judge(tuning: &Tuning, keys: &str) -> Judge {
     let text = format!(r#"{{"lifetime": 10, "replicas": 3, "requests": 20, {keys}}}"#);
     let scenario = Scenario::parse("short", "short.json", &text).unwrap();
-    let experiment =
-        Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] };
-    Judge::new(experiment, Limits::default())
+    Judge::new(experiment(scenario, tuning), Limits::default())
 }
 
 #[test]
@@ -81,6 +83,20 @@ fn settings_whose_first_leader_comes_after_a_fault_of_the_scenario_are_refused()
 }
 
 #[test]
+fn one_request_near_a_long_limit_on_the_p99_rules_settings_out() {
+    let text = r#"{"start_wait": 5, "lifetime": 20, "replicas": 5, "requests": 500, "mix": 0.5,
+        "drops": 0.1, "burst": 1, "network": {"one_way_ms": 40},
+        "events": [{"type": "part_easy", "time": 4}, {"type": "part_end", "time": 8}]}"#;
+    let base = tuning_file::load("eager").unwrap().tuning;
+    let rarer = Tuning { heartbeat_interval_us: 333_333, eager_commit: false, ..base.clone() };
+    let limits = Limits { p99_latency_us: Some(514_554.0), ..Limits::default() };
+    let judge = Judge::new(experiment(Scenario::parse("cut", "cut", text).unwrap(), &base), limits);
+    // Of these 1,500 requests, only one is slow. But one run in 200 exceeds the limit.
+    let harm = judge.on_seeds(5, 3).harm_in_scenario(&base, &rarer);
+    assert_eq!(harm, Some(Harm::NearLimit("p99_latency_us".into())));
+}
+
+#[test]
 fn a_failover_gets_as_many_runs_as_its_spread_needs() {
     let tuning = tuning_file::load("textbook").unwrap().tuning;
     let runs = |keys| judge(&tuning, keys).on_seeds(1, 10).failovers(&tuning, Variant::Crash);
@@ -105,8 +121,7 @@ fn slow_the_needless_elections_of_a_day_are_right_within_a_factor_of_three() {
         let idle = |drops: f64| {
             let keys = json!({"lifetime": hours * 3_600, "replicas": replicas, "requests": 0});
             let scenario = Scenario::parse("idle", "idle.json", &keys.to_string()).unwrap();
-            let scenario = Scenario { drops, ..scenario };
-            Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] }
+            experiment(Scenario { drops, ..scenario }, &tuning)
         };
 
         let run = Sample::of(&idle(loss), &Limits::default(), Variant::Whole, &tuning, 1);
@@ -124,8 +139,7 @@ fn slow_a_few_elections_a_month_are_seen_under_heavy_loss_on_any_seeds() {
     tuning.heartbeat_interval_us = 333_333;
     let mut scenario = Scenario { drops: 0.1, ..Scenario::load("simple-2").unwrap() };
     scenario.network.one_way = laconic_raft::Micros::from_millis(40);
-    let base = Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] };
-    let judge = Judge::new(base, Limits::default());
+    let judge = Judge::new(experiment(scenario, &tuning), Limits::default());
     for seed in [1, 5_001] {
         let rate = judge.on_seeds(seed, 10).value(&tuning, Measure::NeedlessElectionsPerDay);
         assert!((0.02..0.5).contains(&rate.unwrap()), "{rate:?} a day from seed {seed}");
@@ -146,9 +160,8 @@ fn a_timeout_under_load_does_not_shorten_the_failover_of_an_idle_scenario() {
     let tuning = Tuning::course();
     let failover = |requests: u64| {
         let scenario = Scenario { requests, ..Scenario::load("simple-2").unwrap() };
-        let experiment =
-            Experiment { scenario, tuning: tuning.clone(), precise: false, seeds: vec![1] };
-        Judge::new(experiment, Limits::default()).value(&tuning, Measure::SilentFailoverUs).unwrap()
+        let judge = Judge::new(experiment(scenario, &tuning), Limits::default());
+        judge.value(&tuning, Measure::SilentFailoverUs).unwrap()
     };
     assert!(failover(0) > 1.5 * failover(500), "{} and {}", failover(0), failover(500));
 }
