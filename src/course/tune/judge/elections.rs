@@ -13,8 +13,9 @@ use super::sample::{Sample, mean, mean_of_all};
 use super::variants::{ENOUGH_ELECTIONS, added_loss, high_loss};
 
 const DAY_SECONDS: f64 = 86_400.0;
-/// The numbers of runs that are tried, until more would not matter.
-const RUNS: [usize; 6] = [1, 3, 6, 10, 30, 100];
+/// The numbers of runs that are tried, until more would not matter. At 10 % loss, 100 runs may
+/// show only four elections where ten are expected, which would hide a price.
+const RUNS: [usize; 7] = [1, 3, 6, 10, 30, 100, 300];
 /// Ten runs can miss a rate that is a price, or invent one. Only a final figure is worth more.
 const MAX_DRAFT_RUNS: usize = 10;
 /// So few elections a day are never a price.
