@@ -137,6 +137,7 @@ advice_drawn() {
     # A miss prints its case, which then joins these or the judge's tests. These once hid a price.
     local case
     for case in 20 58 75 79; do cargo bench --locked --bench advice -- 1 1 "$case"; done
+    cargo bench --locked --bench advice -- 1 2324912449 13
     cargo bench --locked --bench advice -- 100 "$((16#$(git rev-parse --short=8 HEAD)))"
 }
 

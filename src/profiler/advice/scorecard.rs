@@ -104,12 +104,6 @@ impl Measure {
         matches!(self, Measure::FailoverUs | Measure::SilentFailoverUs)
     }
 
-    /// Whether it is a 99th percentile.
-    pub const fn is_p99(self) -> bool {
-        use Measure::{ExactP99LatencyUs, LossP99LatencyUs, P99LatencyUs};
-        matches!(self, P99LatencyUs | ExactP99LatencyUs | LossP99LatencyUs)
-    }
-
     /// A value with its unit.
     pub fn format(self, value: f64) -> String {
         match self {

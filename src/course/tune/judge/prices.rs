@@ -47,9 +47,19 @@ impl Judge {
             let [before, after] = [before, after].map(|tuning| self.unlucky_value(tuning, figure));
             Some(Price { seeds: Seeds::Unlucky, ..Price::of(figure, before?, after?)? })
         };
-        let on_the_same =
-            || self.groups(before, figure)?.frequent_price(&*self.groups(after, figure)?, figure);
+        let on_the_same = || {
+            let (before, after) = (self.groups(before, figure)?, self.groups(after, figure)?);
+            before.frequent_price(&after, figure, self.is_noisy(figure))
+        };
         on_all.or_else(on_unlucky).or_else(on_the_same)
+    }
+
+    /// Whether a few resends decide `figure`, as they do a p99 under loss or faults.
+    fn is_noisy(&self, figure: Measure) -> bool {
+        let has_trouble =
+            |it: &Scenario| it.drops > 0.0 || it.events.len() + it.network.faults.len() > 0;
+        let is_own_p99 = matches!(figure, Measure::P99LatencyUs | Measure::ExactP99LatencyUs);
+        figure == Measure::LossP99LatencyUs || (is_own_p99 && self.scenarios().any(has_trouble))
     }
 
     /// The figures that are no price, but vary so much that some seeds make them look like one.

@@ -43,11 +43,11 @@ impl Spread {
     /// A price that many groups pay `after` a change. A change can make a slow tail more frequent
     /// without making that tail slower, and [`Spread::unlucky`] then shows no difference. Chance
     /// alone improves as many groups as it worsens, so each better group cancels a worse group.
-    pub fn frequent_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
+    pub fn frequent_price(&self, after: &Spread, figure: Measure, is_noisy: bool) -> Option<Price> {
         let [mut worse, mut better] = [self.prices(after, figure), after.prices(self, figure)];
-        // Only a p99, which a few resends decide, may be a risk. Any other figure must not even
-        // come near its bound in more groups than chance explains.
-        let explained = if figure.is_p99() {
+        // Only a noisy figure may be a risk. Any other must not even come near its bound in more
+        // groups than chance explains.
+        let explained = if is_noisy {
             worse.retain(Price::exceeds_tolerance);
             better.retain(Price::exceeds_tolerance);
             better.len() + FREQUENT_GROUPS
@@ -92,11 +92,10 @@ mod tests {
     #[test]
     fn a_tail_that_gets_more_frequent_is_a_price_and_one_that_moves_to_other_seeds_is_none() {
         let figure = Measure::P99LatencyUs;
+        let price = |after| p99(10).frequent_price(&after, figure, true).map(|it| it.after);
         assert_eq!(p99(10).unlucky(figure), p99(20).unlucky(figure));
-        assert_eq!(p99(10).frequent_price(&p99(20), figure).map(|it| it.after), Some(50_000.0));
-
-        let moved = Spread(p99(10).0.into_iter().rev().collect());
-        assert_eq!(p99(10).frequent_price(&moved, figure), None);
+        assert_eq!(price(p99(20)), Some(50_000.0));
+        assert_eq!(price(Spread(p99(10).0.into_iter().rev().collect())), None);
     }
 
     #[test]
