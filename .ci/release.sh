@@ -134,7 +134,8 @@ mutants() {
 
 step advice_drawn "" "the benchmark of advice, on cases that are drawn from the commit"
 advice_drawn() {
-    # A miss prints its case, which then joins these or the judge's tests. These once hid a price.
+    # The advice once hid a price in each of these fixed cases. If a drawn case fails, add it here,
+    # or to src/course/tune/judge/tests.rs.
     local case
     for case in 20 58 75 79; do cargo bench --locked --bench advice -- 1 1 "$case"; done
     cargo bench --locked --bench advice -- 1 2324912449 13

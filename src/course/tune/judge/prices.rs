@@ -56,8 +56,8 @@ impl Judge {
 
     /// Whether a few resends decide `figure`, as they do a p99 under loss or faults.
     fn is_noisy(&self, figure: Measure) -> bool {
-        let has_trouble =
-            |it: &Scenario| it.drops > 0.0 || it.events.len() + it.network.faults.len() > 0;
+        let has_faults = |it: &Scenario| !it.events.is_empty() || !it.network.faults.is_empty();
+        let has_trouble = |it: &Scenario| it.drops > 0.0 || has_faults(it);
         let is_own_p99 = matches!(figure, Measure::P99LatencyUs | Measure::ExactP99LatencyUs);
         figure == Measure::LossP99LatencyUs || (is_own_p99 && self.scenarios().any(has_trouble))
     }

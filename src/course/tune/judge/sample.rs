@@ -54,7 +54,7 @@ pub struct Sample {
     pub failed: Vec<String>,
     /// The stated limits that it exceeded.
     pub exceeded: Vec<String>,
-    /// The stated limits that it exceeded or came close to, once for each sign of that.
+    /// The stated limits that it exceeded or came close to. A stall adds the p99's limit once more.
     pub strained: Vec<String>,
     /// The share of its requests that came close to a stated limit on the 99th percentile.
     pub slow_share: f64,
@@ -155,8 +155,8 @@ impl Sample {
         let p99_limit_us = p99_limits.fold(f64::INFINITY, f64::min);
         let slow_share = slow_share(p99_limit_us, &examined.outcome.conclusion.history);
 
-        // A stall delays all requests that arrive in it. If the limit is 1 % of the lifetime, one
-        // stall of twice the limit exceeds it, so even a single slow request is a warning.
+        // If the limit is 1 % of the lifetime, a stall twice that long puts 1 % of the requests
+        // above the limit. So a single slow request, which shows a stall half as long, counts.
         let has_stalled = slow_share > 0.0 && p99_limit_us >= 0.01 * lifetime.0 as f64;
         let mut strained = above(&rows, CLOSE);
         strained.extend(has_stalled.then(|| P99_LIMIT.to_owned()));

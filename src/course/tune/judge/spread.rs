@@ -45,8 +45,8 @@ impl Spread {
     /// alone improves as many groups as it worsens, so each better group cancels a worse group.
     pub fn frequent_price(&self, after: &Spread, figure: Measure, is_noisy: bool) -> Option<Price> {
         let [mut worse, mut better] = [self.prices(after, figure), after.prices(self, figure)];
-        // Only a noisy figure may be a risk. Any other must not even come near its bound in more
-        // groups than chance explains.
+        // A noisy figure, which a few resends decide, may exceed its bound in some groups. Any
+        // other figure must not even come near its bound in more groups than chance explains.
         let explained = if is_noisy {
             worse.retain(Price::exceeds_tolerance);
             better.retain(Price::exceeds_tolerance);
