@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::endpoints::{Endpoints, parse_period};
+#[cfg(feature = "serve")]
 use super::failure::{ExitStatus, Failure};
 
 /// Save a backup of a served cluster, check it, and keep the last few
@@ -36,11 +37,6 @@ pub struct BackupArguments {
     wait: Option<Duration>,
     #[command(flatten)]
     endpoints: Endpoints,
-}
-
-#[cfg(not(feature = "serve"))]
-pub fn run(_: &BackupArguments) -> Result<ExitStatus, Failure> {
-    Err(super::serve::not_built())
 }
 
 #[cfg(feature = "serve")]

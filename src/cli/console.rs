@@ -5,8 +5,6 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::endpoints::{Endpoints, MetricsUrls};
-#[cfg(not(feature = "serve"))]
-use super::failure::{ExitStatus, Failure};
 
 /// Show a served cluster's verdict, members and history in your browser
 #[derive(Args)]
@@ -36,11 +34,6 @@ pub struct ConsoleArguments {
     endpoints: Endpoints,
     #[command(flatten)]
     metrics: MetricsUrls,
-}
-
-#[cfg(not(feature = "serve"))]
-pub fn run(_: &ConsoleArguments) -> Result<ExitStatus, Failure> {
-    Err(super::serve::not_built())
 }
 
 #[cfg(feature = "serve")]

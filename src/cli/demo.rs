@@ -5,9 +5,6 @@ mod load;
 
 use clap::{Args, value_parser};
 
-#[cfg(not(feature = "serve"))]
-use super::failure::{ExitStatus, Failure};
-
 /// See within a minute how a served cluster explains an incident
 #[derive(Args)]
 #[command(after_help = "\
@@ -25,11 +22,6 @@ pub struct DemoArguments {
     /// Show the console in the browser
     #[arg(long)]
     open: bool,
-}
-
-#[cfg(not(feature = "serve"))]
-pub fn run(_: &DemoArguments) -> Result<ExitStatus, Failure> {
-    Err(super::serve::not_built())
 }
 
 #[cfg(feature = "serve")]

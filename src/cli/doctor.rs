@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::endpoints::{Endpoints, MetricsUrls, PrometheusFlags, parse_period};
+#[cfg(feature = "serve")]
 use super::failure::{ExitStatus, Failure};
 use super::period::PeriodFlags;
 
@@ -73,11 +74,6 @@ pub struct DoctorArguments {
     pub(super) take_snapshot: bool,
     #[command(flatten)]
     pub(super) history: PrometheusFlags,
-}
-
-#[cfg(not(feature = "serve"))]
-pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
-    Err(super::serve::not_built())
 }
 
 #[cfg(feature = "serve")]

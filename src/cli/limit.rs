@@ -5,8 +5,6 @@ use std::ffi::OsString;
 use clap::Args;
 
 use super::endpoints::Endpoints;
-#[cfg(not(feature = "serve"))]
-use super::failure::{ExitStatus, Failure};
 
 /// Limit what a key prefix may use in a served cluster
 #[derive(Args)]
@@ -35,11 +33,6 @@ pub struct LimitArguments {
     json: bool,
     #[command(flatten)]
     endpoints: Endpoints,
-}
-
-#[cfg(not(feature = "serve"))]
-pub fn run(_: &LimitArguments) -> Result<ExitStatus, Failure> {
-    Err(super::serve::not_built())
 }
 
 #[cfg(feature = "serve")]

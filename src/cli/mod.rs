@@ -228,13 +228,20 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
     };
     let result = match parsed.command {
         Command::Sim(arguments) => sim::run(&arguments),
+        #[cfg(feature = "serve")]
         Command::Demo(arguments) => demo::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
+        #[cfg(feature = "serve")]
         Command::Serve(arguments) => serve::run(&arguments),
+        #[cfg(feature = "serve")]
         Command::Move(arguments) => moving::run(&arguments),
+        #[cfg(feature = "serve")]
         Command::Limit(arguments) => limit::run(&arguments),
+        #[cfg(feature = "serve")]
         Command::Backup(arguments) => backup::run(&arguments),
+        #[cfg(feature = "serve")]
         Command::Doctor(arguments) => doctor::run(&arguments),
+        #[cfg(feature = "serve")]
         Command::Console(arguments) => console::run(&arguments),
         Command::Budget(arguments) => budget::run(&arguments),
         Command::Import(arguments) => import::run(&arguments),
@@ -263,6 +270,8 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
                 arguments.join,
             );
         }
+        #[cfg(not(feature = "serve"))]
+        _ => Err(serve::not_built()),
     };
     finish(result)
 }

@@ -6,8 +6,6 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::endpoints::{Endpoints, parse_period};
-#[cfg(not(feature = "serve"))]
-use super::failure::{ExitStatus, Failure};
 
 /// Migrate an etcd cluster to a served cluster, or back
 #[derive(Args)]
@@ -122,11 +120,6 @@ struct Store {
     flags: Vec<String>,
     #[command(flatten)]
     endpoints: Endpoints,
-}
-
-#[cfg(not(feature = "serve"))]
-pub fn run(_: &MoveArguments) -> Result<ExitStatus, Failure> {
-    Err(super::serve::not_built())
 }
 
 #[cfg(feature = "serve")]

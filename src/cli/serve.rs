@@ -2,7 +2,9 @@
 
 use clap::Args;
 
-use super::failure::{ExitStatus, Failure};
+#[cfg(feature = "serve")]
+use super::failure::ExitStatus;
+use super::failure::Failure;
 
 /// Run one member of a served cluster, with etcd's flags
 #[derive(Args)]
@@ -17,11 +19,6 @@ pub struct ServeArguments {
 
 pub(super) fn not_built() -> Failure {
     Failure::input("built without the server: build without --no-default-features")
-}
-
-#[cfg(not(feature = "serve"))]
-pub fn run(_: &ServeArguments) -> Result<ExitStatus, Failure> {
-    Err(not_built())
 }
 
 #[cfg(feature = "serve")]
