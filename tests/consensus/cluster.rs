@@ -186,6 +186,13 @@ impl Cluster {
         (cluster, leader)
     }
 
+    /// The same when that leader has led for `time` without requests.
+    pub fn led_for(time: Micros, count: u8, seed: u64, tuning: Tuning) -> (Cluster, Member) {
+        let (mut cluster, leader) = Cluster::elected(count, seed, tuning);
+        cluster.run_for(time);
+        (cluster, leader)
+    }
+
     /// Like [`Cluster::new`]; `drift_ppm` tells by how many millionths each member's clock is too
     /// fast.
     pub fn drifting(

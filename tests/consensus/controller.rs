@@ -216,8 +216,7 @@ fn limits_on_idle_messages_are_kept() {
             most_idle_messages_per_minute: most,
             ..adaptive(course())
         };
-        let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
-        cluster.run_for(ms(120_000));
+        let (mut cluster, leader) = Cluster::led_for(ms(120_000), 5, 1, tuning);
         let messages = cluster.messages_during(ms(60_000));
         let interval = cluster.replica(leader).raft().tuning().heartbeat_interval_us;
         (messages, interval)

@@ -159,8 +159,7 @@ fn the_papers_raft_pays_for_every_command_and_every_heartbeat() {
 #[test]
 fn eager_commit_doubles_an_isolated_command() {
     let tuning = Tuning { eager_commit: true, ..tuned(FanOut::Star) };
-    let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
-    cluster.run_for(ms(50));
+    let (mut cluster, leader) = Cluster::led_for(ms(50), 5, 1, tuning);
     assert_eq!(cost_of_puts(&mut cluster, leader, 50, 30), 50 * 4 * 4);
 }
 
@@ -267,8 +266,7 @@ fn a_batch_goes_by_its_age_its_size_what_its_entries_have_waited_or_a_pause() {
         // Each comes before the pause is long enough, so the age decides.
         (Tuning { linger_pause_us: 1_100, ..lingers }, 10),
     ] {
-        let (mut cluster, leader) = Cluster::elected(5, 1, tuning);
-        cluster.run_for(ms(50));
+        let (mut cluster, leader) = Cluster::led_for(ms(50), 5, 1, tuning);
         let mark = cluster.records.len();
         cluster.put_many(leader, 44, ms(1));
         cluster.run_for(ms(20));

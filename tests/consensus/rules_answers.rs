@@ -136,8 +136,7 @@ fn r03_a_new_leader_answers_what_lies_above_the_commit_index_it_had_heard_of() {
 #[test]
 fn r03_a_put_that_voters_know_as_committed_is_not_answered_again() {
     for seed in 0..test_seeds::count(20) {
-        let (mut cluster, leader) = Cluster::elected(5, seed, fast());
-        cluster.run_for(ms(350));
+        let (mut cluster, leader) = Cluster::led_for(ms(350), 5, seed, fast());
         let put = cluster.put(leader, "k", "P");
         assert!(cluster.run_until(ms(5), |cluster| cluster.is_ok(put)));
         // Heartbeats go to members that were in no quorum, and tell them of the commit.
@@ -254,8 +253,7 @@ fn r05_a_request_that_names_the_leader_we_would_name_has_come_back() {
 #[test]
 fn r05_clients_of_a_dead_leader_make_no_storm() {
     const ASKED: usize = 40;
-    let (mut cluster, leader) = Cluster::elected(5, 3, fast());
-    cluster.run_for(ms(300));
+    let (mut cluster, leader) = Cluster::led_for(ms(300), 5, 3, fast());
     cluster.kill(leader);
     let living = cluster.others(leader);
     let mut random = RandomStream::new(3, "clients of a dead leader", 0);
@@ -337,8 +335,7 @@ fn r22_all_that_a_deposed_leader_lost_is_redirected() {
 }
 
 fn lost_puts_are_redirected(tuning: Tuning) {
-    let (mut cluster, old) = Cluster::elected(3, 2, tuning);
-    cluster.run_for(ms(500));
+    let (mut cluster, old) = Cluster::led_for(ms(500), 3, 2, tuning);
     cluster.cut(&[&cluster.others(old), &[old]]);
     let puts = [cluster.put(old, "a", "x"), cluster.put(old, "b", "y")];
     cluster.run_for(ms(5_000));
@@ -354,8 +351,7 @@ fn lost_puts_are_redirected(tuning: Tuning) {
 /// campaign found this.
 #[test]
 fn r22_in_the_quiet_a_deposed_leader_asks_what_became_of_its_puts() {
-    let (mut cluster, old) = Cluster::elected(3, 2, quiet());
-    cluster.run_for(ms(500));
+    let (mut cluster, old) = Cluster::led_for(ms(500), 3, 2, quiet());
     let others = cluster.others(old);
     cluster.cut(&[&others, &[old]]);
     let puts = [cluster.put(old, "a", "x"), cluster.put(old, "b", "y")];

@@ -49,8 +49,7 @@ fn r28_a_follower_that_hears_nothing_asks_its_leader_and_starts_no_election() {
 #[test]
 fn r28_no_leader_is_deposed_on_one_members_word() {
     for tuning in [asking(), watched()] {
-        let (mut cluster, leader) = Cluster::elected(5, 4, tuning);
-        cluster.run_for(ms(3_000));
+        let (mut cluster, leader) = Cluster::led_for(ms(3_000), 5, 4, tuning);
         let apart = cluster.others(leader)[0];
         let mark = cluster.records.len();
         cluster.obeys(move |flight| {
@@ -90,8 +89,7 @@ fn r28_a_leader_that_is_dead_is_given_up_and_replaced() {
 /// a fault campaign, seed 176834.)
 #[test]
 fn r28_a_follower_that_gave_up_its_leader_drops_the_long_timeout() {
-    let (mut cluster, leader) = Cluster::elected(5, 4, quiet());
-    cluster.run_for(ms(3_000));
+    let (mut cluster, leader) = Cluster::led_for(ms(3_000), 5, 4, quiet());
     cluster.kill(leader);
     let others = cluster.others(leader);
     let candidate = others[0];
@@ -163,8 +161,7 @@ fn r28_a_leader_answers_a_pre_vote_with_an_append() {
 #[test]
 fn r28_a_leader_asks_again_before_it_steps_down() {
     for (count, seed) in [(3, 1), (5, 2), (9, 3)] {
-        let (mut cluster, leader) = Cluster::elected(count, seed, watched());
-        cluster.run_for(ms(3_000));
+        let (mut cluster, leader) = Cluster::led_for(ms(3_000), count, seed, watched());
         let mark = cluster.records.len();
         cluster.obeys(|flight| match &flight.message {
             Message::AppendReply(reply) if reply.cause != Cause::Confirm => Fate::Lose,
@@ -348,8 +345,7 @@ fn r29_under_load_a_dead_leader_is_missed_sooner() {
 #[test]
 fn r30_watchers_cost_f_plus_1_messages_an_interval() {
     for (count, f) in [(3, 1), (5, 2), (7, 3), (21, 10)] {
-        let (mut cluster, leader) = Cluster::elected(count, 1, watched());
-        cluster.run_for(ms(3_000));
+        let (mut cluster, leader) = Cluster::led_for(ms(3_000), count, 1, watched());
         let mark = cluster.records.len();
         cluster.run_for(ms(500_000));
         let a_second = cluster.messages(mark) as f64 / 500.0;
@@ -366,8 +362,7 @@ fn r30_watchers_cost_f_plus_1_messages_an_interval() {
 #[test]
 fn r30_the_death_of_a_leader_and_f_minus_1_others_is_noticed() {
     for seed in 0..test_seeds::count(20) {
-        let (mut cluster, leader) = Cluster::elected(5, seed, watched());
-        cluster.run_for(ms(20_000 + 977 * seed));
+        let (mut cluster, leader) = Cluster::led_for(ms(20_000 + 977 * seed), 5, seed, watched());
         let also = cluster.others(leader)[seed as usize % 4];
         let died = cluster.now;
         cluster.kill(leader);
@@ -382,8 +377,7 @@ fn r30_the_death_of_a_leader_and_f_minus_1_others_is_noticed() {
 /// become a watcher.
 #[test]
 fn r30_a_watcher_that_falls_silent_is_replaced_at_once() {
-    let (mut cluster, leader) = Cluster::elected(3, 1, watched());
-    cluster.run_for(ms(20_000));
+    let (mut cluster, leader) = Cluster::led_for(ms(20_000), 3, 1, watched());
     let mark = cluster.records.len();
     cluster.run_for(ms(1_300));
     let to = |record: &laconic_records::Record| match record.fact {
@@ -497,8 +491,7 @@ fn r30_a_non_watcher_waits_no_longer_in_a_new_term() {
 fn r30_in_the_quiet_nothing_is_sent_and_the_first_request_is_served_soon() {
     let mut longest = Micros(0);
     for seed in 0..test_seeds::count(20) {
-        let (mut cluster, leader) = Cluster::elected(5, seed, quiet());
-        cluster.run_for(ms(1_000));
+        let (mut cluster, leader) = Cluster::led_for(ms(1_000), 5, seed, quiet());
         assert_eq!(cluster.messages_during(ms(40_000)), 0, "seed {seed}");
         assert_eq!(cluster.leader(), Some(leader));
         let name = cluster.put(leader, "k", "still there");
@@ -529,8 +522,7 @@ fn r30_in_the_quiet_nothing_is_sent_and_the_first_request_is_served_soon() {
 /// A follower that is asked in the quiet asks its leader, which lives, and sends the client there.
 #[test]
 fn r30_a_request_in_the_quiet_costs_two_messages_and_no_election() {
-    let (mut cluster, leader) = Cluster::elected(5, 1, quiet());
-    cluster.run_for(ms(20_000));
+    let (mut cluster, leader) = Cluster::led_for(ms(20_000), 5, 1, quiet());
     let at = cluster.others(leader)[2];
     let mark = cluster.records.len();
     let name = cluster.put(at, "k", "v");
@@ -544,8 +536,7 @@ fn r30_a_request_in_the_quiet_costs_two_messages_and_no_election() {
 #[test]
 fn r30_a_quiet_leader_steps_down_only_over_what_waits() {
     for tuning in [quiet(), watched()] {
-        let (mut cluster, old) = Cluster::elected(5, 3, tuning.clone());
-        cluster.run_for(ms(5_000));
+        let (mut cluster, old) = Cluster::led_for(ms(5_000), 5, 3, tuning.clone());
         let others = cluster.others(old);
         cluster.cut(&[&[old], &others]);
         if tuning.quiet {
@@ -567,8 +558,7 @@ fn r30_a_quiet_leader_steps_down_only_over_what_waits() {
 #[test]
 fn r31_each_round_brings_the_lease_that_it_asked_for() {
     let tuning = Tuning { promise_under_load_us: 200_000, ..asking() };
-    let (mut cluster, leader) = Cluster::elected(3, 1, tuning);
-    cluster.run_for(ms(5_000));
+    let (mut cluster, leader) = Cluster::led_for(ms(5_000), 3, 1, tuning);
     // The heartbeat's promise of 800 ms still holds: the put's of 200 ms does not shorten it.
     let before = cluster.raft(leader).status().lease_until;
     cluster.put(leader, "k", "v");

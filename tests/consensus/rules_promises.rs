@@ -252,8 +252,7 @@ fn r18_candidacy_waits_at_least_the_promise_and_a_heartbeat_interval() {
     assert_eq!(violation.key, "promise_us");
     // So the promise to a dead leader never makes its followers refuse the first pre-vote.
     for seed in 0..test_seeds::count(20) {
-        let (mut cluster, leader) = Cluster::elected(5, seed, fast());
-        cluster.run_for(ms(seed * 37));
+        let (mut cluster, leader) = Cluster::led_for(ms(seed * 37), 5, seed, fast());
         cluster.kill(leader);
         let mark = cluster.records.len();
         cluster.elect();

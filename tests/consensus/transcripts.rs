@@ -99,8 +99,7 @@ fn transcripts_of_a_leaders_death() {
 
 #[test]
 fn transcripts_of_a_leader_that_was_cut_off() {
-    let (mut cluster, old) = Cluster::elected(3, 1, fast());
-    cluster.run_for(ms(500));
+    let (mut cluster, old) = Cluster::led_for(ms(500), 3, 1, fast());
     let mut transcript = Transcript::of("cut_off", &cluster);
     cluster.cut(&[&cluster.others(old), &[old]]);
     cluster.put(old, "k", "lost");

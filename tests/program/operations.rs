@@ -17,8 +17,7 @@ use crate::workdir::copy;
 
 #[test]
 fn a_replica_that_is_stopped_comes_back_with_what_it_had() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     for rank in 0..3 {
         assert_eq!(cluster.end(rank, Signal::TERM).code(), Some(0));
         cluster.serves();
@@ -33,8 +32,7 @@ fn a_replica_that_is_stopped_comes_back_with_what_it_had() {
 
 #[test]
 fn leadership_is_transferred() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     let before = cluster.leader();
     let told = cluster.run(&["hand-over"]);
     let told = String::from_utf8_lossy(&told.stdout).into_owned();
@@ -45,8 +43,7 @@ fn leadership_is_transferred() {
 
 #[test]
 fn a_replica_gets_a_new_disk() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     cluster.end(1, Signal::KILL);
     fs::remove_dir_all(cluster.directory(1)).unwrap();
     cluster.restart(1, 3, "--join");
@@ -57,8 +54,7 @@ fn a_replica_gets_a_new_disk() {
 
 #[test]
 fn a_damaged_directory_is_refused_and_a_copy_of_it_serves() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     cluster.end(2, Signal::TERM);
     let (directory, aside) = (cluster.directory(2), cluster.data.path().join("copy"));
     copy(&directory, &aside);
@@ -79,8 +75,7 @@ fn a_damaged_directory_is_refused_and_a_copy_of_it_serves() {
 
 #[test]
 fn a_cluster_gets_a_member_and_lets_another_go() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     for rank in 0..3 {
         assert_eq!(cluster.end(rank, Signal::TERM).code(), Some(0));
         cluster.restart(rank, 4, "");

@@ -41,21 +41,22 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` replicas.
-    pub fn of(count: usize) -> Cluster {
+    /// Starts three replicas, and checks that they serve.
+    pub fn serving() -> Cluster {
         let data = tempfile::tempdir().unwrap();
         let place = data.path().to_owned();
-        Cluster::below(data, place, count)
+        Cluster::below(data, place)
     }
 
     /// The same with their directories in `place`, which is in `data`.
-    pub fn below(data: TempDir, place: PathBuf, count: usize) -> Cluster {
+    pub fn below(data: TempDir, place: PathBuf) -> Cluster {
         let (replicas, answers) = (Vec::new(), Vec::new());
         let mut cluster = Cluster { place, data, replicas, answers, sent: 0, put: 0 };
-        for rank in 0..count {
-            let replica = cluster.start(rank, count, "");
+        for rank in 0..3 {
+            let replica = cluster.start(rank, 3, "");
             cluster.replicas.push(replica);
         }
+        cluster.serves();
         cluster
     }
 

@@ -18,7 +18,7 @@ fn newest(directory: &Path) -> std::path::PathBuf {
 /// Three replicas that have put some keys. Replica 2 was down for the last ones, 0 and 1 have ended
 /// since, and only these two have `x`, which is `new`. `prepare` is called before 2 goes.
 fn with_one_behind(prepare: impl FnOnce(&mut Cluster)) -> Cluster {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::serving();
     cluster.put("x", "old");
     prepare(&mut cluster);
     cluster.end(2, Signal::KILL);
@@ -107,8 +107,7 @@ fn with_join_an_old_copy_is_put_aside_and_the_replica_is_readmitted() {
 
 #[test]
 fn with_join_a_damaged_directory_is_put_aside_and_the_replica_is_readmitted() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     cluster.end(1, Signal::TERM);
     fs::write(newest(&cluster.directory(1)), "no log").unwrap();
     // It is the only file, and looks as if it was just being created. Only the other replicas can
@@ -123,7 +122,7 @@ fn with_join_a_damaged_directory_is_put_aside_and_the_replica_is_readmitted() {
 #[test]
 #[ignore = "slow"]
 fn slow_a_replica_is_readmitted_with_one_new_disk_after_the_other() {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::serving();
     for _ in 0..4 {
         cluster.serves();
         cluster.end(1, Signal::KILL);

@@ -37,8 +37,7 @@ fn send_until_ok(cluster: &mut Cluster, request: &Value) {
 
 #[test]
 fn a_put_that_comes_again_is_applied_once_also_after_a_change_of_leader_and_restarts() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     let first = put("first", "1");
     send_until_ok(&mut cluster, &first);
     send_until_ok(&mut cluster, &put("second", "2"));
@@ -59,8 +58,7 @@ fn a_put_that_comes_again_is_applied_once_also_after_a_change_of_leader_and_rest
 
 #[test]
 fn a_replica_goes_on_when_the_port_of_its_simulator_opens_again() {
-    let mut cluster = Cluster::of(3);
-    cluster.serves();
+    let mut cluster = Cluster::serving();
     let address = cluster.replicas[1].socket.local_addr().unwrap();
     // Another socket takes its place, and this one is closed.
     cluster.replicas[1].socket = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -78,8 +76,7 @@ fn a_replica_goes_on_when_the_port_of_its_simulator_opens_again() {
 fn commands_reach_a_replica_whose_directory_has_a_long_name() {
     let data = tempfile::tempdir().unwrap();
     let long = data.path().join("a".repeat(120));
-    let mut cluster = Cluster::below(data, long, 3);
-    cluster.serves();
+    let mut cluster = Cluster::below(data, long);
     let told = cluster.run(&["members"]);
     assert_eq!(String::from_utf8_lossy(&told.stdout).lines().count(), 3, "{told:?}");
 }
