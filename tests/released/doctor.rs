@@ -5,9 +5,9 @@
 
 use serde_json::Value;
 
-use crate::{assert_agrees, laconic, of, read_json, unpack};
+use crate::{V0_4, assert_agrees, laconic, of, path, read_json, since, unpack};
 
-const COMMITS: [&str; 5] = ["e561a3a", "55edc3c", "9f5f770", "d9ea5af", "528237d"];
+const FIRST_WITH_A_DOCTOR: &str = "e561a3a";
 const TROUBLES: [&str; 2] = ["crash", "quota_full"];
 
 /// The figures must be the same. A later doctor may use other words, and may find more.
@@ -31,20 +31,19 @@ fn assert_same_diagnosis(commit: &str, sources: &[&str], answer_file: &str, trou
 
 #[test]
 fn a_saved_file_has_the_same_diagnosis() {
-    for commit in COMMITS {
-        let file = of(commit, "doctor/evidence.gz");
-        assert_same_diagnosis(commit, &[file.to_str().unwrap()], "doctor/evidence.json", &TROUBLES);
+    for commit in since(FIRST_WITH_A_DOCTOR) {
+        let file = path(commit, "doctor/evidence.gz");
+        assert_same_diagnosis(commit, &[&file], "doctor/evidence.json", &TROUBLES);
     }
 }
 
 #[test]
 fn a_saved_file_about_a_full_etcd_has_the_same_diagnosis() {
-    for commit in ["9f5f770", "d9ea5af", "528237d"] {
-        let file = of(commit, "doctor-for-etcd/evidence.gz");
-        let sources = [file.to_str().unwrap()];
-        assert_same_diagnosis(commit, &sources, "doctor-for-etcd/evidence.json", &["quota_full"]);
+    for commit in since(V0_4) {
+        let file = path(commit, "doctor-for-etcd/evidence.gz");
+        assert_same_diagnosis(commit, &[&file], "doctor-for-etcd/evidence.json", &["quota_full"]);
 
-        let budget = laconic(&["budget", sources[0], "--format=json"]);
+        let budget = laconic(&["budget", &file, "--format=json"]);
         let report: Value = serde_json::from_slice(&budget.stdout).unwrap();
         assert!(report[0]["members"][0]["seconds"].as_f64().unwrap() > 1.0, "{commit}");
     }
@@ -52,7 +51,7 @@ fn a_saved_file_about_a_full_etcd_has_the_same_diagnosis() {
 
 #[test]
 fn the_histories_of_three_members_have_the_same_diagnosis() {
-    for commit in COMMITS {
+    for commit in since(FIRST_WITH_A_DOCTOR) {
         let parent = tempfile::tempdir().unwrap();
         let directories = ["m1", "m2", "m3"].map(|name| {
             let directory = parent.path().join(name);

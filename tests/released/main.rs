@@ -31,11 +31,11 @@ use laconic_model::tuning_file;
 use laconic_sim::scenario::Scenario;
 use serde_json::{Value, json};
 
-/// The releases with a scenario and a profile that have every key of then, their run, and black
-/// boxes.
-const RELEASED: [&str; 4] = ["9d7c5d7", "8602ab7", "c8273dd", LATEST];
-/// Version 0.6.0.
-const LATEST: &str = "528237d";
+/// The releases with a run, black boxes, and a scenario and a profile that have every key of then.
+const RELEASED: [&str; 4] = ["9d7c5d7", "8602ab7", "c8273dd", V0_6];
+const V0_4: &str = "9f5f770";
+const V0_6: &str = "528237d";
+const LATEST: &str = V0_6;
 
 /// Numbers of then that were wrong or counted something else. Each is a place in a JSON document,
 /// or where such places begin.
@@ -54,8 +54,19 @@ const CORRECTED: [(&str, &str); 9] = [
 /// Undocumented keys of then, which repeated the value of another key.
 const DROPPED: [&str; 2] = ["charged_to", "a_put"];
 
+/// The commit `first`, which has a server, and those of all later releases.
+fn since(first: &str) -> impl Iterator<Item = &'static str> {
+    let commits = include_str!("../serve/releases.txt");
+    commits[commits.find(first).unwrap()..].lines()
+}
+
 fn of(commit: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(commit).join(name)
+}
+
+/// The same as an argument of the program.
+fn path(commit: &str, name: &str) -> String {
+    of(commit, name).display().to_string()
 }
 
 fn read(commit: &str, name: &str) -> String {
@@ -103,6 +114,10 @@ fn told(arguments: &[&str]) -> String {
     String::from_utf8(stdout).unwrap()
 }
 
+fn told_json(arguments: &[&str]) -> Value {
+    serde_json::from_str(&told(arguments)).unwrap()
+}
+
 /// These releases knew no setting that saves messages to dead replicas, but rarer probes do. Gives
 /// that one finding its old saving, and with it its old place.
 fn undo_advice_on_probes(then: &Value, now: &mut Value) {
@@ -120,9 +135,9 @@ fn undo_advice_on_probes(then: &Value, now: &mut Value) {
     findings.insert(old_place, finding);
 }
 
-/// A release's report, without what all releases computed otherwise. Their minimum assumed the
-/// run's own batches and heartbeats, and they counted heartbeats among the probes of dead replicas.
-/// They also took the last append for the cause of a late pre-vote.
+/// A release's report, without what those before 0.7.0 computed otherwise. Their minimum assumed
+/// the run's own batches and heartbeats, and they counted heartbeats among the probes of dead
+/// replicas. They also took the last append for the cause of a late pre-vote.
 fn read_report(commit: &str, name: &str) -> Value {
     const FROM_THE_MINIMUM: [&str; 4] = ["floor", "watched_floor", "ratio", "excess"];
     // The places of two fields of a message.
@@ -188,13 +203,12 @@ fn assert_agrees(then: &Value, now: &Value, place: &str) {
 
 #[test]
 fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
-    let runs = RELEASED.map(|commit| of(commit, "run").display().to_string());
+    let runs = RELEASED.map(|commit| path(commit, "run"));
     for (commit, run) in RELEASED.into_iter().zip(&runs) {
-        let report = told(&["budget", run, "--format", "json", "--seeds", "0"]);
-        let mut report: Value = serde_json::from_str(&report).unwrap();
+        let mut report = told_json(&["budget", run, "--format", "json", "--seeds", "0"]);
         let mut then = read_report(commit, "report.json");
         assert_same_settings(&mut then[0]["run"], &report[0]["run"]);
-        if commit == LATEST {
+        if since(V0_6).any(|it| it == commit) {
             assert_agrees(&then, &report, "nothing corrected: ");
         } else {
             undo_advice_on_probes(&then[0]["findings"], &mut report[0]["findings"]);
@@ -217,8 +231,7 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
 
 /// What a replica does may change between versions, so a run of another one is not done again.
 fn check_says_that_the_run_is_another(command: &str, flags: &[&str], status: i32) {
-    let run = of("9d7c5d7", "run").display().to_string();
-    let output = laconic(&[&[command, &run], flags].concat());
+    let output = laconic(&[&[command, &path("9d7c5d7", "run")], flags].concat());
     let complaint = String::from_utf8(output.stderr).unwrap();
     assert!(complaint.contains("this version of the program does not repeat the run"));
     assert_eq!((complaint.lines().count(), output.status.code()), (1, Some(status)));
@@ -242,7 +255,7 @@ fn black_boxes_tell_of_the_failure_what_they_told_then() {
         unpack(&of(commit, "boxes"), directory.path());
         let boxes = directory.path().display().to_string();
         let mut then = read_json(commit, "postmortem.json");
-        let now = serde_json::from_str(&told(&["postmortem", &boxes, "--json"])).unwrap();
+        let now = told_json(&["postmortem", &boxes, "--json"]);
         // Records are counted as today's, of which there are more.
         then["replicas"].as_array_mut().unwrap().iter_mut().for_each(|replica| {
             replica.as_object_mut().unwrap().remove("records");
@@ -254,7 +267,7 @@ fn black_boxes_tell_of_the_failure_what_they_told_then() {
 #[test]
 #[cfg(feature = "serve")]
 fn the_chrome_traces_of_three_members_are_merged() {
-    for commit in ["9f5f770", "d9ea5af", "528237d"] {
+    for commit in since(V0_4) {
         let directory = tempfile::tempdir().unwrap();
         let [traces, merged] = ["traces", "merged.json"].map(|name| directory.path().join(name));
         unpack(&of(commit, "traces"), &traces);
@@ -272,8 +285,7 @@ fn the_chrome_traces_of_three_members_are_merged() {
 #[test]
 fn profiles_with_every_key_of_then_are_read_and_say_the_same() {
     for commit in RELEASED {
-        let file = of(commit, "profile.toml").display().to_string();
-        let profile = tuning_file::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let profile = tuning_file::load(&path(commit, "profile.toml")).unwrap();
         let written: toml::Table = toml::from_str(&read(commit, "profile.toml")).unwrap();
         let settings = toml::Table::try_from(&profile.tuning).unwrap();
         for (key, value) in written.iter().filter(|(key, _)| *key != "budget") {
@@ -282,16 +294,14 @@ fn profiles_with_every_key_of_then_are_read_and_say_the_same() {
         let limits = json!(profile.budget);
         assert_eq!(limits.as_object().unwrap().len(), written["budget"].as_table().unwrap().len());
     }
-    let before = tuning_file::load(&of("9d7c5d7", "profile.toml").display().to_string()).unwrap();
-    let settings = before.tuning;
+    let settings = tuning_file::load(&path("9d7c5d7", "profile.toml")).unwrap().tuning;
     assert!(!settings.shared_acknowledgements && settings.answer_window == 1_000_000);
 }
 
 #[test]
 fn scenarios_with_every_key_of_then_are_read_and_say_the_same() {
     for commit in RELEASED {
-        let file = of(commit, "scenario.json").display().to_string();
-        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let scenario = Scenario::load(&path(commit, "scenario.json")).unwrap();
         let mut written = read_json(commit, "scenario.json");
         let limits = written["budget"].take();
         written.as_object_mut().unwrap().remove("budget");
@@ -306,16 +316,13 @@ fn scenarios_with_every_key_of_then_are_read_and_say_the_same() {
 #[ignore = "slow"]
 fn slow_journals_of_campaigns_and_searches_go_on() {
     let directory = tempfile::tempdir().unwrap();
-    let path = |name: &str| directory.path().join(name).display().to_string();
-    fs::copy(of("8602ab7", "campaign.jsonl"), path("campaign.jsonl")).unwrap();
-    let found = told(&["campaign", "merge", &path("campaign.jsonl")]);
+    let found = told(&["campaign", "merge", &path("8602ab7", "campaign.jsonl")]);
     assert!(found.contains("40 runs good, 0 wrong"), "{found}");
-    fs::create_dir(path("tuned")).unwrap();
     let journal = unpacked(&of("8602ab7", "tune.jsonl.gz"));
-    fs::write(path("tuned/journal.jsonl"), &journal).unwrap();
-    let scenario = of("8602ab7", "scenario.json").display().to_string();
-    let out = path("tuned");
+    fs::write(directory.path().join("journal.jsonl"), &journal).unwrap();
+    let scenario = path("8602ab7", "scenario.json");
+    let out = directory.path().display().to_string();
     let done = laconic(&["tune", &scenario, "--runs", "84", "--validate", "1", "--out", &out]);
     assert!(String::from_utf8_lossy(&done.stdout).contains("front.csv"), "{done:?}");
-    assert!(fs::read(path("tuned/journal.jsonl")).unwrap().starts_with(&journal));
+    assert!(fs::read(directory.path().join("journal.jsonl")).unwrap().starts_with(&journal));
 }

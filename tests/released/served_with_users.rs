@@ -15,11 +15,12 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::member::{Member, PATIENCE, free_address};
-use crate::{assert_agrees, laconic, of, read_json, told, unpack, unpacked};
+use crate::{
+    LATEST, V0_6, assert_agrees, laconic, of, path, read_json, since, told, told_json, unpack,
+    unpacked,
+};
 
-/// The plain tests open the files of this release, and a slow test those of the earlier ones.
-const LATEST: &str = "528237d";
-const EARLIER: [&str; 5] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770", "d9ea5af"];
+const FIRST_WITH_USERS: &str = "9fc8b99";
 /// `answers.json` has only the length and the checksum of a longer text.
 const MAX_TEXT_BYTES: usize = 100;
 
@@ -152,7 +153,7 @@ fn a_backup_restores() {
 #[test]
 #[ignore = "slow"]
 fn slow_the_directories_and_backups_of_the_earlier_releases_open() {
-    for commit in EARLIER {
+    for commit in since(FIRST_WITH_USERS).filter(|commit| *commit != LATEST) {
         for (case, name) in [("log", "m1"), ("cleaned", "m1"), ("restored", "m1"), ("joined", "m2")]
         {
             open(commit, case, name);
@@ -164,11 +165,10 @@ fn slow_the_directories_and_backups_of_the_earlier_releases_open() {
 /// `laconic budget --endpoints URL --out run` saved it from three members.
 #[test]
 fn a_saved_live_budget_opens() {
-    let run = of("9fc8b99", "budget/run").display().to_string();
+    let run = path("9fc8b99", "budget/run");
     assert!(told(&["budget", "diff", &run, &run]).contains("Syncs per commit"));
 
-    let json = told(&["budget", &run, "--seeds=0", "--format=json"]);
-    let report: Value = serde_json::from_str(&json).unwrap();
+    let report = told_json(&["budget", &run, "--seeds=0", "--format=json"]);
     assert_agrees(&read_json("9fc8b99", "budget/report.json"), &report, "live");
     assert_eq!(report["replays"], Value::Null);
 
@@ -184,8 +184,8 @@ fn a_saved_live_budget_opens() {
 #[test]
 #[ignore = "slow"]
 fn slow_a_saved_live_budget_has_the_same_figures() {
-    let run = of("9fc8b99", "budget/run").display().to_string();
-    let report = serde_json::from_str(&told(&["budget", &run, "--format", "json"])).unwrap();
+    let run = path("9fc8b99", "budget/run");
+    let report = told_json(&["budget", &run, "--format", "json"]);
     assert_agrees(&read_json("9fc8b99", "budget/report.json"), &report, "live");
     for format in ["text", "markdown", "html"] {
         assert!(told(&["budget", &run, "--format", format]).contains("/config/"), "{format}");
@@ -195,8 +195,7 @@ fn slow_a_saved_live_budget_has_the_same_figures() {
 #[test]
 #[ignore = "slow"]
 fn slow_an_observation_without_senders_is_replayed_and_says_what_it_assumes() {
-    let run = of("528237d", "budget/run").display().to_string();
-    let answer = told(&["budget", &run, "--set", "round-trip=40ms"]);
+    let answer = told(&["budget", &path(V0_6, "budget/run"), "--set", "round-trip=40ms"]);
     assert!(answer.contains("What if round-trip=40ms?"), "{answer}");
 
     let words = Vec::from_iter(answer.split_whitespace()).join(" ");

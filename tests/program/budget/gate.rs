@@ -15,7 +15,7 @@ fn runs(others: &[(&str, &str)]) -> Case {
     case
 }
 
-/// Copies a directory that the latest release has written, and calls the copy `name`.
+/// Copies a directory that 0.6.0 has written, and calls the copy `name`.
 fn add_released(case: &Case, directory: &str, name: &str) {
     let released = project("tests/released/528237d");
     copy(&released.join(directory), &case.workdir.join(name));
