@@ -9,13 +9,15 @@ use laconic_util::lock::locked;
 
 use super::figures::{PRICES, source};
 use super::harm::{Harm, harm, loses_failover};
-use super::runs::{Judge, USUAL_SEEDS};
+use super::runs::{Judge, USUAL_SEEDS, mean_failover};
 use super::sample::mean;
 use super::spread::Spread;
 use super::variants::Variant;
 
 /// Advice stays above the course's minimum by this share, in addition to what chance needs.
 const MINIMUM_MARGIN: f64 = 0.04;
+/// A failover that chance could explain is measured again in this many times as many runs.
+const RECOUNT_FACTOR: usize = 16;
 
 impl Judge {
     /// The figures that are noticeably worse `after` a change. Each is measured on demand.
@@ -36,11 +38,13 @@ impl Judge {
     fn price(&self, before: &Tuning, after: &Tuning, figure: Measure) -> Option<Price> {
         let on_all = Price::of(figure, self.value(before, figure)?, self.value(after, figure)?);
         // Few failovers can show a price by chance, but hardly a doubling.
-        let may_be_chance = |it: Price| figure.is_failover() && it.after < 2.0 * it.before;
-        if on_all.is_some_and(may_be_chance)
-            && let Some(surer) = self.surer()
-        {
-            return surer.price(before, after, figure);
+        if on_all.is_some_and(|it| figure.is_failover() && it.after < 2.0 * it.before) {
+            if let Some(surer) = self.surer() {
+                return surer.price(before, after, figure);
+            }
+            if self.is_equal_in_more_runs([before, after], figure) == Some(true) {
+                return None;
+            }
         }
 
         let on_unlucky = || {
@@ -52,6 +56,21 @@ impl Judge {
             before.frequent_price(&after, figure, self.is_noisy(figure))
         };
         on_all.or_else(on_unlucky).or_else(on_the_same)
+    }
+
+    /// Whether a difference in a failover is within chance, and vanishes in many more runs. If one
+    /// failover in a hundred takes a long timeout, a few of those can make up the whole difference.
+    fn is_equal_in_more_runs(&self, tunings: [&Tuning; 2], figure: Measure) -> Option<bool> {
+        let (variant, mean) = source(figure)?;
+        let [before, after] = tunings.map(|it| mean_failover(&self.samples(it, variant)));
+        let ((before, error_before), (after, error_after)) = (before?, after?);
+        if after - before > 3.0 * error_before.hypot(error_after) {
+            return Some(false);
+        }
+
+        let count = RECOUNT_FACTOR * self.failovers(tunings[1], variant);
+        let [before, after] = tunings.map(|it| mean(&self.first_samples(it, variant, count)));
+        Some(after? - before? < figure.tolerance(before?)? / 2.0)
     }
 
     /// Whether a few resends decide `figure`, as they do a p99 under loss or faults.
@@ -68,7 +87,9 @@ impl Judge {
             self.groups(before, figure)?.highest_price(&*self.groups(after, figure)?, figure)
         };
         let is_free = |figure: &Measure| self.price(before, after, *figure).is_none();
-        PRICES.into_iter().filter(is_free).filter_map(risk).collect()
+        // The groups of a noisy figure can lack its worst seeds, so it needs a price's margin.
+        let is_high = |risk: &Price| self.is_noisy(risk.figure) || risk.exceeds_tolerance();
+        PRICES.into_iter().filter(is_free).filter_map(risk).filter(is_high).collect()
     }
 
     /// The value of `figure` on unlucky seeds. With too few seeds to tell, it is the value on all.

@@ -46,11 +46,16 @@ pub fn thorough_seeds(scenario: &Scenario) -> u64 {
     (by_requests.min(by_time) / size(scenario).pow(2)).clamp(USUAL_SEEDS as u64, MAX_THOROUGH_SEEDS)
 }
 
-/// Whether chance could hide a price in the mean failover of `runs`, if they have one.
-fn is_vague(runs: &[Arc<Sample>]) -> Option<bool> {
+/// The mean failover of `runs` and its standard error, if each of them has a failover.
+pub(super) fn mean_failover(runs: &[Arc<Sample>]) -> Option<(f64, f64)> {
     let mean = mean_of_all(runs, |run| Some(run.failover?.0 as f64))?;
     let square = mean_of_all(runs, |run| Some((run.failover?.0 as f64).powi(2)))?;
-    let error = ((square - mean * mean) / runs.len() as f64).sqrt();
+    Some((mean, ((square - mean * mean) / runs.len() as f64).sqrt()))
+}
+
+/// Whether chance could hide a price in the mean failover of `runs`, if they have one.
+fn is_vague(runs: &[Arc<Sample>]) -> Option<bool> {
+    let (mean, error) = mean_failover(runs)?;
     Some(error > Measure::FailoverUs.tolerance(mean)? * FAILOVER_ERROR)
 }
 

@@ -37,7 +37,7 @@ impl Spread {
 
     /// The highest price that any one group pays `after` a change.
     pub fn highest_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
-        self.prices(after, figure).pop().filter(Price::exceeds_tolerance)
+        self.prices(after, figure).pop()
     }
 
     /// A price that many groups pay `after` a change. A change can make a slow tail more frequent

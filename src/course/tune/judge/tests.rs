@@ -97,6 +97,15 @@ fn one_request_near_a_long_limit_on_the_p99_rules_settings_out() {
 }
 
 #[test]
+fn a_p99_under_loss_is_a_risk_if_a_group_of_seeds_comes_near_its_bound() {
+    let base = Tuning::course();
+    let later = Tuning { linger_us: 600, ..base.clone() };
+    let risks = judge(&base, r#""drops": 0.02"#).on_seeds(1, 30).risks(&base, &later);
+    let risk = risks.iter().find(|risk| risk.figure == Measure::P99LatencyUs).unwrap();
+    assert!(!risk.exceeds_tolerance(), "{risk}");
+}
+
+#[test]
 fn a_failover_gets_as_many_runs_as_its_spread_needs() {
     let tuning = tuning_file::load("textbook").unwrap().tuning;
     let runs = |keys| judge(&tuning, keys).on_seeds(1, 10).failovers(&tuning, Variant::Crash);
