@@ -19,6 +19,12 @@ fn open(directory: &Path) -> Result<(Store<Directory>, Opened), StoreError> {
     Store::open(Directory::take(directory)?, &owner(1), (77, None), 4_096)
 }
 
+fn empty_store() -> (tempfile::TempDir, Store<Directory>) {
+    let directory = tempfile::tempdir().unwrap();
+    let (store, _) = open(directory.path()).unwrap();
+    (directory, store)
+}
+
 /// Entry `index` of `term`, after which the log ends.
 pub fn entry(index: u64, term: u64) -> Unstored {
     let command = Arc::from(vec![index as u8; 100 + index as usize % 5]);
@@ -65,8 +71,7 @@ fn stored_data_is_found_again_across_segments() {
 /// One batch larger than a segment has a segment to itself.
 #[test]
 fn a_long_batch_finds_room() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(directory.path()).unwrap();
+    let (directory, mut store) = empty_store();
     let command: Arc<[u8]> = Arc::from(vec![7; 60_000]);
     let long = Unstored { entries: Arc::from([Entry { term: 1, command }]), ..entry(1, 1) };
     let expected = fill(&mut store, [long, entry(2, 1)]);
@@ -203,8 +208,7 @@ fn a_torn_end_is_cut_and_damage_before_sound_batches_stops_the_replica() {
 
 #[test]
 fn a_deleted_snapshot_is_damage_even_if_all_segments_are_there() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(directory.path()).unwrap();
+    let (directory, mut store) = empty_store();
     store.replace_log(1, vec![(10, Entry { term: 1, command: Arc::default() })]).unwrap();
     fill(&mut store, [entry(11, 1)]);
     drop(store);
@@ -226,8 +230,7 @@ fn only_the_owner_can_read_new_and_old_files() {
 
 #[test]
 fn a_foreign_directory_is_refused_in_one_line() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(directory.path()).unwrap();
+    let (directory, mut store) = empty_store();
     fill(&mut store, (1..=60).map(|index| entry(index, 1)));
     let in_use = open(directory.path()).unwrap_err().to_string();
     assert!(in_use.ends_with("in use by another replica"), "{in_use}");
@@ -247,8 +250,7 @@ fn a_foreign_directory_is_refused_in_one_line() {
 /// The directory's size depends on the thousand keys, not on how often they are put.
 #[test]
 fn a_directory_has_a_snapshot_and_the_segments_after_it() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(directory.path()).unwrap();
+    let (directory, mut store) = empty_store();
     let mut known = Stored::default();
     let mut most = 0;
     let mut incarnation = 1;
@@ -299,8 +301,7 @@ fn a_directory_has_a_snapshot_and_the_segments_after_it() {
 
 /// A store with entries in several segments, of which `damage` changes the files.
 fn after_damage(damage: impl FnOnce(&Path, &[String])) -> (tempfile::TempDir, StoreError) {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(directory.path()).unwrap();
+    let (directory, mut store) = empty_store();
     fill(&mut store, (1..=100).map(|index| entry(index, 1)));
     drop(store);
     let files = fs::read_dir(directory.path()).unwrap();
@@ -339,8 +340,7 @@ fn r44_a_segment_that_was_cut_off_is_damaged_wherever_it_ends() {
 /// The power may fail while a segment is made. Nothing was acknowledged then that is in none.
 #[test]
 fn a_segment_that_was_being_made_is_no_damage() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(directory.path()).unwrap();
+    let (directory, mut store) = empty_store();
     let expected = fill(&mut store, (1..=60).map(|index| entry(index, 1)));
     drop(store);
     let next = fs::read_dir(directory.path()).unwrap().count() as u64 + 1;
@@ -353,8 +353,7 @@ fn a_segment_that_was_being_made_is_no_damage() {
 /// As on a disk that has room again.
 #[test]
 fn a_snapshot_that_could_not_be_written_can_be_written_later() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(directory.path()).unwrap();
+    let (directory, mut store) = empty_store();
     let known = fill(&mut store, (1..=100).map(|index| entry(index, 1)));
     let rows = known.log.rows(90).map(|(last, entry)| (last, entry.clone())).collect();
     let snapshot = store.snapshot(rows).expect("segments would be free");

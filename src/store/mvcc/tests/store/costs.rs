@@ -25,10 +25,11 @@ fn filled(keys: usize) -> State {
     state
 }
 
-fn index_at(state: &State) -> WatchIndex {
+fn indexed(keys: usize) -> (State, WatchIndex) {
+    let state = filled(keys);
     let index = WatchIndex::default();
     index.advance(&state.keys);
-    index
+    (state, index)
 }
 
 #[test]
@@ -45,8 +46,7 @@ fn a_count_looks_only_at_the_keys_that_changed_after_its_revision() {
 
 #[test]
 fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
-    let mut state = filled(1);
-    let index = index_at(&state);
+    let (mut state, index) = indexed(1);
     let woken = Arc::<AtomicUsize>::default();
     let stream = |(number, range_end): (usize, Bytes)| {
         let woken = woken.clone();
@@ -67,8 +67,7 @@ fn r62_a_put_wakes_only_the_streams_that_watch_its_key() {
 
 #[test]
 fn r62_a_lock_is_woken_only_by_the_key_that_it_waits_for() {
-    let mut state = filled(1);
-    let index = index_at(&state);
+    let (mut state, index) = indexed(1);
     let woken = Arc::<AtomicUsize>::default();
     let counter = woken.clone();
     let wake = move || _ = counter.fetch_add(1, Relaxed);
@@ -88,8 +87,7 @@ fn r62_a_lock_is_woken_only_by_the_key_that_it_waits_for() {
 
 #[test]
 fn r62_an_idle_watcher_outlasts_a_compaction() {
-    let mut state = filled(1);
-    let index = index_at(&state);
+    let (mut state, index) = indexed(1);
     let mut stream = Watchers::new(&index, 1 << 20, || ());
     stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
     [1, 2, 3].into_iter().for_each(|number| put(&mut state, number));
@@ -104,8 +102,7 @@ fn r62_an_idle_watcher_outlasts_a_compaction() {
 
 #[test]
 fn r62_a_watcher_costs_what_it_receives_also_from_the_past() {
-    let mut state = filled(50_000);
-    let index = index_at(&state);
+    let (mut state, index) = indexed(50_000);
     let mut stream = Watchers::new(&index, 1 << 20, || ());
     for start_revision in [0, 1] {
         for number in (0..50_000).step_by(500) {
@@ -127,8 +124,8 @@ fn r62_a_watcher_costs_what_it_receives_also_from_the_past() {
 
 #[test]
 fn r87_a_watcher_without_room_names_its_size_and_loses_no_event() {
-    let state = filled(10);
-    let mut stream = Watchers::new(&index_at(&state), 1 << 20, || ());
+    let (state, index) = indexed(10);
+    let mut stream = Watchers::new(&index, 1 << 20, || ());
     let all = WatchCreateRequest { range_end: "\0".into(), start_revision: 1, ..<_>::default() };
     stream.create(&state.keys, all);
 
@@ -142,8 +139,7 @@ fn r87_a_watcher_without_room_names_its_size_and_loses_no_event() {
 
 #[test]
 fn r62_watchers_that_do_not_read_cost_later_writes_nothing() {
-    let mut state = filled(1);
-    let index = index_at(&state);
+    let (mut state, index) = indexed(1);
     let mut stream = Watchers::new(&index, 1 << 20, || ());
     for _ in 0..1_000 {
         stream.create(&state.keys, WatchCreateRequest { key: key(7), ..Default::default() });
@@ -159,8 +155,7 @@ fn r62_watchers_that_do_not_read_cost_later_writes_nothing() {
 
 #[test]
 fn r62_a_stream_sends_nothing_that_the_index_has_not_reached() {
-    let mut state = filled(1);
-    let index = index_at(&state);
+    let (mut state, index) = indexed(1);
     let woken = Arc::<AtomicUsize>::default();
     let counter = woken.clone();
     let mut stream = Watchers::new(&index, 1 << 20, move || _ = counter.fetch_add(1, Relaxed));
@@ -188,8 +183,7 @@ fn a_compaction_frees_its_versions_in_steps() {
 
 #[test]
 fn equal_watchers_share_an_event_and_others_get_their_own() {
-    let mut state = filled(2);
-    let index = index_at(&state);
+    let (mut state, index) = indexed(2);
     let plain = WatchCreateRequest { key: key(0), ..Default::default() };
     let others = [
         WatchCreateRequest { prev_kv: true, ..plain.clone() },
