@@ -87,7 +87,7 @@ impl Judge {
             self.groups(before, figure)?.highest_price(&*self.groups(after, figure)?, figure)
         };
         let is_free = |figure: &Measure| self.price(before, after, *figure).is_none();
-        // The groups of a noisy figure can lack its worst seeds, so it needs a price's margin.
+        // The runs may miss a noisy p99's worst seeds, so one group near the bound is a risk.
         let is_high = |risk: &Price| self.is_noisy(risk.figure) || risk.exceeds_tolerance();
         PRICES.into_iter().filter(is_free).filter_map(risk).filter(is_high).collect()
     }
