@@ -154,7 +154,8 @@ def test_only_the_page_with_the_secret_may_read(lab: Lab) -> None:
 
 
 def test_pinned_timers_are_found(lab: Lab) -> None:
-    leader, *_ = lab.cluster("--heartbeat-interval=100", "--election-timeout=1000")
+    # Five members need over a hundred messages for their first election, which is no storm.
+    leader, *_ = lab.cluster("--heartbeat-interval=100", "--election-timeout=1000", size=5)
     link = start_console(lab, f"--endpoints={leader.url}") + "view"
     until(lambda: "Flags pin the heartbeat interval to 100 ms" in ask(link)[1])
 

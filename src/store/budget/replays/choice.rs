@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use laconic_advice::{Measure, Price, Search};
-use laconic_history::counts::part;
+use laconic_history::counts::{Sent, part};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
-use laconic_raft::Micros;
+use laconic_raft::{Cause, Kind, Micros};
 use laconic_timers::shown;
 use laconic_util::percentile::of_sorted;
 use laconic_util::words::{count, percent};
@@ -32,8 +32,8 @@ const MIN_REQUESTS: usize = 50;
 /// If the sample does not show who waits, a busy leader with this many writes per second is assumed
 /// to have clients that write as fast as they can.
 const SATURATED_WRITE_RATE: f64 = 200.0;
-/// The fewest election messages that count as an election storm. A single election takes fewer.
-const MIN_STORM_MESSAGES: u64 = 30;
+/// The fewest elections that count as a storm. Split votes can cause a few when a cluster starts.
+const MIN_STORM_ELECTIONS: u64 = 10;
 /// Another leader must shorten the median by this share and by this time.
 const MIN_LEADER_GAIN: (f64, Micros) = (0.25, Micros::from_millis(5));
 /// The p99 of two equal replays can differ by this factor.
@@ -166,13 +166,20 @@ impl Chooser<'_> {
         (finding, next)
     }
 
-    /// The messages for elections, if they outnumber those for requests while all voters run.
+    /// The messages for elections, if all voters run and many elections cost more than requests.
     fn election_storm(&self) -> Option<u64> {
-        let totals = &self.replayer.observed.totals;
-        let elections = totals.messages(&[Purpose::Election]);
-        let for_requests = totals.messages(&[Purpose::Write, Purpose::Confirm]);
-        (elections > for_requests.max(MIN_STORM_MESSAGES) && !totals.lacks_voter)
-            .then_some(elections)
+        let ObservedCluster { totals, ids, .. } = &self.replayer.observed;
+        let campaigns = |kind: Kind| {
+            let is_first = |row: &&Sent| row.cause == Cause::Campaign.name();
+            let row = totals.sent.iter().filter(is_first).find(|row| row.kind == kind.name())?;
+            row.messages.checked_div(ids.len() as u64 - 1)
+        };
+        // A transfer has no pre-vote, and a member without a majority has nothing else.
+        let elections = campaigns(Kind::PreVote)?.min(campaigns(Kind::Vote)?);
+
+        let messages = totals.messages(&[Purpose::Election]);
+        let is_costly = messages > totals.messages(&[Purpose::Write, Purpose::Confirm]);
+        (elections >= MIN_STORM_ELECTIONS && is_costly && !totals.lacks_voter).then_some(messages)
     }
 
     /// Lets the leader choose the timers, for the operator's goal or else for the default one.

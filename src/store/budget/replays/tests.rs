@@ -2,7 +2,7 @@
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_history::counts::table::Row;
-use laconic_history::counts::{Exchange, Observation, Peer, StageTimes, Tally};
+use laconic_history::counts::{Exchange, Observation, Peer, Sent, StageTimes, Tally};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
@@ -323,6 +323,7 @@ fn slow_a_median_between_two_kinds_of_requests_moves_no_leader_and_discredits_no
 
 #[test]
 fn freed_timers_keep_the_stated_goal_and_end_an_election_storm() {
+    let campaign = Sent { cause: "campaign".into(), ..sent(Purpose::Election, 20) };
     let mut all = cluster([80, 80, 80], 0);
     for one in &mut all {
         one.goals = Goals { failover: None, heartbeat: Some(ms(10)), ..Goals::default() };
@@ -332,6 +333,11 @@ fn freed_timers_keep_the_stated_goal_and_end_an_election_storm() {
         one.total = Tally::default();
     }
 
+    // Inquiries and pre-votes can take many messages without any election.
+    all[0].sent.push(Sent { kind: "pre_vote".into(), ..campaign.clone() });
+    assert!(report(&all).findings[0].words.starts_with("Flags pin"));
+
+    all[0].sent.push(Sent { kind: "vote".into(), ..campaign });
     let report = report(&all);
     assert!(report.findings[0].words.contains("keeps holding elections"), "{:?}", report.findings);
     assert_eq!(report.advised_goals(), Goals { failover: Some(ms(2_000)), ..Goals::default() });
