@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use laconic_advice::{Measure, Price, Search};
-use laconic_history::counts::{Sent, part};
+use laconic_history::counts::part;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::{Cause, Kind, Micros};
@@ -169,13 +169,11 @@ impl Chooser<'_> {
     /// The messages for elections, if all voters run and many elections cost more than requests.
     fn election_storm(&self) -> Option<u64> {
         let ObservedCluster { totals, ids, .. } = &self.replayer.observed;
-        let campaigns = |kind: Kind| {
-            let is_first = |row: &&Sent| row.cause == Cause::Campaign.name();
-            let row = totals.sent.iter().filter(is_first).find(|row| row.kind == kind.name())?;
-            row.messages.checked_div(ids.len() as u64 - 1)
-        };
-        // A transfer has no pre-vote, and a member without a majority has nothing else.
-        let elections = campaigns(Kind::PreVote)?.min(campaigns(Kind::Vote)?);
+        let first_requests = totals.sent.iter().filter(|row| row.cause == Cause::Campaign.name());
+        let sent = |kind: Kind| first_requests.clone().find(|row| row.kind == kind.name());
+        // A candidate asks all other voters. Unless it is a transfer, it first sends a pre-vote.
+        let campaigns = sent(Kind::Vote)?.messages.checked_div(ids.len() as u64 - 1)?;
+        let elections = campaigns.min(sent(Kind::PreVote)?.messages);
 
         let messages = totals.messages(&[Purpose::Election]);
         let is_costly = messages > totals.messages(&[Purpose::Write, Purpose::Confirm]);

@@ -334,7 +334,7 @@ fn freed_timers_keep_the_stated_goal_and_end_an_election_storm() {
     }
 
     // Inquiries and pre-votes can take many messages without any election.
-    all[0].sent.push(Sent { kind: "pre_vote".into(), ..campaign.clone() });
+    all[0].sent.push(Sent { kind: "pre_vote".into(), messages: 10, ..campaign.clone() });
     assert!(report(&all).findings[0].words.starts_with("Flags pin"));
 
     all[0].sent.push(Sent { kind: "vote".into(), ..campaign });
