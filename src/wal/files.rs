@@ -82,6 +82,11 @@ pub trait Files {
     /// The file's path, for messages.
     fn path(&self, name: &str) -> String;
 
+    /// The error for a failed operation on the file `name`.
+    fn error(&self, name: &str, source: io::Error) -> StoreError {
+        StoreError::System { file: self.path(name), source }
+    }
+
     /// The size of the pages in which this disk fails.
     fn page_bytes(&self) -> usize {
         PAGE_BYTES

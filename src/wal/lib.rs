@@ -436,7 +436,7 @@ impl<F: Files> Store<F> {
     }
 
     fn failed(&self, name: &str, source: io::Error) -> StoreError {
-        StoreError::System { file: self.files.path(name), source }
+        self.files.error(name, source)
     }
 
     /// The directory, to write a snapshot beside the store.

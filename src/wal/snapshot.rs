@@ -49,7 +49,7 @@ impl Snapshot {
         made.map(|()| content.len()).map_err(|source| {
             // The log may need the space.
             let _ = files.remove(UNFINISHED);
-            StoreError::System { file: files.path(UNFINISHED), source }
+            files.error(UNFINISHED, source)
         })
     }
 

@@ -10,7 +10,7 @@ use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::apply::replay;
-use crate::disk::{Disk, RecoveredState, WriteJob, empty_write, file_error, quarantine_all_data};
+use crate::disk::{Disk, RecoveredState, WriteJob, empty_write, quarantine_all_data};
 use crate::snapshot::Snapshot;
 use crate::state::{Alarms, Members, State};
 
@@ -89,7 +89,7 @@ pub fn start_from<F: Files>(
     let mut kept_in = None;
     if recovered.loss.is_some() {
         let kept = quarantine_all_data(disk.files());
-        kept_in = Some(kept.map_err(|source| file_error(disk.files(), "", source))?);
+        kept_in = Some(kept.map_err(|source| disk.files().error("", source))?);
     }
     let last = snapshot.base.last();
     recovered.state = snapshot.state.clone();
@@ -110,7 +110,7 @@ pub fn start_from<F: Files>(
     // Clear the flags that mark the directory as outdated. The members that knew a later state are
     // no longer in the cluster.
     for flag in [Flag::Outdated, Flag::Forked] {
-        flag.clear(disk.files()).map_err(|source| file_error(disk.files(), flag.name(), source))?;
+        flag.clear(disk.files()).map_err(|source| disk.files().error(flag.name(), source))?;
     }
     Ok(kept_in)
 }

@@ -77,7 +77,7 @@ impl Salvage {
         owner: &Owner,
         covered: Index,
     ) -> Result<Option<Salvage>, StoreError> {
-        let names = files.names().map_err(|source| failed(files, "", source))?;
+        let names = files.names().map_err(|source| files.error("", source))?;
         let front = SNAPSHOT.numbers(&names).pop();
         let mut numbers = SEGMENT.numbers(&names);
         let last_number = numbers.last().copied().max(front).unwrap_or(0);
@@ -164,11 +164,7 @@ pub fn restore_term_file(
     let term = last.map_or(term, |last| term.max(last.unstored.term));
     let end = Loss::end_of_term(term);
     let file = TermFile { id, incarnation, term, longest_promise, has_peers: true, end };
-    file.write(files).map_err(|source| failed(files, TERM, source))
-}
-
-pub(crate) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreError {
-    StoreError::System { file: files.path(name), source }
+    file.write(files).map_err(|source| files.error(TERM, source))
 }
 
 /// The fragments that an earlier repair has saved. If that file is damaged, the member only has to
@@ -229,10 +225,10 @@ impl Scanner<'_> {
             // A directory in place of the file could not be removed like a file, so quarantine it.
             Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
                 let kept = aside::quarantine(self.files, name);
-                kept.map(|()| None).map_err(|source| failed(self.files, name, source))
+                kept.map(|()| None).map_err(|source| self.files.error(name, source))
             }
             Err(error) if is_damage(&error) => Ok(None),
-            Err(source) => Err(failed(self.files, name, source)),
+            Err(source) => Err(self.files.error(name, source)),
         }
     }
 
@@ -252,7 +248,7 @@ impl Scanner<'_> {
             return Ok(());
         }
         let kept = aside::quarantine_copy(self.files, &name, &content);
-        kept.map_err(|source| failed(self.files, &name, source))
+        kept.map_err(|source| self.files.error(&name, source))
     }
 
     fn scan(&mut self, number: u64) -> Result<ScannedSegment, StoreError> {
@@ -278,12 +274,12 @@ impl Scanner<'_> {
         let is_damaged = !has_size || scanned.has_skipped_bytes || !corrections.is_empty();
         if is_damaged {
             let kept = aside::quarantine_copy(self.files, &name, &found);
-            kept.map_err(|source| failed(self.files, &name, source))?;
+            kept.map_err(|source| self.files.error(&name, source))?;
         }
         // The file is corrected too, because the state may have values there.
         for correction in corrections {
             let stored = correction.store(self.files, &name, &content);
-            stored.map_err(|source| failed(self.files, &name, source))?;
+            stored.map_err(|source| self.files.error(&name, source))?;
         }
         Ok(scanned)
     }

@@ -11,7 +11,7 @@ use laconic_raft::log::Log;
 use laconic_raft::message::Position;
 use laconic_raft::{Fragment, Incarnation, Loss, Stored, Unstored};
 
-use super::fragment_scan::{Salvage, failed, read_fragments};
+use super::fragment_scan::{Salvage, read_fragments};
 use super::page_reconstruction::BatchChain;
 use crate::batch::{self, Batch, Extension};
 use crate::names::{FRAGMENTS, SEGMENT};
@@ -231,7 +231,7 @@ impl RebuiltLog {
     ) -> Result<(), StoreError> {
         if let Some(loss) = &self.loss {
             let written = aside::replace(files, FRAGMENTS, &self.encode_fragments(loss));
-            written.map_err(|source| failed(files, FRAGMENTS, source))?;
+            written.map_err(|source| files.error(FRAGMENTS, source))?;
         }
         let page = files.page_bytes();
         let mut content = self.encode_batches(segment::first_batch(page), segment_bytes as u64);
@@ -250,7 +250,7 @@ impl RebuiltLog {
         content[..HEADER_BYTES].copy_from_slice(&header.encode());
         BatchChain::of(&header, &content).store_parity(&mut content);
         let name = SEGMENT.name(header.segment);
-        aside::replace(files, &name, &content).map_err(|source| failed(files, &name, source))?;
+        aside::replace(files, &name, &content).map_err(|source| files.error(&name, source))?;
         let rows = self.stored.log.cleaned().map(|(through, entry)| (through, entry.clone()));
         Snapshot { header, rows: rows.collect() }.write(files)?;
         // Old segments stay for their values. If all newer files are lost, the old ones must not be
@@ -258,7 +258,7 @@ impl RebuiltLog {
         for (number, evidence) in &self.open_ends {
             let name = SEGMENT.name(*number);
             let spoilt = files.write(&name, evidence.start, &vec![0xFF; evidence.len()]);
-            spoilt.and_then(|()| files.sync(&name)).map_err(|error| failed(files, &name, error))?;
+            spoilt.and_then(|()| files.sync(&name)).map_err(|error| files.error(&name, error))?;
         }
         Ok(())
     }

@@ -3,7 +3,6 @@
 
 use std::io;
 
-use super::fragment_scan::failed;
 use super::page_reconstruction::{BatchChain, restore_header};
 use super::write_back::write_back;
 use crate::flag::Flag;
@@ -61,7 +60,7 @@ pub fn repair_from_parity(
     files: &mut dyn Files,
     owner: &Owner,
 ) -> Result<ParityRepairs, StoreError> {
-    let names = files.names().map_err(|source| failed(files, "", source))?;
+    let names = files.names().map_err(|source| files.error("", source))?;
     let front = SNAPSHOT.numbers(&names).pop();
     let mut numbers = SEGMENT.numbers(&names);
     numbers.retain(|number| Some(*number) >= front);
@@ -70,7 +69,7 @@ pub fn repair_from_parity(
     for name in numbers.into_iter().map(|number| SEGMENT.name(number)) {
         let found = match files.read_pages(&name) {
             Err(error) if is_damage(&error) => continue,
-            read => read.map_err(|source| failed(files, &name, source))?,
+            read => read.map_err(|source| files.error(&name, source))?,
         };
         let mut content = found.content.clone();
         if !segment::has_intact_header(&content)
@@ -82,7 +81,7 @@ pub fn repair_from_parity(
         let Some(header) = header.filter(Header::has_parity) else { continue };
         content.resize(header.size as usize, 0);
         let done = Segment { name: &name, header, found, content }.repair(files, &mut repairs);
-        done.map_err(|source| failed(files, &name, source))?;
+        done.map_err(|source| files.error(&name, source))?;
     }
     Ok(repairs)
 }

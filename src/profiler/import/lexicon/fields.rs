@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_raft::{Cause, Kind, Member};
 use laconic_records::archive::datagram::Datagram;
+use laconic_util::words::value as text_of;
 use serde_json::Value;
 
 use super::forms::{Form, Lexicon, Yes};
-use super::groups::{Data, Group, fields, has_data, text_of};
+use super::groups::{Data, Group, fields, has_data};
 use super::path::{Path, entries, entries_at, truth, whole};
 use super::words::{BEFORE, COMMIT, INDEX, NO, VOTE, YES, hints, is_term, words};
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use laconic_raft::{Cause, Index, Kind, Member, Why};
 use laconic_util::nearest::shorten_unknown_field;
+use laconic_util::words::value as text_of;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::groups::text_of;
 use super::path::{Path, entries, truth, whole};
 use crate::log::parse_word;
 use crate::message::SeenMessage;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use laconic_raft::{Member, Micros};
 use laconic_records::Fate;
 use laconic_records::archive::datagram::Datagram;
+use laconic_util::words::value as text_of;
 use serde_json::Value;
 
 use super::path::inner_json;
@@ -119,11 +120,6 @@ fn collect(path: String, value: &Value, depth: usize, found: &mut Vec<(String, V
         }
     }
     found.push((path, value.clone()));
-}
-
-/// A value without quotes.
-pub fn text_of(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// A key besides `type` that tells sorts of messages apart, as where each is `{"type": "raft"}`.

@@ -168,10 +168,6 @@ impl Window {
         Window { from_ns: from.0.saturating_mul(1_000), to_ns: to.0.saturating_mul(1_000) }
     }
 
-    fn is_all(self) -> bool {
-        self == Window::ALL
-    }
-
     fn has(self, at_ns: u64) -> bool {
         (self.from_ns..=self.to_ns).contains(&at_ns)
     }
@@ -329,7 +325,7 @@ impl<W: Write> ChromeFile<W> {
     /// Draws one end of an arrow, at the beginning of its slice. In a window only arrows that start
     /// in it are drawn, so the first end waits until the second is known.
     fn tip(&mut self, row: Row, at_ns: u64, tip: &Tip) {
-        if self.window.is_all() {
+        if self.window == Window::ALL {
             return self.draw_tip(row, at_ns, tip);
         }
         let one = (row, at_ns, tip.clone());

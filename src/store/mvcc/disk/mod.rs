@@ -40,5 +40,5 @@ pub(crate) use restart::may_reuse_incarnation;
 pub use restart::{IntactPrefix, RecoveryStep, Restart, StartupFailure, TermBound};
 pub(crate) use saving::versions_in;
 pub use saving::{SaveJob, SaveResult, SavedSnapshot, save};
+pub(crate) use writing::empty_write;
 pub use writing::{Disk, WriteJob};
-pub(crate) use writing::{empty_write, file_error};

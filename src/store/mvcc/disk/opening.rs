@@ -14,7 +14,7 @@ use laconic_wal::{Files, Owner, Store, StoreError};
 use super::damaged::{self, Repair};
 use super::saving::storage;
 use super::state_file::{self, DAMAGED_PARITY, StateFile, TrailerState};
-use super::writing::{Disk, file_error, record_positions};
+use super::writing::{Disk, record_positions};
 use crate::apply::ApplyJob;
 use crate::snapshot::Snapshot;
 use crate::state::{Keys, Members, NEVER_COMPACTED, RANKS, State};
@@ -133,12 +133,12 @@ pub(super) fn read_state(
     initial: &Members,
 ) -> Result<StateFile, StoreError> {
     // After a process crash, a state file's name may not be synced yet.
-    directory.sync_folder().map_err(|source| file_error(directory, "", source))?;
-    let names = directory.names().map_err(|source| file_error(directory, "", source))?;
+    directory.sync_folder().map_err(|source| directory.error("", source))?;
+    let names = directory.names().map_err(|source| directory.error("", source))?;
     let newest = STATE.numbers(&names).pop();
     if let Some(index @ 1..) = newest {
         let read = state_file::read(values, index);
-        return read.map_err(|source| file_error(directory, &STATE.name(index), source));
+        return read.map_err(|source| directory.error(&STATE.name(index), source));
     }
     let keys = Keys::new(NEVER_COMPACTED, Some(values));
     let state = State { keys, ..State::new(initial.clone()) };
@@ -206,7 +206,7 @@ impl<F: Files> Disk<F> {
     ) -> Result<(Disk<F>, RecoveredState), StoreError> {
         // Free some disk space, because the first write may need a new segment.
         let made = values.space().make_room(values.segment_bytes() as u64);
-        made.map_err(|source| file_error(&directory, "", source))?;
+        made.map_err(|source| directory.error("", source))?;
         let found = read_state(&mut directory, values, initial)?;
         let mut repairs = Vec::from_iter(renew_parity(values, &found)?);
         let StateFile { snapshot, lengths, .. } = found;
@@ -271,7 +271,7 @@ impl<F: Files> Disk<F> {
         } else {
             damaged::remove_repair_leftovers(values).map(|()| lengths.into_keys().collect())
         };
-        let used = used.map_err(|source| file_error(log.files(), "", source))?;
+        let used = used.map_err(|source| log.files().error("", source))?;
         let disk = Disk::resume(log, &stored, values, positions, saved_index, &used)?;
         let recovered = RecoveredState {
             raft_state: stored,

@@ -19,7 +19,7 @@ use super::damaged::{Repair, max_quarantine_bytes};
 use super::opening::{RecoveredState, read_state, writable_files};
 use super::restart::{IntactPrefix, Restart, StartupFailure, TermBound};
 use super::state_file::StateFile;
-use super::writing::{Disk, file_error};
+use super::writing::Disk;
 use crate::state::{Members, State};
 use crate::values::{FileId, ValueFiles};
 
@@ -136,7 +136,7 @@ fn check_flags(files: &mut Box<dyn Files>) -> Result<(), StartupFailure> {
     for (flag, unusable) in
         [(Flag::Forked, StartupFailure::Forked), (Flag::Outdated, StartupFailure::Outdated)]
     {
-        if flag.is_set(files).map_err(|source| file_error(files, "", source))? {
+        if flag.is_set(files).map_err(|source| files.error("", source))? {
             return Err(unusable);
         }
     }
@@ -164,7 +164,7 @@ fn rebuild(
     values
         .space()
         .make_room(max_quarantine_bytes(values))
-        .map_err(|source| file_error(&files, "", source))?;
+        .map_err(|source| files.error("", source))?;
     let base = read_base(&mut files, values, restart.initial_members)?;
     let has_bad_state_file = base.is_none();
     let StateFileBase { compacted_log, state, segments } = base.unwrap_or_else(|| StateFileBase {
@@ -197,13 +197,12 @@ fn rebuild(
 
     // The new log may need any amount of space, so release the reserve. The start creates the
     // reserve again.
-    values.space().make_room(u64::MAX).map_err(|source| file_error(&files, "", source))?;
+    values.space().make_room(u64::MAX).map_err(|source| files.error("", source))?;
     // Remove an unusable state file, because the new log does not continue it.
     if has_bad_state_file {
         for index in state_files(&mut files)? {
             let name = STATE.name(index);
-            aside::quarantine(&mut files, &name)
-                .map_err(|source| file_error(&files, &name, source))?;
+            aside::quarantine(&mut files, &name).map_err(|source| files.error(&name, source))?;
         }
     }
     let last_used = segments.last().copied().unwrap_or(0);
@@ -212,7 +211,7 @@ fn rebuild(
 }
 
 fn state_files(files: &mut impl Files) -> Result<Vec<Index>, StoreError> {
-    let names = files.names().map_err(|source| file_error(files, "", source))?;
+    let names = files.names().map_err(|source| files.error("", source))?;
     Ok(STATE.numbers(&names))
 }
 
@@ -240,13 +239,13 @@ fn read_base(
     let name = STATE.name(state_files(files)?.into_iter().max().unwrap_or(0));
     let found = match files.read_pages(&name) {
         Err(error) if is_damage(&error) => return Ok(None),
-        read => read.map_err(|source| file_error(files, &name, source))?,
+        read => read.map_err(|source| files.error(&name, source))?,
     };
     if found.content.len() as u64 <= max_quarantine_bytes(values) {
         let kept = aside::quarantine_copy(files, &name, &found.content);
-        kept.map_err(|source| file_error(files, &name, source))?;
+        kept.map_err(|source| files.error(&name, source))?;
     }
-    if trailer::restore(files, &name, &found).map_err(|source| file_error(files, &name, source))? {
+    if trailer::restore(files, &name, &found).map_err(|source| files.error(&name, source))? {
         return read(files);
     }
     // A state file of version 0.2.0 ends with an error-locating code, which can find one damaged
@@ -256,7 +255,7 @@ fn read_base(
     let mut toggle = |files: &mut Box<dyn Files>| {
         correction.apply(&mut content);
         let stored = correction.store(files, &name, &content);
-        stored.map_err(|source| file_error(files, &name, source))
+        stored.map_err(|source| files.error(&name, source))
     };
     toggle(files)?;
     let base = read(files)?;

@@ -8,7 +8,6 @@ use laconic_wal::{Flag, Owner, StoreError};
 use prost::Message;
 
 use super::opening::{owner_of, writable_files};
-use super::writing::file_error;
 use crate::apply::replay;
 use crate::state::{Members, Revision, State};
 use crate::values::ValueFiles;
@@ -172,6 +171,6 @@ impl TermBound {
         let promised = (self.term, Micros(self.promise_us));
         let mut files = writable_files(values)?;
         restore_term_file(&mut files, &restart.owner(), id, incarnation, promised)?;
-        Flag::Outdated.clear(&mut files).map_err(|source| file_error(&files, "", source))
+        Flag::Outdated.clear(&mut files).map_err(|source| files.error("", source))
     }
 }

@@ -1,7 +1,6 @@
 //! Writes a member's log, and finds the files that a saved snapshot has replaced.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::sync::Arc;
 
 use laconic_raft::message::Position;
@@ -96,10 +95,6 @@ pub(crate) fn empty_write(stored: &Stored) -> Unstored {
     Unstored { term, voted_for, longest_promise, commit, after, entries: Arc::default() }
 }
 
-pub(crate) fn file_error(directory: &impl Files, name: &str, source: io::Error) -> StoreError {
-    StoreError::System { file: directory.path(name), source }
-}
-
 /// Records where a batch that begins at the byte `at` of `segment` has its commands.
 pub(super) fn record_positions(
     positions: &LogPositions,
@@ -127,7 +122,7 @@ impl<F: Files> Disk<F> {
 
         let last_write = empty_write(stored);
         let is_in_doubt = Flag::DroppedTornWrite.is_set(log.files());
-        let is_in_doubt = is_in_doubt.map_err(|source| file_error(log.files(), "", source))?;
+        let is_in_doubt = is_in_doubt.map_err(|source| log.files().error("", source))?;
         let mut disk = Disk {
             log,
             values: values.clone(),
@@ -189,14 +184,14 @@ impl<F: Files> Disk<F> {
             // is durable.
             self.log.sync()?;
             damaged::remove_repair_leftovers(&self.values)
-                .map_err(|source| file_error(self.log.files(), "", source))?;
+                .map_err(|source| self.log.files().error("", source))?;
         }
 
         // The flag may go only when the entries with which the member has caught up are durable.
         if self.has_dropped_torn_write && job.has_caught_up {
             self.log.sync()?;
             let lowered = Flag::DroppedTornWrite.clear(self.log.files());
-            lowered.map_err(|source| file_error(self.log.files(), "", source))?;
+            lowered.map_err(|source| self.log.files().error("", source))?;
             self.has_dropped_torn_write = false;
         }
 
@@ -214,7 +209,7 @@ impl<F: Files> Disk<F> {
 
         let smallest = self.values.segment_bytes();
         let free = self.values.space().make_room((bytes + smallest) as u64);
-        let free = free.map_err(|source| file_error(self.log.files(), "", source))?;
+        let free = free.map_err(|source| self.log.files().error("", source))?;
 
         let size = self.segment_bytes(bytes.max(self.recent_bytes), free);
         self.log.set_segment_bytes(size.max(smallest));
@@ -263,7 +258,7 @@ impl<F: Files> Disk<F> {
             }
             Ok(with_values.into_iter().map(FileId::name).chain([STATE.name(saved_index)]).collect())
         });
-        measured.map_err(|source| file_error(self.log.files(), "", source))
+        measured.map_err(|source| self.log.files().error("", source))
     }
 
     /// Saves a snapshot, and then replaces the whole log with it (rule R46). Returns its size.
@@ -428,8 +423,7 @@ impl<F: Files> Disk<F> {
     /// The files that neither the log nor the state needs. `used` has the files with the state's
     /// values.
     fn unused_files(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
-        let mut all =
-            self.values.list().map_err(|source| file_error(self.log.files(), "", source))?;
+        let mut all = self.values.list().map_err(|source| self.log.files().error("", source))?;
         // A file that was deleted from outside keeps its disk space until it is closed.
         all.extend(self.values.list_open());
         Ok(all.difference(used).copied().filter(|file| !self.is_in_log(*file)).collect())
@@ -437,9 +431,9 @@ impl<F: Files> Disk<F> {
 
     fn remove(&mut self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), StoreError> {
         let directory = self.log.files();
-        let names = directory.names().map_err(|source| file_error(directory, "", source))?;
+        let names = directory.names().map_err(|source| directory.error("", source))?;
         for name in names.iter().filter(|name| is_obsolete(name)) {
-            directory.remove(name).map_err(|source| file_error(directory, "", source))?;
+            directory.remove(name).map_err(|source| directory.error("", source))?;
         }
         Ok(())
     }

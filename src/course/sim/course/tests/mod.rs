@@ -8,7 +8,7 @@ mod verdict;
 
 use std::collections::BTreeMap;
 
-use laconic_raft::{Member, MemberSet, Micros};
+use laconic_raft::{Member, Micros};
 use laconic_records::Text;
 use laconic_replica::interface::{Operation, Request};
 
@@ -177,7 +177,7 @@ impl Run {
     }
 
     fn living(&self) -> Vec<u8> {
-        ranks(self.course.living())
+        self.course.living().iter().map(|member| member.0).collect()
     }
 
     fn leader(&self) -> Option<u8> {
@@ -187,10 +187,6 @@ impl Run {
     fn conclude(self) -> Conclusion {
         self.course.conclude(self.now)
     }
-}
-
-fn ranks(members: MemberSet) -> Vec<u8> {
-    members.iter().map(|member| member.0).collect()
 }
 
 /// What `pick` finds in the effects.
