@@ -134,9 +134,7 @@ impl Trouble {
     pub(crate) fn of(context: &Context, group: &Group) -> Trouble {
         let Group { suspects, symptoms, .. } = group;
         let seen = suspects.iter().flat_map(|suspect| &suspect.occurrences).map(|it| it.period);
-        let (within, outside): (Vec<_>, _) =
-            seen.partition(|period| period.overlaps(context.period));
-        let seen = if within.is_empty() { outside } else { within };
+        let seen = context.within(&Vec::from_iter(seen), |period| *period);
         let lasts = if group.is_maintenance() { is_present } else { is_ongoing };
         let suffered = Vec::from_iter(symptoms.iter().map(|symptom| symptom.period));
         // etcd logs only the worst moments of a cause, so the cause is taken to last as long as its

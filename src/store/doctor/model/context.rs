@@ -146,6 +146,13 @@ impl<'a> Context<'a> {
         member.during(self.period.widened(MAX_INCIDENT_GAP, MAX_INCIDENT_GAP))
     }
 
+    /// The `items` of an incident that are in the period, or all if it lies around the period.
+    pub fn within<T: Copy>(&self, items: &[T], period: impl Fn(&T) -> Period) -> Vec<T> {
+        let is_within = |item: &T| period(item).overlaps(self.period);
+        let is_around = !items.iter().any(is_within);
+        items.iter().copied().filter(|item| is_around || is_within(item)).collect()
+    }
+
     /// The slices of the member with this rank that overlap `period`.
     pub fn during(&self, rank: u8, period: Period) -> &'a [Slice] {
         self.evidence.member(rank).map_or(&[], |member| member.during(period))

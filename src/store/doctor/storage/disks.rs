@@ -84,8 +84,7 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     } else {
         format!("a slow disk: a sync takes {}, and up to {}", time(mean), time(longest))
     };
-    let first = run[0].period;
-    let leaders = context.leaders(first);
+    let leaders = context.leaders(context.within(&run, |it| it.period)[0].period);
     let (kind, role) = if leaders.contains(&rank) {
         (Kind::SlowLeaderDisk, ", the leader,")
     } else if leaders.is_empty() && context.etcd().is_some() {

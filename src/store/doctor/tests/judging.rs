@@ -254,3 +254,12 @@ fn requests_that_were_refused_unread_count_beside_the_answered_ones() {
     assert_eq!(verdict.requests, 607);
     assert!(verdict.words.contains("got 607 requests: 7 failed"), "{}", verdict.words);
 }
+
+#[test]
+fn a_member_with_a_slow_disk_has_the_role_of_the_asked_period() {
+    let mut world = World::new();
+    super::members::slow_leader_disk(&mut world, 900_000);
+    world.each(ALL, 85..100, |_, slice| slice.standing.leader = Some(1));
+    let troubles = diagnose(&world.evidence, Period::new(time(90), time(100))).troubles;
+    assert!(troubles[0].words.starts_with("m0, a follower,"), "{troubles:#?}");
+}

@@ -1,6 +1,6 @@
 //! The command that contains a writer, and what a limit means for the quota.
 
-use laconic_doctor::{Kind, Trouble};
+use laconic_doctor::Kind;
 use laconic_history::counts::{Storage, Tally};
 use laconic_history::{ErrorKind, Level, Operation, Period, PrefixLimit, ResourceKind, UsageRow};
 
@@ -45,20 +45,20 @@ fn a_key_is_limited_only_if_no_other_key_begins_with_it() {
     assert_eq!(rewriting("job1", true).trouble().containment, None);
 }
 
-/// The trouble of a key that is written `rate` times in each of 1,000 seconds.
-fn hot_key(rate: impl Fn(u64) -> u64) -> Trouble {
+/// A key is written `rate` times in each of 1,000 seconds.
+fn hot_key(rate: impl Fn(u64) -> u64) -> World {
     let mut world = World::of(1_000, 1);
     world.each(LEADER, 0..1_000, |second, slice| {
         let commits = rate(second);
         let tally = Tally { commits, bytes_written: commits * 30_000, ..requests(commits) };
         key_row("job1", false, tally).add_to(&mut slice.keys);
     });
-    world.trouble()
+    world
 }
 
 #[test]
 fn a_light_load_before_or_after_a_hot_key_is_no_part_of_it() {
-    let trouble = hot_key(|second| if (40..60).contains(&second) { 40 } else { 1 });
+    let trouble = hot_key(|second| if (40..60).contains(&second) { 40 } else { 1 }).trouble();
     assert!(trouble.words.contains("40 times a second"), "{}", trouble.words);
     assert_eq!(trouble.periods, [Period::new(time(40), time(60))]);
     assert!(!trouble.is_ongoing);
@@ -66,12 +66,19 @@ fn a_light_load_before_or_after_a_hot_key_is_no_part_of_it() {
 
 #[test]
 fn the_second_in_which_a_limit_is_set_does_not_prolong_a_hot_key() {
-    let trouble = hot_key(|second| match second {
+    let world = hot_key(|second| match second {
         ..990 => 40,
         990 => 15,
         _ => 1,
     });
-    assert!(!trouble.is_ongoing, "{}", trouble.words);
+    assert!(!world.trouble().is_ongoing);
+}
+
+#[test]
+fn the_seconds_around_a_period_do_not_set_the_rate_of_its_hot_key() {
+    let world = hot_key(|second| if second < 100 { 40 } else { 1 });
+    let troubles = diagnose(&world.evidence, Period::new(time(112), time(140))).troubles;
+    assert!(troubles.is_empty(), "{troubles:#?}");
 }
 
 #[test]
@@ -119,11 +126,12 @@ fn a_long_slice_in_which_a_hot_key_begins_does_not_set_its_rate() {
 #[test]
 fn a_hot_key_that_changes_its_rate_is_described_by_the_latest() {
     for (first, middle, last) in [(40, 1, 10), (40, 5, 5), (2, 2, 40)] {
-        let trouble = hot_key(|second| match second {
+        let world = hot_key(|second| match second {
             ..100 => first,
             100..970 => middle,
             _ => last,
         });
+        let trouble = world.trouble();
         assert!(trouble.words.contains(&format!(" {last} times a second")), "{}", trouble.words);
         assert!(trouble.is_ongoing);
     }

@@ -301,17 +301,16 @@ impl LoadPattern {
         if rows.is_empty() { 0.0 } else { self.total_weight(rows) / active_seconds(rows) }
     }
 
-    /// The part of `run` that has the most load above the mean.
-    fn heaviest_part(&self, run: &[TimedRow]) -> Range<usize> {
-        let mean = self.level(run);
+    /// The part of `run` that has the most load above `level`.
+    fn heaviest_part(&self, run: &[TimedRow], level: f64) -> Range<usize> {
         let (mut heaviest, mut most) = (0..run.len(), 0.0);
         let (mut start, mut weight) = (0, 0.0);
         for (place, (period, row)) in run.iter().enumerate() {
-            if weight <= mean * Period::new(run[start].0.from, period.from).seconds() {
+            if weight <= level * Period::new(run[start].0.from, period.from).seconds() {
                 (start, weight) = (place, 0.0);
             }
             weight += (self.weight)(row);
-            let excess = weight - mean * run[start].0.joined(*period).seconds();
+            let excess = weight - level * run[start].0.joined(*period).seconds();
             if excess > most {
                 (heaviest, most) = (start..place + 1, excess);
             }
@@ -325,16 +324,12 @@ impl LoadPattern {
         if run.is_empty() {
             return Vec::new();
         }
-        let Range { start, end } = self.heaviest_part(run);
-        let heavy = &run[start..end];
+        let heavy = &run[self.heaviest_part(run, self.level(run))];
         if self.level(heavy) < 1.0 || active_seconds(heavy) < self.min_seconds {
             return vec![run];
         }
 
-        let is_light = |rows| STEP_FACTOR * self.level(rows) <= self.level(heavy);
-        let start = if is_light(&run[..start]) { start } else { 0 };
-        let end = if is_light(&run[end..]) { end } else { run.len() };
-        let incident = &run[start..end];
+        let incident = &run[self.heaviest_part(run, self.level(heavy) / STEP_FACTOR)];
 
         // The slice of a step has a part of the heavy load, so it belongs to neither side.
         let steps = span(incident.iter().map(|(period, _)| *period)).widened(SECOND, SECOND);
@@ -359,8 +354,12 @@ impl LoadPattern {
     fn suspect(&self, context: &Context, run: &[TimedRow]) -> Option<Suspect> {
         let periods = BTreeSet::from_iter(run.iter().map(|(period, _)| *period));
         let period = span(periods.iter().copied());
+        // The slices around the asked period show how long the load lasts, but not its rate.
+        let shown = context.within(run, |(period, _)| *period);
+        let shown_period = span(shown.iter().map(|(period, _)| *period));
+
         let mut rows = Vec::new();
-        run.iter().for_each(|(_, row)| row.add_to(&mut rows));
+        shown.iter().for_each(|(_, row)| row.add_to(&mut rows));
         rows.sort_by(|one, other| (self.weight)(other).total_cmp(&(self.weight)(one)));
         let heaviest = (self.weight)(&rows[0]);
         let main = Vec::from_iter(rows.iter().filter(|row| 5.0 * (self.weight)(row) >= heaviest));
@@ -369,8 +368,9 @@ impl LoadPattern {
         let names = main.iter().take(3).flat_map(|row| alternatives(&row.who));
         let senders = BTreeSet::from_iter(names.map(str::to_owned));
 
-        let weight = self.total_weight(run);
-        let seconds = period.seconds();
+        let weight = self.total_weight(&shown);
+        // One request in a short slice is no high rate.
+        let seconds = shown_period.seconds().max(1.0);
         let is_notable = active_seconds(run) >= self.min_seconds && weight >= seconds;
         let is_written_once = self.kind == Kind::HotKey && tally.commits == 1;
         if is_written_once || (!is_notable && weight < SUSPICIOUS_LOAD_SHARE) {
@@ -387,7 +387,8 @@ impl LoadPattern {
             _ => "A client",
         };
         let senders = if named.is_empty() { unknown.to_owned() } else { named };
-        let seen = LoadRequests { total, senders, seconds, cluster_slice: context.sum(period) };
+        let cluster_slice = context.sum(shown_period);
+        let seen = LoadRequests { total, senders, seconds, cluster_slice };
         let mut suspect = Suspect {
             resource: if (self.delays_others)(&seen) { Resource::Load } else { Resource::None },
             description: (self.describe)(&seen),
