@@ -191,9 +191,9 @@ fn faulty(context: &Context, fault: Fault, run: &[LinkSample]) -> FaultyLink {
     let mut directions = BTreeMap::<(u8, u8), (Link, f64)>::new();
     // For a long round trip, skip the samples that also have fast probes. Those are the seconds in
     // which the fault began or ended.
-    for one in run.iter().filter(|it| {
-        fault != Fault::Distant || it.link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP)
-    }) {
+    let is_far = |it: &LinkSample| it.link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP);
+    let faulty = Vec::from_iter(run.iter().filter(|it| fault != Fault::Distant || is_far(it)));
+    for one in context.within(&faulty, |it| it.occurrence.period) {
         let (link, seconds) = directions.entry((one.from, one.to)).or_default();
         link.merge(one.link);
         *seconds += one.slice.period.seconds();

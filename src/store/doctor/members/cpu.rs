@@ -142,8 +142,10 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
         let rank = member.state.rank;
         let slices = context.around(member).iter();
         let seen = slices.filter_map(|slice| Some((slice, occurrence(context, slice)?)));
-        let runs = runs_by_size(seen.collect(), |(_, occurrence)| *occurrence);
-        found.extend(runs.iter().map(|run| cpu_suspect(context, rank, run)));
+        let find = |run: Vec<_>| cpu_suspect(context, rank, &run);
+        for run in runs_by_size(seen.collect(), |(_, occurrence)| *occurrence) {
+            found.push(Suspect::of_incident(context, run, |(_, it)| it.period, find));
+        }
     }
     found
 }

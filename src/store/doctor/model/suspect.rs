@@ -165,6 +165,22 @@ impl Suspect {
         }
     }
 
+    /// The suspect that `find` makes of an `incident`. At the edge of the period, all of the
+    /// incident decides how much it matters, but only its part in the period is described.
+    pub fn of_incident<T: Copy>(
+        context: &Context,
+        incident: Vec<T>,
+        period: impl Fn(&T) -> Period,
+        find: impl Fn(Vec<T>) -> Suspect,
+    ) -> Suspect {
+        let part = context.within(&incident, period);
+        if part.len() == incident.len() {
+            return find(incident);
+        }
+        let Suspect { occurrences, severity, .. } = find(incident);
+        Suspect { occurrences, severity, ..find(part) }
+    }
+
     /// A suspect that is worth a warning by itself.
     pub fn warning(kind: Kind, culprit: impl Into<Culprits>, period: Period) -> Suspect {
         let suspect = Suspect::new(kind, culprit, vec![Occurrence::of(period)]);

@@ -28,26 +28,28 @@ const STALL_FACTOR: u64 = 5;
 /// Reads that are faster than this on average are assumed to come from the page cache.
 const CACHED_READ_US: u64 = 500;
 
-/// The times at which `delay` was at least `least`, unless the member lacked the CPU. The `usual`
-/// delay of a slice counts even if it did.
-fn occurrences(
+/// The suspects for the times at which `delay` was at least `least`, unless the member lacked the
+/// CPU. The `usual` delay of a slice counts even if it did.
+fn incidents(
     context: &Context,
     member: &MemberHistory,
-    least: u64,
+    least: Delay,
     delay: impl Fn(&Slice) -> u64,
     usual: impl Fn(&Slice) -> u64,
-) -> Vec<Vec<Occurrence>> {
+    find: fn(&Context, u8, Vec<Occurrence>) -> Suspect,
+) -> Vec<Suspect> {
     let rank = member.state.rank;
+    let is_long = |occurrence: &Occurrence| occurrence.delay >= context.us(least);
     let slices =
         context.around(member).iter().filter(|it| !context.is_joining(rank, it.period.until));
     let own = slices.filter_map(|slice| {
-        let longest =
-            Some(Occurrence::of_delay(slice.period, delay(slice))).filter(|it| it.delay >= least);
+        let longest = Some(Occurrence::of_delay(slice.period, delay(slice))).filter(is_long);
         let own = longest.filter(|it| !context.lacked_cpu(rank, it.period, it.delay));
-        own.or(Some(Occurrence::of_delay(slice.period, usual(slice)))
-                .filter(|it| it.delay >= least))
+        own.or(Some(Occurrence::of_delay(slice.period, usual(slice))).filter(is_long))
     });
-    runs_by_size(own.collect(), |occurrence| *occurrence)
+    let find = |run| find(context, rank, run);
+    let runs = runs_by_size(own.collect(), |occurrence| *occurrence).into_iter();
+    runs.map(|run| Suspect::of_incident(context, run, |it| it.period, find)).collect()
 }
 
 /// The mean time of a sync, if there were several and the lack of the CPU explains little of it.
@@ -84,7 +86,7 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     } else {
         format!("a slow disk: a sync takes {}, and up to {}", time(mean), time(longest))
     };
-    let leaders = context.leaders(context.within(&run, |it| it.period)[0].period);
+    let leaders = context.leaders(run[0].period);
     let (kind, role) = if leaders.contains(&rank) {
         (Kind::SlowLeaderDisk, ", the leader,")
     } else if leaders.is_empty() && context.etcd().is_some() {
@@ -190,17 +192,13 @@ fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
 }
 
 pub fn suspects(context: &Context) -> Vec<Suspect> {
+    let longest_sync = |slice: &Slice| slice.syncs.longest_us;
+    let applying = |slice: &Slice| apply_delay(context, slice);
     let mut found = Vec::new();
     for member in context.members() {
-        let rank = member.state.rank;
-        let longest_sync = |slice: &Slice| slice.syncs.longest_us;
-        let syncs = occurrences(context, member, context.us(SLOW_SYNC), longest_sync, usual_sync);
-        found.extend(syncs.into_iter().map(|run| slow_syncs(context, rank, run)));
-        let reads = occurrences(context, member, context.us(SHORTEST_DELAY), read_delay, |_| 0);
-        found.extend(reads.into_iter().map(|run| slow_reads(context, rank, run)));
-        let delay = |it: &Slice| apply_delay(context, it);
-        let applying = occurrences(context, member, context.us(SHORTEST_DELAY), delay, |_| 0);
-        found.extend(applying.into_iter().map(|run| slow_applying(context, rank, run)));
+        found.extend(incidents(context, member, SLOW_SYNC, longest_sync, usual_sync, slow_syncs));
+        found.extend(incidents(context, member, SHORTEST_DELAY, read_delay, |_| 0, slow_reads));
+        found.extend(incidents(context, member, SHORTEST_DELAY, applying, |_| 0, slow_applying));
     }
     found
 }

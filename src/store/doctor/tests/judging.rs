@@ -263,3 +263,24 @@ fn a_member_with_a_slow_disk_has_the_role_of_the_asked_period() {
     let troubles = diagnose(&world.evidence, Period::new(time(90), time(100))).troubles;
     assert!(troubles[0].words.starts_with("m0, a follower,"), "{troubles:#?}");
 }
+
+#[test]
+fn the_seconds_around_a_period_do_not_set_the_figures_of_its_troubles() {
+    let faults: [fn(&mut Slice, u64); 5] = [
+        |slice, us| slice.syncs = Work { count: 1, time_us: us, longest_us: us },
+        |slice, us| slice.applying.longest_us = us,
+        |slice, us| slice.processor.longest_pause_us = us,
+        |slice, us| drop(slice.links.insert(1, probed(us / 10, us / 10))),
+        |slice, us| add_use(slice, CLIENT, Operation::Range, "", requests(4_000_000 / us * 9_000)),
+    ];
+    for fault in faults {
+        let words = |us_around| {
+            let us = |second| if (48..65).contains(&second) { 1_200_000 } else { us_around };
+            let mut world = World::new();
+            world.each(LEADER, 40..70, |second, slice| fault(slice, us(second)));
+            diagnose(&world.evidence, Period::new(time(50), time(60))).troubles.remove(0).words
+        };
+        assert_eq!(words(2_000_000), words(1_200_000));
+        assert_eq!(words(1_000_000), words(1_200_000));
+    }
+}

@@ -36,6 +36,27 @@ fn is_flooding(client: &UsageRow, slice: &Slice) -> bool {
     part(client.tally.requests, slice.total.requests) >= 0.5 && (rate >= FLOOD_REQUESTS || is_dense)
 }
 
+/// The suspect for a `client` that has sent these numbers of requests in these periods.
+fn flood(context: &Context, client: &str, run: &[(Period, u64)]) -> Suspect {
+    let occurrences = run.iter().map(|(period, _)| Occurrence::of(*period)).collect();
+    let mut suspect = Suspect::new(Kind::FloodingClient, client.to_owned(), occurrences);
+    let requests: u64 = run.iter().map(|(_, requests)| requests).sum();
+    let cluster = context.sum(suspect.span());
+    suspect.resource = Resource::Load;
+    suspect.severity = warning_if(true);
+    suspect.description = format!(
+        "{client} sends {} requests a second, {} of all.",
+        rate(requests, suspect.span().seconds()),
+        percent(part(requests, cluster.total.requests)),
+    );
+    if let Some(top) = largest(&cluster.sources, |tally| tally.requests) {
+        let (operation, place) = (&top.operation, under(&top.what));
+        suspect.add_sentence(&format!("The most frequent is {operation}{place} by {}.", top.who));
+    }
+    suspect.advice = "Limit the rate of that client, or let it batch and watch.".into();
+    suspect
+}
+
 fn floods(context: &Context) -> Vec<Suspect> {
     let mut by_client = BTreeMap::<&str, Vec<(Period, u64)>>::new();
     for slice in context.members().flat_map(|member| context.around(member)) {
@@ -48,28 +69,10 @@ fn floods(context: &Context) -> Vec<Suspect> {
         for run in runs(all, |(period, _)| *period) {
             let period = span(run.iter().map(|(period, _)| *period));
             let requests: u64 = run.iter().map(|(_, requests)| requests).sum();
-            if (requests as f64) < FLOOD_REQUESTS * (period.seconds() / BURST_SECONDS).max(1.0) {
-                continue;
+            if requests as f64 >= FLOOD_REQUESTS * (period.seconds() / BURST_SECONDS).max(1.0) {
+                let find = |run: Vec<_>| flood(context, client, &run);
+                found.push(Suspect::of_incident(context, run, |(period, _)| *period, find));
             }
-            let cluster = context.sum(period);
-            let occurrences = run.iter().map(|(period, _)| Occurrence::of(*period)).collect();
-            let mut suspect = Suspect::new(Kind::FloodingClient, client.to_owned(), occurrences);
-            suspect.resource = Resource::Load;
-            suspect.severity = warning_if(true);
-            suspect.description = format!(
-                "{client} sends {} requests a second, {} of all.",
-                rate(requests, period.seconds()),
-                percent(part(requests, cluster.total.requests)),
-            );
-            if let Some(top) = largest(&cluster.sources, |tally| tally.requests) {
-                let (operation, place) = (&top.operation, under(&top.what));
-                suspect.add_sentence(&format!(
-                    "The most frequent is {operation}{place} by {}.",
-                    top.who
-                ));
-            }
-            suspect.advice = "Limit the rate of that client, or let it batch and watch.".into();
-            found.push(suspect);
         }
     }
     found
@@ -202,7 +205,8 @@ fn mass_expiries(context: &Context) -> Vec<Suspect> {
         suspect.advice = "Attach fewer keys to one lease, and vary the leases' times.".into();
         suspect
     };
-    runs(drops, |(period, ..)| *period).into_iter().map(suspect).collect()
+    let runs = runs(drops, |(period, ..)| *period).into_iter();
+    runs.map(|run| Suspect::of_incident(context, run, |(period, ..)| *period, suspect)).collect()
 }
 
 /// The suspects for bursts. A burst that hurts nobody is the work that a cluster is there for.

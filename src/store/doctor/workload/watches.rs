@@ -98,8 +98,10 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     }
     let mut found = Vec::new();
     for ((rank, ..), all) in streams {
-        let runs = runs(all, |(occurrence, _)| occurrence.period);
-        found.extend(runs.iter().map(|run| watch_suspect(context, rank, run)));
+        let find = |run: Vec<_>| watch_suspect(context, rank, &run);
+        for run in runs(all, |(occurrence, _)| occurrence.period) {
+            found.push(Suspect::of_incident(context, run, |(it, _)| it.period, find));
+        }
     }
     found
 }
