@@ -140,6 +140,7 @@ advice_drawn() {
     for case in 20 58 75 79; do cargo bench --locked --bench advice -- 1 1 "$case"; done
     cargo bench --locked --bench advice -- 1 2324912449 13
     cargo bench --locked --bench advice -- 1 282882906 93
+    cargo bench --locked --bench advice -- 1 205617798 65
     cargo bench --locked --bench advice -- 100 "$((16#$(git rev-parse --short=8 HEAD)))"
 }
 

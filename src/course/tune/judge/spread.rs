@@ -46,15 +46,12 @@ impl Spread {
     pub fn frequent_price(&self, after: &Spread, figure: Measure, is_noisy: bool) -> Option<Price> {
         let [mut worse, mut better] = [self.prices(after, figure), after.prices(self, figure)];
         // A noisy figure, which a few resends decide, may exceed its bound in some groups. Any
-        // other figure must not even come near its bound in more groups than chance explains.
-        let explained = if is_noisy {
-            worse.retain(Price::exceeds_tolerance);
-            better.retain(Price::exceeds_tolerance);
-            better.len() + FREQUENT_GROUPS
-        } else {
-            2 * better.len() + WORSE_GROUPS
-        };
-        worse.into_iter().nth_back(explained - 1)
+        // other figure must not, and may only come near it in a few more than chance explains.
+        let near = worse.iter().nth_back(2 * better.len() + WORSE_GROUPS - 1).copied();
+        worse.retain(Price::exceeds_tolerance);
+        better.retain(Price::exceeds_tolerance);
+        let allowed = better.len() + if is_noisy { FREQUENT_GROUPS - 1 } else { better.len() };
+        near.filter(|_| !is_noisy).or(worse.into_iter().nth_back(allowed))
     }
 
     /// The prices of the groups that get noticeably worse, the highest last.
@@ -96,6 +93,13 @@ mod tests {
         assert_eq!(p99(10).unlucky(figure), p99(20).unlucky(figure));
         assert_eq!(price(p99(20)), Some(50_000.0));
         assert_eq!(price(Spread(p99(10).0.into_iter().rev().collect())), None);
+    }
+
+    #[test]
+    fn one_group_past_the_bound_is_a_price_unless_the_figure_is_noisy() {
+        let [before, after] = [638.0, 830.0].map(|median| Spread(vec![Some(752.0), Some(median)]));
+        let price = |is_noisy| before.frequent_price(&after, Measure::P50LatencyUs, is_noisy);
+        assert_eq!([price(false), price(true)].map(|it| Some(it?.after)), [Some(830.0), None]);
     }
 
     #[test]
