@@ -181,12 +181,8 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
 
 /// Whether it is time for the next step of the check that the leader is alive (the inquiry).
 pub(crate) fn is_retry_due(context: &Context<'_>) -> bool {
-    context
-        .core
-        .term_state
-        .leader_check
-        .as_ref()
-        .is_some_and(|inquiry| context.now >= inquiry.next_at)
+    let inquiry = context.core.term_state.leader_check.as_ref();
+    inquiry.is_some_and(|inquiry| context.now >= inquiry.next_at)
 }
 
 /// Asks the silent leader again whether it is alive, or considers it dead after the last attempt.

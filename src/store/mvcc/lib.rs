@@ -26,7 +26,6 @@ pub mod etcd_file;
 pub mod frame;
 mod key_range;
 mod list;
-pub mod lock;
 pub mod measure;
 pub mod node;
 mod operation;

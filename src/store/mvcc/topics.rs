@@ -8,8 +8,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use laconic_util::lock::locked;
+
 use crate::key_range::{KeyRange, RangeEnd};
-use crate::lock::locked;
 
 /// The size of a summary. Each bit stands for one topic.
 const TOPIC_SET_BYTES: usize = 512;

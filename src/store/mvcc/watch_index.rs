@@ -11,9 +11,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use laconic_util::lock::locked;
+
 use crate::api::Bytes;
 use crate::key_range::KeyRange;
-use crate::lock::locked;
 use crate::state::{Keys, Revision};
 use crate::topics::{TopicCounts, TopicRegistration, Topics};
 use crate::watch_cache::EventCache;

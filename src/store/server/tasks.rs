@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::ready;
 
-pub use laconic_mvcc::lock::locked;
+pub use laconic_util::lock::locked;
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinHandle, yield_now};

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_raft::{Cause, Kind, Member};
 use laconic_records::archive::datagram::Datagram;
-use laconic_util::words::value as text_of;
 use serde_json::Value;
 
 use super::forms::{Form, Lexicon, Yes};
@@ -241,7 +240,7 @@ fn grows(group: &Group<'_>, path: &str) -> bool {
         };
         let length = entries(&found);
         longest = longest.max(length);
-        let head = text_of(head);
+        let head = laconic_util::words::value(head);
         // Resends to a dead follower begin the same too, and can outnumber all other appends.
         let sent = (head.clone(), length);
         if last_sent.insert((datagram.from, *to), sent.clone()) == Some(sent) {

@@ -4,6 +4,7 @@ use laconic_raft::{Cause, Disposition, Form, Kind, Member, Micros, To, Why};
 use laconic_records::message_type::{OF_STORE, READ_ANSWER, READ_REQUEST};
 use laconic_records::{Garbage, Membership, type_name};
 use metrics::Counter;
+use strum::VariantArray;
 
 use super::exporter::Exporter;
 use super::family::{
@@ -13,14 +14,6 @@ use super::family::{
 const KINDS: usize = Kind::ALL.len();
 const CAUSES: usize = Cause::ALL.len();
 const FORMS: usize = Form::COUNT;
-
-const DISPOSITIONS: [Disposition; 5] = [
-    Disposition::Accepted,
-    Disposition::Rejected,
-    Disposition::Stale,
-    Disposition::Duplicate,
-    Disposition::Implausible,
-];
 
 /// A family's counters, by peer, kind and reason. Each is made when it is first needed.
 struct ByWhy {
@@ -72,7 +65,7 @@ pub(super) struct Traffic {
     sent: ByWhy,
     sent_bytes: ByWhy,
     received: ByWhy,
-    handled: [Counter; DISPOSITIONS.len()],
+    handled: [Counter; Disposition::VARIANTS.len()],
     dropped: [Counter; Garbage::ALL.len()],
     /// The totals of the messages that this replica sent or received.
     pub seen: Seen,
@@ -88,7 +81,7 @@ impl Traffic {
             sent: ByWhy::new(&MESSAGES_SENT, members, exporter, is_store),
             sent_bytes: ByWhy::new(&SENT_BYTES, members, exporter, is_store),
             received: ByWhy::new(&MESSAGES_RECEIVED, members, exporter, is_store),
-            handled: DISPOSITIONS.map(handled),
+            handled: std::array::from_fn(|place| handled(Disposition::VARIANTS[place])),
             dropped: Garbage::ALL.map(dropped),
             seen: Seen::default(),
         }

@@ -69,12 +69,8 @@ fn add_contents(suspect: &mut Suspect, contents: &SnapshotContents) {
         counted(writer.writes, "write", "writes"),
         percent(part(writer.written_bytes, written_bytes)),
     ));
-    suspect.culprit = [&writer.who, &writer.what]
-        .into_iter()
-        .find(|it| !it.is_empty())
-        .cloned()
-        .into_iter()
-        .collect();
+    let culprit = if writer.who.is_empty() { &writer.what } else { &writer.who };
+    suspect.culprit = culprit.clone().into();
 }
 
 fn history_words(context: &Context, etcd: &Etcd, revisions: u64, keys: u64) -> String {

@@ -129,10 +129,7 @@ fn add_cause(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
     let latest = link.map(|_| context.latest_link_to(rank)).unwrap_or_default();
     // What has happened since the member reported its exit says more than that report.
     if let Some(failure) = failed_start(context, rank, suspect.span()) {
-        let (cause, advice) = match stalemate(failure) {
-            Some(both) => both,
-            None => (failure, advice_after(failure)),
-        };
+        let (cause, advice) = stalemate(failure).unwrap_or((failure, advice_after(failure)));
         suspect.description = format!("{name} does not answer, because it cannot start: {cause}.");
         suspect.advice = advice.into();
         return;

@@ -3,10 +3,10 @@
 
 use std::sync::{Arc, Mutex};
 
+use laconic_util::lock::locked;
 use laconic_wal::Snapshot;
 
 use super::saving::SavedSnapshot;
-use crate::lock::locked;
 use crate::values::ValueFiles;
 
 /// A log snapshot that is not written yet.

@@ -14,9 +14,9 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Mutex;
 
+use laconic_util::lock::locked;
 use laconic_wal::names::{COPIED_BACK, SNAPSHOT, STATE};
 
-use crate::lock::locked;
 use crate::state::Keys;
 use crate::values::{FileId, OpenFile, ValueFiles, ValueStorage};
 

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use laconic_util::lock::locked;
+
 use super::table::Table;
 use crate::api::permission::{READ, READ_WRITE, WRITE};
 use crate::api::{Permission, Role, User};
 use crate::key_range::{KeyRange, RangeEnd};
-use crate::lock::locked;
 
 /// A role with more permissions is merged once for all its users. Smaller ones are merged for each
 /// user, so that a check need not search each of many roles.

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use laconic_raft::Index;
+use laconic_util::lock::locked;
 
 use super::location::FileId;
 use super::open_file::OpenFile;
-use crate::lock::locked;
 
 /// The older files that the next start needs, as of the last snapshot.
 #[derive(Debug, Default)]

@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
+use laconic_util::lock::locked;
+
 use super::location::FileId;
 use super::version::{Revision, Version};
 use crate::api::Bytes;
-use crate::lock::locked;
 
 /// The reason why a value cannot be read now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::{fmt, io};
 
+use laconic_util::lock::locked;
 use laconic_wal::Volume;
 
 use super::current::CurrentFiles;
@@ -14,7 +15,6 @@ use super::open_file::OpenFile;
 use super::retention::{Generation, PinnedView, Retention, UnusedFiles};
 use super::space::DiskSpace;
 use super::version::{Revision, Version};
-use crate::lock::locked;
 
 /// The files with a member's values.
 pub struct ValueFiles {

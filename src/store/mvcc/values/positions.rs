@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use laconic_raft::{Entry, Index, Term};
+use laconic_util::lock::locked;
 
 use super::location::ValueLocation;
-use crate::lock::locked;
 
 /// Where the commands of new entries begin. An entry is forgotten once its values have locations.
 #[derive(Debug, Default)]

@@ -19,7 +19,8 @@ const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// One of etcd's health checks.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 enum Check {
     DataCorruption,
     SerializableRead,
@@ -121,15 +122,6 @@ async fn check_health(api: &Api, uri: &Uri) -> Result<(), String> {
 }
 
 impl Check {
-    const fn name(self) -> &'static str {
-        match self {
-            Check::DataCorruption => "data_corruption",
-            Check::SerializableRead => "serializable_read",
-            Check::LinearizableRead => "linearizable_read",
-            Check::NonLearner => "non_learner",
-        }
-    }
-
     /// The error is the reason for the failure.
     async fn run(self, api: &Api) -> Result<(), String> {
         let read_failed = |error: Error| format!("RANGE ERROR:{error}");
@@ -179,7 +171,7 @@ impl Probe {
             ("/readyz", name) => (READINESS_PROBE, name),
             _ => return None,
         };
-        let check = probe.checks.iter().find(|check| check.name() == name)?;
+        let check = probe.checks.iter().find(|check| <&str>::from(*check) == name)?;
         Some(Probe { checks: std::slice::from_ref(check), ..probe })
     }
 
@@ -187,7 +179,7 @@ impl Probe {
         let mut lines = String::new();
         let mut has_failed = false;
         for check in self.checks {
-            let name = check.name();
+            let name: &str = check.into();
             if has_parameter(uri, "exclude", name) {
                 continue;
             }

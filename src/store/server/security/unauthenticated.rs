@@ -495,12 +495,8 @@ mod tests {
             let calls =
                 Vec::from_iter((0..=MAX_BYTES / CALL_BYTES).map(|_| memory_account.open_call()));
             assert!(calls[0].evicted.is_cancelled());
-            assert!(
-                unauthenticated
-                    .admit()
-                    .poll_capacity(&Context::from_waker(Waker::noop()))
-                    .is_ready()
-            );
+            let newcomer = unauthenticated.admit();
+            assert!(newcomer.poll_capacity(&Context::from_waker(Waker::noop())).is_ready());
         }
     }
 

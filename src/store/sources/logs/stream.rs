@@ -105,11 +105,8 @@ impl Stream {
     }
 
     pub fn records(&self) -> usize {
-        self.other_journals
-            .iter()
-            .chain([&self.current_journal])
-            .map(|journal| journal.records.len())
-            .sum()
+        let journals = self.other_journals.iter().chain([&self.current_journal]);
+        journals.map(|journal| journal.records.len()).sum()
     }
 
     pub fn downsample(&mut self) {

@@ -324,12 +324,8 @@ impl ResponseBuffer {
     }
 
     pub(super) fn bytes_in(&self, pool: MemoryPool) -> u64 {
-        locked(&self.state)
-            .permits
-            .iter()
-            .filter(|permit| permit.pool == pool)
-            .map(MemoryPermit::bytes)
-            .sum()
+        let permits = &locked(&self.state).permits;
+        permits.iter().filter(|permit| permit.pool == pool).map(MemoryPermit::bytes).sum()
     }
 
     /// Stops counting the queued responses towards their connection's memory limit.

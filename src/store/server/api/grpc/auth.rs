@@ -162,21 +162,13 @@ pub async fn get_role(api: Arc<Api>, request: Name) -> Result<RoleGetResponse, E
 }
 
 pub async fn list_users(api: Arc<Api>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&api, RequiredPermission::Root)
-        .await?
-        .users
-        .values()
-        .map(|it| it.name.clone())
-        .collect();
+    let auth = read(&api, RequiredPermission::Root).await?;
+    let names = auth.users.values().map(|it| it.name.clone()).collect();
     Ok(NamesResponse { header: api.header(), names })
 }
 
 pub async fn list_roles(api: Arc<Api>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&api, RequiredPermission::Root)
-        .await?
-        .roles
-        .values()
-        .map(|it| it.name.clone())
-        .collect();
+    let auth = read(&api, RequiredPermission::Root).await?;
+    let names = auth.roles.values().map(|it| it.name.clone()).collect();
     Ok(NamesResponse { header: api.header(), names })
 }

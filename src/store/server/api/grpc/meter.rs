@@ -33,7 +33,8 @@ pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// Which sides of a call send a stream.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum StreamingKind {
     Unary,
     ServerStream,
@@ -99,11 +100,7 @@ impl MethodSeries {
         shape: StreamingKind,
         counted: RequestAccounting,
     ) -> MethodSeries {
-        let kind = match shape {
-            StreamingKind::Unary => "unary",
-            StreamingKind::ServerStream => "server_stream",
-            StreamingKind::BidiStream => "bidi_stream",
-        };
+        let kind = shape.into();
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
         MethodSeries {
             kind,
