@@ -46,6 +46,9 @@ pub struct MemberHistory {
     pub now: Micros,
     /// How far the member's time of day is ahead of the reader's, in microseconds.
     pub clock_ahead_us: i64,
+    /// How far [`MemberHistory::align`] has moved the times, in microseconds.
+    #[serde(skip)]
+    pub shift_us: i64,
     /// When a client last had a slow or failed request before these slices.
     pub suffered_before: Option<Micros>,
     /// When the member last sent a whole backup.
@@ -75,6 +78,7 @@ impl MemberHistory {
     pub fn align(&mut self, asked: Period) {
         let shift = self.now.clamp(asked.from, asked.until).0 as i64 - self.now.0 as i64;
         self.clock_ahead_us -= shift;
+        self.shift_us += shift;
 
         let move_time = |time: &mut Micros| time.0 = time.0.saturating_add_signed(shift);
         move_time(&mut self.now);

@@ -50,8 +50,7 @@ pub struct LiveEvidence {
 pub(crate) fn join(mut earlier: MemberHistory, later: &mut MemberHistory) {
     // The clock of each answer is aligned separately, and the slices fit together only on one
     // clock.
-    let shift = earlier.clock_ahead_us - later.clock_ahead_us;
-    let now = Micros(earlier.now.0.saturating_add_signed(shift));
+    let now = Micros(earlier.now.0.saturating_add_signed(later.shift_us - earlier.shift_us));
     earlier.align(Period::new(now, now));
     let first = later.slices.first().map_or(Micros::NEVER, |slice| slice.period.from);
     // A member converts its times anew for each answer, so the same border can move a little.

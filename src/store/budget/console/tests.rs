@@ -76,7 +76,7 @@ fn slices_that_are_fetched_again_count_once_although_the_clock_jitters() {
             slices: range.map(|from| slice(seconds(from, from + 1), &[("/", 1)])).collect(),
             ..MemberHistory::default()
         };
-        let mut later = history(103..107);
+        let mut later = MemberHistory { clock_ahead_us: 7_000, ..history(103..107) };
         let answered = Micros(later.now.0.saturating_add_signed(jitter));
         later.align(Period::new(answered, answered));
         join(history(100..105), &mut later);
