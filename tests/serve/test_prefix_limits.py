@@ -88,7 +88,7 @@ def test_r86_kubernetes_deletes_its_objects_under_a_full_prefix(lab: Lab) -> Non
 def test_a_rate_refuses_puts_and_can_be_removed(lab: Lab) -> None:
     member = lab.single()
     limit(member, "/a/", "--writes=1")
-    with fails("RESOURCE_EXHAUSTED", "/a/ may have 1 write"):
+    with fails("RESOURCE_EXHAUSTED", "/a/ may have 1 write a second"):
         for _ in range(100):
             member.client.put(b"/a/1")
     until(lambda: member.client.put(b"/a/1"))

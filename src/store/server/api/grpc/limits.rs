@@ -6,6 +6,7 @@ use laconic_history::{ErrorKind, PrefixLimit, RequestError};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, Limit, LimitUse, LimitsResponse, Request};
 use laconic_mvcc::command::Write;
+use laconic_util::words::counted;
 
 use super::access;
 use crate::api::context::Api;
@@ -35,11 +36,12 @@ async fn begin_overdraft(api: &Api) -> Result<(), Error> {
 /// Gives the current call an `error` whose text names the limit, and counts the refusal.
 fn refuse_over_limit(error: Error, used: &LimitUse) -> Error {
     let PrefixLimit { prefix, max_bytes, max_writes_per_second, .. } = used.into();
+    let writes = counted(max_writes_per_second, "write", "writes");
     let text = match error {
         Error::PrefixFull => {
             format!("{error}: {prefix} may hold {max_bytes} bytes with its history")
         }
-        _ => format!("{error}: {prefix} may have {max_writes_per_second} writes a second"),
+        _ => format!("{error}: {prefix} may have {writes} a second"),
     };
     account::update(|served| served.error = Some(RequestError::new(ErrorKind::Limited, text)));
     SERIES.limit_refusals.increment(1);
