@@ -150,6 +150,8 @@ storm() {
 
 step doctor "tools program" "the tests whose verdicts depend on real time"
 doctor() {
-    with_server "$laconic" tests/serve/run --exitfirst --numprocesses=4 \
-        -m "undisturbed and not extended"
+    local suite=(tests/serve/run --exitfirst -m "undisturbed and not extended")
+    with_server "$laconic" "${suite[@]}" --numprocesses=4 --ignore test_diagnosis.py
+    # These run alone, because the doctor blames no disk or link of a member that lacks a CPU.
+    with_server "$laconic" "${suite[@]}" --numprocesses=0 test_diagnosis.py
 }
