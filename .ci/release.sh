@@ -141,6 +141,7 @@ advice_drawn() {
     cargo bench --locked --bench advice -- 1 2324912449 13
     cargo bench --locked --bench advice -- 1 282882906 93
     cargo bench --locked --bench advice -- 1 205617798 65
+    cargo bench --locked --bench advice -- 1 1495411363 18
     cargo bench --locked --bench advice -- 100 "$((16#$(git rev-parse --short=8 HEAD)))"
 }
 

@@ -2,13 +2,7 @@
 
 use std::sync::Arc;
 
-use laconic_advice::Measure;
-
 use super::sample::Sample;
-
-/// On other seeds, the median and the 99th percentile stay between the waits at these ranks, in
-/// thousandths.
-const RANGES: [[usize; 2]; 2] = [[450, 550], [980, 997]];
 
 /// The wait in microseconds that `thousandths` of the requests of all `runs` do not exceed.
 pub fn latency(runs: &[Arc<Sample>], thousandths: usize) -> Option<f64> {
@@ -31,15 +25,6 @@ pub fn latency(runs: &[Arc<Sample>], thousandths: usize) -> Option<f64> {
     Some(low as f64)
 }
 
-/// Whether other seeds would move both percentiles by at most half of what is tolerated.
-pub fn is_steady(runs: &[Arc<Sample>]) -> bool {
-    let is_narrow = |[low, high]: [usize; 2]| {
-        let (low, high) = (latency(runs, low)?, latency(runs, high)?);
-        Some(high - low <= Measure::P99LatencyUs.tolerance(low)? / 2.0)
-    };
-    RANGES.into_iter().all(|range| is_narrow(range) == Some(true))
-}
-
 #[cfg(test)]
 mod tests {
     use laconic_raft::Micros;
@@ -57,14 +42,5 @@ mod tests {
         let percentiles = [0, 490, 500, 990].map(|rank| latency(&runs, rank));
         assert_eq!(percentiles, [1.0, 5.0, 7.0, 900.0].map(Some));
         assert_eq!(latency(&runs[1..2], 500), None);
-    }
-
-    #[test]
-    fn waits_are_unsteady_if_a_jump_lies_near_a_percentile() {
-        let with_slow =
-            |slow| is_steady(&[run(&vec![3_000; 1_000 - slow]), run(&vec![50_000; slow])]);
-        let slow_of_a_thousand = [0, 2, 5, 15, 100, 500];
-        assert_eq!(slow_of_a_thousand.map(with_slow), [true, true, false, false, true, false]);
-        assert!(!is_steady(&[run(&[])]));
     }
 }

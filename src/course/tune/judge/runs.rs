@@ -12,7 +12,6 @@ use laconic_util::lock::locked;
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::latency::is_steady;
 use super::lease::ClockError;
 use super::reruns::{Key, Reruns};
 use super::sample::{Sample, mean, mean_of_all};
@@ -232,7 +231,6 @@ impl Judge {
     pub(super) fn samples(&self, tuning: &Tuning, variant: Variant) -> Vec<Arc<Sample>> {
         let seeds = self.seeds.len();
         let count = match variant {
-            Variant::Loss if self.is_steady_with_loss(tuning) => USUAL_SEEDS,
             Variant::Own | Variant::Exact | Variant::Loss => seeds,
             Variant::Crash | Variant::Silence => seeds.max(self.failovers(tuning, variant)),
             Variant::Analysed | Variant::Idle | Variant::IdleLoss | Variant::Whole => 1,
@@ -249,13 +247,6 @@ impl Judge {
             count *= 2;
         }
         count
-    }
-
-    /// Whether the usual seeds already tell what all seeds would. The lossy variant has no faults,
-    /// so none of its seeds is unlike the others.
-    fn is_steady_with_loss(&self, tuning: &Tuning) -> bool {
-        self.seeds.len() > USUAL_SEEDS
-            && is_steady(&self.first_samples(tuning, Variant::Loss, USUAL_SEEDS))
     }
 
     /// Whether the first run of any variant differs between two settings. Many settings only matter
