@@ -45,13 +45,16 @@ impl Spread {
     /// alone improves as many groups as it worsens, so each better group cancels a worse group.
     pub fn frequent_price(&self, after: &Spread, figure: Measure, is_noisy: bool) -> Option<Price> {
         let [mut worse, mut better] = [self.prices(after, figure), after.prices(self, figure)];
-        // A noisy figure, which a few resends decide, may exceed its bound in some groups. Any
-        // other figure must not, and may only come near it in a few more than chance explains.
         let near = worse.iter().nth_back(2 * better.len() + WORSE_GROUPS - 1).copied();
         worse.retain(Price::exceeds_tolerance);
         better.retain(Price::exceeds_tolerance);
-        let allowed = better.len() + if is_noisy { FREQUENT_GROUPS - 1 } else { better.len() };
-        near.filter(|_| !is_noisy).or(worse.into_iter().nth_back(allowed))
+
+        // A noisy figure, which a few resends decide, may exceed its bound in some groups.
+        if is_noisy {
+            return worse.into_iter().nth_back(better.len() + FREQUENT_GROUPS - 1);
+        }
+        // Any other must not, and may come near it in only a few more than chance explains.
+        near.or(worse.into_iter().nth_back(2 * better.len()))
     }
 
     /// The prices of the groups that get noticeably worse, the highest last.
