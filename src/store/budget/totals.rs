@@ -58,7 +58,7 @@ impl Totals {
             *lengths.entry(one.rank).or_default() += one.length().as_seconds();
             one.sent.iter().for_each(|row| row.clone().add_to(&mut sent));
             one.stage_times.iter().for_each(|(at, it)| stage_times.entry(*at).or_default().add(it));
-            latencies.merge(&one.latencies.clone().into());
+            latencies.merge(&one.latencies);
         }
         let coverage = Coverage::of(leader_of(all), &lengths);
         coverage.limit(&mut spent);

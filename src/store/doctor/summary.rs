@@ -157,7 +157,7 @@ impl MemberRow {
                 },
                 version: context.evidence.member(rank).map_or_default(|it| it.version.clone()),
                 requests: context.requests_in(&sum),
-                p99_us: sum.latency(0.99),
+                p99_us: sum.latencies.quantile_bound(0.99),
                 mean_sync_us: sum.syncs.mean_us(),
                 longest_sync_us: sum.syncs.longest_us,
                 bytes_written_per_day: (sum.spent.bytes_written as f64 / seconds * 86_400.0) as u64,

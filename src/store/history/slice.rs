@@ -9,10 +9,9 @@ use laconic_model::limits::Limits;
 use laconic_mvcc::Operation;
 use laconic_mvcc::control::Budget;
 use laconic_raft::Micros;
-use laconic_util::percentile;
 use serde::{Deserialize, Serialize};
 
-use crate::counts::{Observation, Sent, Spent, Tally, bucket};
+use crate::counts::{Histogram, Observation, Sent, Spent, Tally};
 use crate::errors::Failures;
 use crate::events::Event;
 use crate::figures::{ClusterStatus, Disk, Link, Processor, Work, is_default};
@@ -105,9 +104,9 @@ pub struct Slice {
     /// All requests that ended in the period.
     #[serde(serialize_with = "Tally::without_zeros")]
     pub total: Tally,
-    /// The number of requests in each bucket of latency, by the bucket's upper end.
+    /// The latencies of the requests.
     #[serde(skip_serializing_if = "is_default")]
-    pub latencies: BTreeMap<u64, u64>,
+    pub latencies: Histogram,
     /// The requests that took longer than the latency goal.
     #[serde(skip_serializing_if = "is_default")]
     pub slow: Vec<SlowRequests>,
@@ -201,9 +200,7 @@ impl Slice {
 
     fn merge_requests(&mut self, later: &Slice) {
         self.total.add(&later.total);
-        for (limit, count) in &later.latencies {
-            *self.latencies.entry(*limit).or_default() += count;
-        }
+        self.latencies.merge(&later.latencies);
 
         for row in &later.slow {
             row.add_to(&mut self.slow);
@@ -284,11 +281,6 @@ impl Slice {
         }
     }
 
-    /// Counts the time of one request.
-    pub fn add_latency(&mut self, took_us: u64) {
-        *self.latencies.entry(bucket(took_us)).or_default() += 1;
-    }
-
     /// Shortens the lists to what a history keeps.
     pub fn trim(&mut self) {
         let mut links = Vec::from_iter(std::mem::take(&mut self.client_links));
@@ -365,16 +357,5 @@ impl Slice {
             }
         }
         sums
-    }
-
-    /// How many requests have certainly taken longer than `time`.
-    pub fn requests_longer_than(&self, time: Micros) -> u64 {
-        self.latencies.range(bucket(time.0) + 1..).map(|(_, count)| count).sum()
-    }
-
-    /// The time within which `share` of the requests were answered.
-    pub fn latency(&self, share: f64) -> Option<Micros> {
-        let buckets = self.latencies.iter().map(|(end, count)| (Micros(*end), *count as f64));
-        Some(percentile::of_histogram(buckets, share)?.bucket)
     }
 }

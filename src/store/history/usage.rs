@@ -1,6 +1,6 @@
 //! Statistics of the requests of a member's clients, in a fixed amount of memory.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use laconic_mvcc::Operation;
@@ -8,8 +8,8 @@ use laconic_raft::Micros;
 
 use crate::counts::table::Table;
 use crate::counts::{
-    Exchange, MAX_ARRIVALS, NotableEvent, Observation, Span, StageTimes, Tally, longest_prefix,
-    prefixes, printable,
+    Exchange, Histogram, MAX_ARRIVALS, NotableEvent, Observation, Span, StageTimes, Tally,
+    longest_prefix, prefixes, printable,
 };
 use crate::errors::{Failures, RequestError};
 use crate::events::Event;
@@ -48,7 +48,7 @@ pub struct Usage {
     clients: Table,
     prefixes: Table,
     operations: Table,
-    latencies: BTreeMap<u64, u64>,
+    latencies: Histogram,
     /// The stage times of the requests, indexed by the [`stage_bucket`] of a request's latency.
     stage_times: Vec<StageTimes>,
     /// The hashes of the latest reads, each in the slot that the hash of its request selects.
@@ -170,7 +170,7 @@ impl Usage {
 
     fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {
         let took = tally.busy_us;
-        self.open_slice.slice.add_latency(took);
+        self.open_slice.slice.latencies.add(Micros(took));
         let place = stage_bucket(took);
         if place >= self.stage_times.len() {
             self.stage_times.resize(place + 1, StageTimes::default());
@@ -273,9 +273,7 @@ impl Usage {
         self.flush_pending_row();
         let OpenSlice { mut slice, sources, keys } = std::mem::take(&mut self.open_slice);
         self.total.add(&slice.total);
-        for (limit, count) in &slice.latencies {
-            *self.latencies.entry(*limit).or_default() += count;
-        }
+        self.latencies.merge(&slice.latencies);
         slice.period = period;
         for (at, _) in &mut slice.events {
             *at = (started + *at).clamp(period.from, period.until);
@@ -348,9 +346,7 @@ impl Usage {
             ..Observation::default()
         };
         observation.total.add(&self.open_slice.slice.total);
-        for (limit, count) in &self.open_slice.slice.latencies {
-            *observation.latencies.entry(*limit).or_default() += count;
-        }
+        observation.latencies.merge(&self.open_slice.slice.latencies);
         if detail == StatsDetailLevel::Full {
             (observation.arrivals, observation.exchanges) = self.arrivals.iter().copied().unzip();
             observation.spans.extend(self.spans.iter().cloned());

@@ -1,6 +1,7 @@
 //! The cluster's figures in each column of the time axis.
 
 use crate::minimum::{Coverage, min_messages};
+use laconic_history::counts::Histogram;
 use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 use laconic_util::words::{bytes, number, size, time};
@@ -72,12 +73,11 @@ fn by_column(evidence: &Evidence, grid: Grid) -> Vec<Vec<&Slice>> {
 /// The time within which `share` of the requests were answered, in microseconds.
 pub fn latencies(evidence: &Evidence, grid: Grid, share: f64) -> Series {
     let of_column = |slices: Vec<&Slice>| {
-        let mut sum = Slice::default();
-        for (limit, count) in slices.iter().flat_map(|slice| &slice.latencies) {
-            let sum = sum.latencies.entry(*limit).or_default();
-            *sum = sum.saturating_add(*count);
+        let mut sum = Histogram::default();
+        for slice in slices {
+            sum.merge(&slice.latencies);
         }
-        sum.latency(share).map(|time| time.0 as f64)
+        sum.quantile_bound(share).map(|time| time.0 as f64)
     };
     by_column(evidence, grid).into_iter().map(of_column).collect()
 }

@@ -182,7 +182,7 @@ mod tests {
     fn reads_before_the_sample_are_not_among_its_bytes() {
         let period = Period::new(Micros(0), Micros::from_seconds(2));
         let mut slice = Slice { period, ..Slice::default() };
-        slice.add_latency(500);
+        slice.latencies.add(Micros(500));
         let member = MemberHistory { slices: vec![slice], ..MemberHistory::default() };
         let evidence = Evidence { members: vec![member], ..Evidence::default() };
 

@@ -2,7 +2,7 @@
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_history::counts::table::Row;
-use laconic_history::counts::{Exchange, Observation, Peer, Sent, StageTimes, Tally};
+use laconic_history::counts::{Exchange, Histogram, Observation, Peer, Sent, StageTimes, Tally};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
@@ -73,7 +73,7 @@ fn with_true_counts(mut all: Vec<Observation>) -> Vec<Observation> {
 
     let step = replayed.latencies.len().div_ceil(WRITES as usize).max(1);
     for took in replayed.latencies.iter().step_by(step) {
-        *all[0].latencies.entry(took.0.next_multiple_of(256)).or_default() += 1;
+        all[0].latencies.merge(&Histogram::from_iter([(took.0.next_multiple_of(256), 1)]));
     }
     all
 }
@@ -139,7 +139,7 @@ fn slow_clients_that_are_already_too_slow_get_no_batch_wait() {
 #[ignore = "slow"]
 fn slow_a_replay_that_is_far_from_the_observation_still_predicts_the_change_of_latency() {
     let mut all = with_true_counts(cluster([1, 1, 1], 0));
-    all[0].latencies = [(4_096, WRITES - 10), (155_648, 10)].into();
+    all[0].latencies = Histogram::from_iter([(4_096, WRITES - 10), (155_648, 10)]);
     let words = |all: &[Observation]| report(all).replays.unwrap().accuracy.words().unwrap();
     assert!(words(&all).contains("The reason is unknown."), "{}", words(&all));
     assert_eq!(names(&report(&all)), [""; 0]);
@@ -158,7 +158,7 @@ fn slow_a_replay_that_is_far_from_the_observation_still_predicts_the_change_of_l
 #[ignore = "slow"]
 fn slow_a_replay_whose_tail_is_too_long_gives_no_narrow_range() {
     let mut all = with_true_counts(cluster([20, 20, 20], 0));
-    all[0].latencies = [(1_024, WRITES - 10), (8_192, 10)].into();
+    all[0].latencies = Histogram::from_iter([(1_024, WRITES - 10), (8_192, 10)]);
     let observed = report(&all).replays.unwrap().observed;
     let noise = observed.p99_us.unwrap().since(observed.p50_us.unwrap());
 
@@ -285,7 +285,7 @@ fn without_senders_a_writer_whose_writes_never_overlap_is_assumed_to_wait() {
         let observed = ObservedCluster::of(all, Goals::LATENCY).unwrap();
         describe(&observed.replay.load, observed.sample)
     };
-    all[0].latencies = [(4_096, WRITES)].into();
+    all[0].latencies = Histogram::from_iter([(4_096, WRITES)]);
     assert!(words(&all).starts_with("The load is assumed to be independent requests, because"));
 
     all[0].arrivals =

@@ -138,7 +138,8 @@ fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
     }
     let refused = refused_connections(sum.errors.iter());
     // Logins and large requests may take longer before they count as slow.
-    let longer = sum.requests_longer_than(Micros(context.latency_goal_us)).max(sum.total.slow);
+    let longer =
+        sum.latencies.count_longer_than(Micros(context.latency_goal_us)).max(sum.total.slow);
     // The requests at an absent member are unknown, and may have succeeded.
     let which = if context.evidence.absent.is_empty() { "" } else { " that answer" };
     let mut words = format!(
@@ -208,8 +209,8 @@ impl Verdict {
             failed,
             slow: sum.total.slow,
             expired_leases: sum.standing.expired_leases,
-            median_us: sum.latency(0.5),
-            p99_us: sum.latency(0.99),
+            median_us: sum.latencies.quantile_bound(0.5),
+            p99_us: sum.latencies.quantile_bound(0.99),
             sampled_from: context
                 .etcd()
                 .filter(|it| it.logged.is_empty())

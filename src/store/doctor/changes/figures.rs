@@ -212,7 +212,7 @@ fn of_load<'a>(slice: &'a Slice, add: &mut impl FnMut(Figure, Subject<'a>, Sampl
             Subject { client: &row.who, operation: row.operation, error: &row.text, ..all };
         add(Figure::Errors, subject, Sample::Amount(row.count as f64));
     }
-    let timed: u64 = slice.latencies.values().sum();
+    let timed = slice.latencies.count();
     add(Figure::Latency, all, Sample::Mean(slice.total.busy_us as f64, timed as f64));
 }
 

@@ -107,9 +107,9 @@ pub fn describe_evidence_sources(context: &Context, etcd: &Etcd) -> String {
             about(period.seconds()),
             counted(sum.total.requests, "request", "requests"),
             count(sum.total.failed),
-            counted(sum.latencies.values().sum(), "read", "reads"),
+            counted(sum.latencies.count(), "read", "reads"),
             count(sum.count_errors(|row| row.who == Etcd::OWN_CLIENT)),
-            count(sum.requests_longer_than(Micros(context.latency_goal_us))),
+            count(sum.latencies.count_longer_than(Micros(context.latency_goal_us))),
             time(context.latency_goal_us),
         );
     }

@@ -33,7 +33,7 @@ const TIMER_RELATED_KINDS: [Kind; 8] = [
 fn round_trip_of_reads(evidence: &Evidence, sampled: Period) -> Option<u64> {
     let fastest_reads = evidence.members.iter().filter_map(|member| {
         let slices = member.during(sampled).iter();
-        slices.filter_map(|slice| slice.latencies.keys().next().copied()).min()
+        slices.filter_map(|slice| Some(slice.latencies.quantile_bound(0.0)?.0)).min()
     });
     let times = BTreeSet::from_iter(fastest_reads);
     let (at_leader, slowest) = (*times.first()?, *times.last()?);

@@ -186,7 +186,7 @@ fn logins_beyond_the_goal_are_counted_although_they_are_not_slow() {
             "",
             counts::Tally { busy_us: 500_000, ..requests(1) },
         );
-        slice.latencies.extend([(524_288, 1), (106_496, 9)]);
+        slice.latencies = counts::Histogram::from_iter([(524_288, 1), (106_496, 9)]);
     });
     let words = world.diagnose().verdict.words;
     assert!(words.contains("3 took longer than 100 ms. A login request took 500 ms"), "{words}");

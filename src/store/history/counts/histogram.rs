@@ -7,7 +7,7 @@ use laconic_util::percentile;
 use serde::{Deserialize, Serialize};
 
 /// `time`, rounded up by at most an eighth.
-pub fn bucket(time: u64) -> u64 {
+fn bucket(time: u64) -> u64 {
     time.next_multiple_of(1 << time.max(8).ilog2().saturating_sub(3))
 }
 
@@ -17,9 +17,9 @@ pub fn bucket(time: u64) -> u64 {
 #[serde(transparent)]
 pub struct Histogram(BTreeMap<u64, u64>);
 
-impl From<BTreeMap<u64, u64>> for Histogram {
-    fn from(buckets: BTreeMap<u64, u64>) -> Histogram {
-        Histogram(buckets)
+impl FromIterator<(u64, u64)> for Histogram {
+    fn from_iter<T: IntoIterator<Item = (u64, u64)>>(buckets: T) -> Histogram {
+        Histogram(buckets.into_iter().collect())
     }
 }
 
@@ -48,6 +48,11 @@ impl Histogram {
     /// How many durations the histogram has counted.
     pub fn count(&self) -> u64 {
         self.0.values().copied().fold(0, u64::saturating_add)
+    }
+
+    /// How many durations were certainly longer than `time`.
+    pub fn count_longer_than(&self, time: Micros) -> u64 {
+        self.0.range(bucket(time.0) + 1..).map(|(_, count)| count).sum()
     }
 
     /// Whether the histogram has counted nothing.

@@ -19,7 +19,6 @@ mod words;
 pub use changes::{ChangeCause, ExplainedChange, explain, leader_changes};
 pub use exchange::Exchange;
 pub use histogram::Histogram;
-pub(crate) use histogram::bucket;
 pub use observation::{
     MAX_ARRIVALS, NotableEvent, Observation, Peer, Sent, Span, Storage, adjustment_words, mean_sync,
 };

@@ -82,9 +82,8 @@ pub struct Observation {
     pub prefixes: Rows,
     /// The requests of each operation.
     pub operations: Rows,
-    /// The histogram of request latencies: the number of requests in each bucket, by the bucket's
-    /// upper end.
-    pub latencies: BTreeMap<u64, u64>,
+    /// The latencies of the requests.
+    pub latencies: Histogram,
     /// The time in each processing stage, by latency bucket. A bucket has the requests that took at
     /// least its key, and at most a quarter longer. Versions up to 0.5.0 lack this field and the
     /// next two.
@@ -306,9 +305,7 @@ impl Observation {
         table::since(&mut self.clients, &before.clients);
         table::since(&mut self.prefixes, &before.prefixes);
         table::since(&mut self.operations, &before.operations);
-        for (limit, count) in &mut self.latencies {
-            *count = count.saturating_sub(before.latencies.get(limit).copied().unwrap_or(0));
-        }
+        self.latencies.subtract(&before.latencies);
         for (limit, times) in &mut self.stage_times {
             *times = times.without(&before.stage_times.get(limit).copied().unwrap_or_default());
         }

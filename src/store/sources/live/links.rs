@@ -46,7 +46,7 @@ fn mark_cuts(slices: &mut Slices) {
 /// and a follower one more to the leader. If all reads of a member are slow while no member waits
 /// for a disk or a CPU, the network is the cause.
 fn mark_distances(slices: &mut Slices) {
-    let fastest = |slice: &Slice| slice.latencies.first_key_value().map(|(time_us, _)| *time_us);
+    let fastest = |slice: &Slice| slice.latencies.quantile_bound(0.0).map(|time| time.0);
     let Some((leader, own)) = slices.iter().find(|(rank, it)| it.standing.leader == Some(**rank))
     else {
         return;

@@ -9,6 +9,7 @@ use laconic_history::{
     ErrorKind, Etcd, Failures, MemberHistory, Operation, Processor, Slice, SlowRequests, Wait,
 };
 use laconic_mvcc::api::{Bytes, RangeRequest, RangeResponse, StatusResponse};
+use laconic_raft::Micros;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tonic::Code;
@@ -145,7 +146,7 @@ impl ProbeResults {
         self.recent.reads += 1;
         let slice = &mut self.recent.slice;
         let took_us = took_us.saturating_sub(self.min_round_trip_us.unwrap_or(0));
-        slice.add_latency(took_us);
+        slice.latencies.add(Micros(took_us));
         if took_us > MemberHistory::DEFAULT_LATENCY_GOAL.0 {
             let count = error.is_none().into();
             SlowRequests { wait: Wait::Leader, count, longest_us: took_us }.add_to(&mut slice.slow);
