@@ -319,6 +319,7 @@ impl Report {
 
     /// The report and the diagnosis of `period`, from the members' histories.
     pub fn of_period(evidence: &Evidence, period: Period) -> Report {
+        let period = evidence.in_whole_slices(period);
         Report::new(&evidence.observations(period), evidence, period)
     }
 

@@ -153,6 +153,27 @@ impl Evidence {
         ends.flatten().map(|slice| slice.period).reduce(Period::joined).unwrap_or_default()
     }
 
+    /// `asked`, with its edges moved to those of the finest slices there. Counts exist only for
+    /// whole slices, so this is the period that they describe.
+    pub fn in_whole_slices(&self, asked: Period) -> Period {
+        // Logs have exact times, and one slice for hours of silence.
+        if self.etcd.as_ref().is_some_and(|etcd| !etcd.logged.is_empty()) {
+            return asked;
+        }
+
+        // Slices end just after a whole second. The few milliseconds must not add a whole slice.
+        let is_barely_in = |slice: Period| {
+            let shared = slice.until.min(asked.until).since(slice.from.max(asked.from));
+            10 * shared.0 < slice.length().min(asked.length()).min(Micros::from_seconds(1)).0
+        };
+        let slices = self.members.iter().flat_map(|it| it.during(asked)).map(|it| it.period);
+        let firsts = slices.clone().filter(|slice| slice.from <= asked.from);
+        let lasts = slices.filter(|slice| slice.until >= asked.until);
+        let from = firsts.map(|it| if is_barely_in(it) { it.until } else { it.from }).max();
+        let until = lasts.map(|it| if is_barely_in(it) { it.from } else { it.until }).min();
+        Period::new(from.unwrap_or(asked.from), until.unwrap_or(asked.until))
+    }
+
     /// The history of the member with this rank.
     pub fn member(&self, rank: u8) -> Option<&MemberHistory> {
         self.members.iter().find(|member| member.state.rank == rank)

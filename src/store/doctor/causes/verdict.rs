@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::trouble::Trouble;
 use crate::etcd;
 use crate::model::baseline::is_present;
-use crate::model::context::Context;
+use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, time};
 use crate::model::suspect::Severity;
@@ -158,6 +158,11 @@ fn describe_evidence_sources(context: &Context, sum: &Slice) -> String {
     if let Some(row) = main.filter(|row| longer > 0 && 2 * row.tally.requests >= longer) {
         let mean = time(row.tally.busy_us / row.tally.requests);
         words += &format!(" A {} request took {mean} on average.", row.operation);
+    }
+    if sum.period.length() > context.period.widened(SECOND, SECOND).length() {
+        let remembered = about(sum.period.seconds());
+        words +=
+            &format!(" Some members have only totals for the {remembered} around this period.");
     }
     if refused > 0 {
         words += &format!(" {} failed.", counted(refused, "connection", "connections"));

@@ -37,7 +37,7 @@ fn is_starved(slice: &Slice) -> bool {
 /// The evidence about one period.
 pub struct Context<'a> {
     pub evidence: &'a Evidence,
-    /// The part of the asked period for which there is evidence.
+    /// The part of the asked period for which there is evidence, in whole slices.
     pub period: Period,
     /// The latency goal in microseconds. A request that takes longer is slow.
     pub latency_goal_us: u64,
@@ -55,6 +55,7 @@ fn joined_at(member: &MemberHistory) -> Option<Micros> {
 impl<'a> Context<'a> {
     pub fn new(evidence: &'a Evidence, asked: Period) -> Context<'a> {
         let known = evidence.period();
+        let asked = evidence.in_whole_slices(asked);
         let goal = evidence.members.iter().map(|member| member.latency_goal).max();
         let goal = goal.filter(|goal| goal.0 > 0).unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
         let joins = evidence.members.iter().filter_map(|it| Some((it.state.rank, joined_at(it)?)));

@@ -284,3 +284,26 @@ fn the_seconds_around_a_period_do_not_set_the_figures_of_its_troubles() {
         assert_eq!(words(1_000_000), words(1_200_000));
     }
 }
+
+#[test]
+fn the_totals_are_those_of_the_period_that_the_verdict_names() {
+    // The seconds in a slice, the asked seconds, and the seconds that the totals cover.
+    for (length, asked, covered) in [(1, 20..30, 10), (10, 20..30, 10), (10, 23..35, 20)] {
+        let mut evidence = World::of(100, length).evidence;
+        for (member, late_ms) in evidence.members.iter_mut().zip([1, 3, 6]) {
+            let now = member.now + Micros::from_millis(late_ms);
+            member.align(Period::new(now, now));
+        }
+        let verdict = diagnose(&evidence, Period::new(time(asked.start), time(asked.end))).verdict;
+        assert_eq!(verdict.requests, 3 * 20 * covered, "{length}, {asked:?}");
+        assert_eq!(verdict.period.seconds().round(), covered as f64, "{length}, {asked:?}");
+    }
+}
+
+#[test]
+fn the_verdict_says_if_one_member_has_coarser_totals() {
+    let mut evidence = World::new().evidence;
+    evidence.members[2].slices = vec![calm(2, 0..100)];
+    let words = diagnose(&evidence, Period::new(time(20), time(30))).verdict.words;
+    assert!(words.contains("In 10 seconds") && words.contains("totals for the 100 sec"), "{words}");
+}
