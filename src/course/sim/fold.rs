@@ -46,11 +46,6 @@ impl MessageTable {
         })
     }
 
-    /// Number of messages that are charged to `cause`, relays and answers included.
-    pub fn charged_to(&self, cause: Cause) -> u64 {
-        self.counts.iter().flatten().map(|causes| causes[cause as usize]).sum()
-    }
-
     /// Number of all messages.
     pub fn total(&self) -> u64 {
         self.counts.iter().flatten().flatten().sum()

@@ -75,7 +75,8 @@ fn the_increase_over_a_whole_run_is_what_its_report_says_for_every_cause() {
     println!("cause: increase, report, of which nobody scraped");
     let mut wrong = Vec::new();
     for cause in Cause::ALL {
-        let (name, sent) = (cause.name(), run.fold.table.charged_to(cause));
+        let rows = run.fold.table.rows().filter(|(_, why, _)| why.cause() == cause);
+        let (name, sent) = (cause.name(), rows.map(|(.., count)| count).sum::<u64>());
         println!("{name}: {:.2}, {sent}, {}", told[name], unscraped[name]);
         let scraped = (sent - unscraped[name]) as f64;
         if (told[name] - scraped).abs() > 0.05 * scraped {

@@ -312,4 +312,4 @@ fn decisions(old: &Tuning, new: &Tuning, link: Link, now: Micros, spent: u64) ->
 }
 
 #[cfg(test)]
-mod tests;
+pub mod tests;

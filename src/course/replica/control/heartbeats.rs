@@ -175,16 +175,12 @@ fn asked_messages(plan: Plan, count: usize, link: Link, resend_timeout: Micros) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::control::controller::tests::link;
 
     const GOAL: Goal = Goal { detection: Micros(1_300_000), wrong_elections_per_day: 1 };
 
-    fn link(loss_ppm: u64, round_trip_us: u64) -> Link {
-        let round_trip = Some(Micros(round_trip_us));
-        Link { loss_ppm, loss_at_most_ppm: loss_ppm, round_trip }
-    }
-
     fn planned(loss_percent: u64, round_trip_us: u64) -> Plan {
-        plan(GOAL, 5, link(loss_percent * 10_000, round_trip_us), Micros(3_000))
+        plan(GOAL, 5, link(round_trip_us, loss_percent * 10_000), Micros(3_000))
     }
 
     #[test]
@@ -203,7 +199,7 @@ mod tests {
     fn on_a_long_way_with_loss_a_death_is_noticed_a_little_later() {
         for (loss, latest) in [(0, 1_310), (10, 1_450), (20, 1_900), (30, 2_400)] {
             let plan = planned(loss, 200_000);
-            let detection = plan.detection(link(loss * 10_000, 200_000), Micros(3_000));
+            let detection = plan.detection(link(200_000, loss * 10_000), Micros(3_000));
             assert!(detection <= Micros(latest * 1_000), "{loss} %: {detection} {plan:?}");
             assert!(plan.heartbeat_interval >= Micros(790_000), "{plan:?}");
         }
@@ -213,7 +209,7 @@ mod tests {
     #[test]
     fn a_plan_is_cheap_among_those_that_are_as_late() {
         for loss in [10, 20, 30, 40] {
-            let (long, resend_timeout) = (link(loss * 10_000, 200_000), Micros(3_000));
+            let (long, resend_timeout) = (link(200_000, loss * 10_000), Micros(3_000));
             let plans = (1..=MAX_INQUIRIES).map(|times| asking(GOAL, long, resend_timeout, times));
             let rare: Vec<Plan> =
                 plans.filter(|plan| plan.is_seldom_wrong(GOAL, 3, long)).collect();
@@ -236,7 +232,7 @@ mod tests {
     /// Five members, of which two watch; a tenth of all messages is lost.
     #[test]
     fn suspicions_and_silence_are_as_likely_as_their_products_say() {
-        let lossy = link(100_000, 500);
+        let lossy = link(500, 100_000);
         is_near(suspicions(5, lossy), 0.1 + (1.0 - 0.9 * 0.9));
         is_near(unanswered(lossy, 2, 3), 0.19f64.powi(6));
         // The second question goes only if there was no answer to the first.
@@ -251,12 +247,12 @@ mod tests {
     /// when the first may have been answered; the others follow before it can be answered itself.
     #[test]
     fn on_a_long_way_several_questions_leave_before_an_answer_can_come() {
-        let long = link(100_000, 60_000);
+        let long = link(60_000, 100_000);
         assert_eq!(patience(long, Micros(3_000)), Micros(90_000));
         assert_eq!(asking_time(long, Micros(3_000), 4), Micros(90_000 + 63_000 + 2 * 5_625));
         let plan = asking(GOAL, long, Micros(3_000), 4);
         is_near(asked_messages(plan, 5, long, Micros(3_000)), 0.29 * (1.0 + 3.0 * 0.19) * 1.9);
-        let near = link(100_000, 500);
+        let near = link(500, 100_000);
         assert_eq!(patience(near, Micros(3_000)), Micros(1_500), "half a resend timeout");
         let unknown = Link { round_trip: None, ..near };
         assert_eq!(patience(unknown, Micros(3_000)), Micros(3_000));
@@ -264,29 +260,29 @@ mod tests {
 
     #[test]
     fn a_plan_shares_the_goal_between_suspicion_and_questions() {
-        let plan = asking(GOAL, link(0, 60_000), Micros(3_000), 2);
+        let plan = asking(GOAL, link(60_000, 0), Micros(3_000), 2);
         // 90 ms and a gap are for questions; the timeout is spread by a sixteenth.
         let timeout = (1_300_000 - 112_500) * 16 / 17;
         assert_eq!(plan.election_timeout_min, Micros(timeout));
         assert_eq!(plan.election_timeout_max, Micros(timeout + timeout / 16));
         assert_eq!(plan.heartbeat_interval, Micros(timeout - 6_000));
-        let detection = plan.detection(link(0, 60_000), Micros(3_000));
+        let detection = plan.detection(link(60_000, 0), Micros(3_000));
         assert_eq!(detection, Micros(timeout + timeout / 16 + 112_500));
         assert!(detection <= GOAL.detection);
         // On a long way it is four round trips, whatever the goal.
-        let slow = asking(GOAL, link(0, 700_000), Micros(3_000), 2);
+        let slow = asking(GOAL, link(700_000, 0), Micros(3_000), 2);
         assert_eq!(slow.election_timeout_min, Micros(2_800_000));
         // It is four resends at least, and a quarter of the goal if questions take all of it.
-        let seldom = asking(GOAL, link(0, 500), Micros(400_000), 2);
+        let seldom = asking(GOAL, link(500, 0), Micros(400_000), 2);
         assert_eq!(seldom.election_timeout_min, Micros(1_600_000));
         let soon = Goal { detection: Micros(80_000), ..GOAL };
-        let often = asking(soon, link(0, 2_000), Micros(3_000), 20);
+        let often = asking(soon, link(2_000, 0), Micros(3_000), 20);
         assert_eq!(often.election_timeout_min, Micros(20_000));
     }
 
     #[test]
     fn a_plan_is_seldom_wrong_up_to_the_elections_of_a_day_that_are_allowed() {
-        let lossy = link(300_000, 500);
+        let lossy = link(500, 300_000);
         let plan = asking(GOAL, lossy, Micros(3_000), 1);
         let a_day = 86_400.0 / plan.heartbeat_interval.as_seconds();
         let wrong = a_day * (0.3 + 0.51) * 0.51f64.powi(3);
@@ -298,7 +294,7 @@ mod tests {
 
     #[test]
     fn more_wrong_elections_allow_fewer_messages() {
-        let link = link(300_000, 50_000);
+        let link = link(50_000, 300_000);
         let cost = |wrong_elections_per_day| {
             let plan = plan(Goal { wrong_elections_per_day, ..GOAL }, 5, link, Micros(3_000));
             plan.messages_per_second(5, link, Micros(3_000))

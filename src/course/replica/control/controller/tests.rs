@@ -13,7 +13,7 @@ fn adaptive() -> Tuning {
     Tuning { message_price_us: 1_000, detection_target_us: 1_300_000, ..tuning }
 }
 
-fn link(round_trip_us: u64, loss_ppm: u64) -> Link {
+pub fn link(round_trip_us: u64, loss_ppm: u64) -> Link {
     let round_trip = Some(Micros(round_trip_us));
     Link { loss_ppm, loss_at_most_ppm: loss_ppm, round_trip }
 }
