@@ -163,6 +163,10 @@ impl Sampler {
 
     fn run(mut self, requests: &Receiver<HistoryRequest>) {
         loop {
+            if self.now() >= self.next_slice_at() {
+                self.sample();
+            }
+
             let request = self.sleep(requests);
             let (meters, now) = (&self.telemetry.meters, self.now());
             let is_overdue = meters.longest_wait(now) >= self.probe_threshold();
@@ -184,10 +188,6 @@ impl Sampler {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-
-            if self.now() >= self.next_slice_at() {
-                self.sample();
-            }
         }
     }
 
@@ -205,7 +205,8 @@ impl Sampler {
         requests: &Receiver<HistoryRequest>,
     ) -> Result<HistoryRequest, RecvTimeoutError> {
         let now = self.now();
-        let due = self.next_slice_at().clamp(now, now + self.tick);
+        // This is in the past if the process was paused while it ended the last slice.
+        let due = self.next_slice_at().min(now + self.tick);
         let request = requests.recv_timeout(Duration::from_micros(due.since(now).0));
 
         let late = self.now().since(due);
