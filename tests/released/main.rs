@@ -39,7 +39,8 @@ const LATEST: &str = V0_6;
 
 /// Numbers of then that were wrong or counted something else. Each is a place in a JSON document,
 /// or where such places begin.
-const CORRECTED: [(&str, &str); 9] = [
+const CORRECTED: [(&str, &str); 10] = [
+    ("528237d/0/verdict/period/from_us", "the period is rounded to whole time slices"),
     ("/0/schema", "it rises"),
     ("/0/run/leaderless_us", "the time before the first election counts"),
     ("/0/limits/5/spent", "the same"),

@@ -319,12 +319,12 @@ impl Report {
 
     /// The report and the diagnosis of `period`, from the members' histories.
     pub fn of_period(evidence: &Evidence, period: Period) -> Report {
-        let period = evidence.in_whole_slices(period);
         Report::new(&evidence.observations(period), evidence, period)
     }
 
     /// The report for the members in `all`, with the diagnosis of the `period` that they cover.
     pub fn new(all: &[Observation], evidence: &Evidence, period: Period) -> Report {
+        let period = evidence.in_whole_slices(period);
         let slices = evidence.members.iter().flat_map(|member| member.during(period));
         let recent = Slice::sum(slices);
         let timeouts = recent.count_errors(|row| row.kind == ErrorKind::TimedOut);

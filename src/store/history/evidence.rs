@@ -156,17 +156,15 @@ impl Evidence {
     /// `asked`, with its edges moved to those of the finest slices there. Counts exist only for
     /// whole slices, so this is the period that they describe.
     pub fn in_whole_slices(&self, asked: Period) -> Period {
-        // Logs have exact times, and one slice for hours of silence.
-        if self.etcd.as_ref().is_some_and(|etcd| !etcd.logged.is_empty()) {
-            return asked;
-        }
-
         // Slices end just after a whole second. The few milliseconds must not add a whole slice.
         let is_barely_in = |slice: Period| {
             let shared = slice.until.min(asked.until).since(slice.from.max(asked.from));
             10 * shared.0 < slice.length().min(asked.length()).min(Micros::from_seconds(1)).0
         };
-        let slices = self.members.iter().flat_map(|it| it.during(asked)).map(|it| it.period);
+        // A log of etcd has one slice for hours of silence, which is no reason to move an edge.
+        let has_counts = |slice: &&Slice| self.etcd.is_none() || slice.total.requests > 0;
+        let slices = self.members.iter().flat_map(|member| member.during(asked));
+        let slices = slices.filter(has_counts).map(|slice| slice.period);
         let firsts = slices.clone().filter(|slice| slice.from <= asked.from);
         let lasts = slices.filter(|slice| slice.until >= asked.until);
         let from = firsts.map(|it| if is_barely_in(it) { it.until } else { it.from }).max();

@@ -124,6 +124,7 @@ fn slice_of(one: &Observation, all: &[Observation]) -> Slice {
 impl Evidence {
     /// The members' statistics for `period`: one observation for each run of each member.
     pub fn observations(&self, period: Period) -> Vec<Observation> {
+        let period = self.in_whole_slices(period);
         let mut all = Vec::new();
         for member in &self.members {
             let starts = member.during(period).chunk_by(|_, next| start_of(next).is_none());

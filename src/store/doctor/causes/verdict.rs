@@ -190,7 +190,8 @@ impl Verdict {
         if context.period.length() > Micros(0) {
             words += &describe_evidence_sources(context, &sum);
         }
-        if !context.evidence.is_live && context.etcd().is_none() && status == Status::Healthy {
+        let ends_history = !context.evidence.is_live && context.reaches_the_end();
+        if ends_history && context.etcd().is_none() && status == Status::Healthy {
             words += &format!(" Nothing is known after {}.", time_of_day(context.period.until));
         }
         let earlier = context.members().filter_map(|member| {

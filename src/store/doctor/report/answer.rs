@@ -31,10 +31,10 @@ fn describe_time_span(trouble: &Trouble, verdict: &Verdict) -> String {
     let began = time_of_day(first.from);
     let pause = verdict.period.until.since(last.until).as_seconds();
     let ago = about(pause);
-    // If the problem began before the period, its real start may be earlier still, because most
-    // detectors look only a little beyond the period.
+    // If the problem was there when the period began, its real start may be earlier, because the
+    // detectors look at most a little beyond the period.
     let began =
-        if first.from < verdict.period.from { format!("{began} or earlier") } else { began };
+        if first.from <= verdict.period.from { format!("{began} or earlier") } else { began };
     match (trouble.periods.len(), trouble.is_ongoing) {
         (1, _) if trouble.has_unknown_start => {
             format!("Until {}, {ago} ago. Its start was not seen.", time_of_day(last.until))

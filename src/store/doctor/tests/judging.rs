@@ -253,6 +253,10 @@ fn requests_that_were_refused_unread_count_beside_the_answered_ones() {
     let verdict = world.diagnose().verdict;
     assert_eq!(verdict.requests, 607);
     assert!(verdict.words.contains("got 607 requests: 7 failed"), "{}", verdict.words);
+
+    let later = answer(&diagnose(&world.evidence, Period::new(time(3), time(7))));
+    let text = laconic_util::terminal::text(&later);
+    assert!(text.contains("00:00:03 UTC or earlier"), "{text}");
 }
 
 #[test]
@@ -302,8 +306,9 @@ fn the_totals_are_those_of_the_period_that_the_verdict_names() {
 
 #[test]
 fn the_verdict_says_if_one_member_has_coarser_totals() {
-    let mut evidence = World::new().evidence;
+    let mut evidence = Evidence { is_live: false, ..World::new().evidence };
     evidence.members[2].slices = vec![calm(2, 0..100)];
     let words = diagnose(&evidence, Period::new(time(20), time(30))).verdict.words;
     assert!(words.contains("In 10 seconds") && words.contains("totals for the 100 sec"), "{words}");
+    assert!(!words.contains("Nothing is known"), "{words}");
 }
